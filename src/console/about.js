@@ -39,7 +39,7 @@ export function keepNote(table) {
 
 /** Changes in the console are conditional writes, which make a node the owner. @param {import('./api.js').Table | undefined} table */
 export function oldRecordsWarning(table) {
-  const why = table?.ownership.whyOldRecords;
+  const why = table?.ownership?.whyOldRecords;
   return (
     why !== undefined &&
     h(

@@ -8,7 +8,7 @@ import { pause } from './dom.js';
  * @typedef {{ table: string, state: string, ready: boolean, reason?: string, keys?: number, memoryBytes?: number,
  *   lagMs: number, logAnswers: boolean, format: { key: string, value: string }, startedFrom?: { place: string, keys?: number, because?: string },
  *   progress?: { offsetsDone: number, offsetsTotal: number, percent: number, offsetsPerSecond: number, remainingMs?: number },
- *   ownership: { partitions?: number, oldRecords: number, whyOldRecords?: string },
+ *   ownership?: { partitions?: number, oldRecords: number, whyOldRecords?: string },
  *   retention?: { ms?: number, bytes?: number, effect: string }, betterFormats?: string, readOnly?: boolean,
  *   rights?: { name: string } & Partial<Record<import('./rights.js').Right, string[]>>, rows?: 'records', completeSince?: string, hiddenOffsets?: number,
  *   indexes?: { fields: string[], state: string, reason?: string, bytes?: number }[], columns?: { field: string, complete: boolean, bytes: number }[],
@@ -35,16 +35,28 @@ export class ApiError extends Error {
 
 const storageName = 'bitacora-login';
 
-/** @returns {{ name: string, token: string } | undefined} */
+/** @typedef {{ name: string, token: string, grant?: import('./login-provider.js').Grant, renewAtMs?: number | undefined }} Login Only a login at a provider has a `grant`. */
+
+/** @returns {Login | undefined} */
 export function login() {
   const stored = sessionStorage.getItem(storageName);
   return stored === null ? undefined : JSON.parse(stored);
 }
 
-/** Forgets the login without arguments. @param {{ name: string, token: string }} [next] */
+/** Forgets the login without arguments. @param {Login} [next] */
 export function setLogin(next) {
   if (next === undefined) sessionStorage.removeItem(storageName);
   else sessionStorage.setItem(storageName, JSON.stringify(next));
+}
+
+/** A proxy may serve the node under a path. @param {string} path */
+export function nodeUrl(path) {
+  return location.origin + location.pathname.replace(/\/[^/]*$/, '') + path;
+}
+
+/** @param {Login} user */
+async function renew(user) {
+  await (await import('./login-provider.js')).renew(user);
 }
 
 /**
@@ -53,15 +65,26 @@ export function setLogin(next) {
  * @param {{ method?: string, headers?: Record<string, string>, body?: BodyInit, signal?: AbortSignal }} [options]
  */
 export async function request(path, { headers = {}, ...options } = {}) {
+  const send = (/** @type {Login | undefined} */ as) => {
+    const authorization = as && {
+      Authorization: as.grant ? `Bearer ${as.token}` : `Basic ${base64(encode(`${as.name}:${as.token}`))}`,
+    };
+    return fetch(nodeUrl(path), {
+      ...options,
+      headers: { ...headers, ...authorization },
+      cache: 'no-store',
+      // A browser that does not tell the node that a script asks would open its own window for the password after a 401.
+      credentials: isSecureContext ? 'same-origin' : 'omit',
+    });
+  };
   const user = login();
-  const authorization = user && { Authorization: `Basic ${base64(encode(`${user.name}:${user.token}`))}` };
-  const response = await fetch(path, {
-    ...options,
-    headers: { ...headers, ...authorization },
-    cache: 'no-store',
-    // A browser that does not tell the node that a script asks would open its own window for the password after a 401.
-    credentials: isSecureContext ? 'same-origin' : 'omit',
-  });
+  if (user?.renewAtMs && Date.now() >= user.renewAtMs) renew(user).catch(() => {});
+  let response = await send(user);
+  if (response.status === 401 && user?.grant) {
+    await renew(user);
+    const next = login();
+    if (next?.grant && next.token !== user.token) response = await send(next);
+  }
   if (response.ok) return response;
   const problem = await response.json().catch(() => ({}));
   throw new ApiError(response.status, problem);

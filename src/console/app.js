@@ -1,6 +1,6 @@
 // Chooses the page that the address names, and asks the node every two seconds how it is.
 import { addressOf, changedAddress, readAddress } from './address.js';
-import { ApiError, json, keyText, login, request, setLogin } from './api.js';
+import { ApiError, json, keyText, login, nodeUrl, request, setLogin } from './api.js';
 import { ChangesPage, changesView } from './changes.js';
 import { addSample, Traffic } from './charts.js';
 import { button, h, part, show } from './dom.js';
@@ -19,10 +19,11 @@ const progressEveryMs = 250;
 const pollTimeoutMs = 10_000;
 const withoutKafka =
   'Kafka does not respond to this node, so writes fail and reads may be out of date. Run "bitacora status" to find the cause.';
+const withoutRights = 'You are logged in, but have no right to any table. Ask whoever runs this node for one.';
 
 /** The state of one login. */
 export class Session {
-  /** @type {{ tables: import('./api.js').Table[], members: import('./api.js').Member[] } | undefined} */
+  /** `members` is empty for a JWT without the right `status`. @type {{ tables: import('./api.js').Table[], members: import('./api.js').Member[] } | undefined} */
   status;
   /** The name of the page in the address. */
   name = '';
@@ -72,6 +73,8 @@ const app = {
   problem: undefined,
   /** The pages of `bitacora explore`; a node has none. @type {import('./explore.js').Explore | undefined} */
   explore: undefined,
+  /** @type {import('./login.js').LoginPage | undefined} */
+  loginPage: undefined,
   /** Ends the pause before the next poll. */
   pollSoon: () => {},
 };
@@ -91,6 +94,17 @@ function route() {
     name: isList ? 'topics' : name,
     place: { ...place, table: known, prefix: readablePrefix(about, place), sort, zone },
   };
+}
+
+function hasOverview() {
+  return app.session.status?.members.length !== 0;
+}
+
+/** Leads to the keys in place of a page that this login does not have. */
+function leaveClosedPage() {
+  const { name, place } = route();
+  const isOpen = name === 'keys' || name === 'sql' || name === 'changes' || hasOverview();
+  if (!isOpen && place.table !== '') history.replaceState(null, '', addressOf('keys', { table: place.table }));
 }
 
 /** Takes the zone from the address, or puts it there. */
@@ -148,6 +162,7 @@ function open() {
   if (user !== undefined) begin(user);
   const { session } = app;
   if (session.status === undefined) return;
+  leaveClosedPage();
   followZone();
   const named = route();
   // This may add the settings of a topic to the address.
@@ -194,13 +209,18 @@ function render(withMain = true) {
   const message = problem?.message ?? zoneNotice();
   if (explore) return explore.render(app.session, { message, needsLogin: needsLogin(), withMain, pageView });
   const hasSql = status?.tables.some(maySql);
-  const titles = Object.entries({ '': 'Overview', keys: 'Keys', changes: 'Changes', ...(hasSql && { sql: 'SQL' }) });
-  const title = titles.find(([name]) => name === page)?.[1] ?? 'Overview';
+  const titles = Object.entries({
+    ...(hasOverview() && { '': 'Overview' }),
+    keys: 'Keys',
+    changes: 'Changes',
+    ...(hasSql && { sql: 'SQL' }),
+  });
+  const title = titles.find(([name]) => name === page)?.[1] ?? (hasOverview() && 'Overview');
   const self = status?.members.find((member) => member.self);
-  document.title = self === undefined ? 'bitacora' : `${title} · ${self.id} · bitacora`;
+  document.title = [status && title, self?.id, 'bitacora'].filter(Boolean).join(' · ');
   show(
     part('nav'),
-    status !== undefined &&
+    Boolean(status?.tables.length || self) &&
       !needsLogin() &&
       titles.map(([name, text]) =>
         h('a', { href: linkOf(name), 'aria-current': name === page ? 'page' : undefined }, text),
@@ -210,13 +230,16 @@ function render(withMain = true) {
   show(
     part('node'),
     self !== undefined && !needsLogin() && [h('span.id', self.id), problem === undefined && stateOf(self)],
-    user !== undefined && !needsLogin() && button(`Log out ${user.name}`, () => begin()),
+    user !== undefined && (user.grant || !needsLogin()) && button(`Log out ${user.name}`, logOut),
   );
   const notice = message ?? (self !== undefined && lacksKafka(self) ? withoutKafka : tableNotice());
   show(part('notice'), notice !== undefined && !needsLogin() && h('p.problem', notice));
   if (!withMain) return;
-  if (needsLogin()) show(part('main'), loginForm());
+  if (needsLogin())
+    show(part('main'), app.loginPage?.view(problem) ?? h('p.problem', 'Load this page again to log in.'));
   else if (status === undefined) show(part('main'), h('p.hint', 'Loading …'));
+  else if (!self && status.tables.length === 0)
+    show(part('main'), h('h1.hidden', 'No tables'), h('p.empty', withoutRights));
   else show(part('main'), pageView() ?? overview(status, { traffic: app.traffic, queries, render }));
 }
 
@@ -261,39 +284,25 @@ function tableNames() {
   return app.session.status?.tables.map(({ table }) => table).join();
 }
 
-function loginForm() {
-  /** @param {SubmitEvent} event */
-  const logIn = (event) => {
-    event.preventDefault();
-    const data = new FormData(/** @type {HTMLFormElement} */ (event.target));
-    begin({ name: String(data.get('name')), token: String(data.get('token')) });
-  };
-  return h(
-    'form',
-    { id: 'login', onsubmit: logIn },
-    h('h1', 'Log in'),
-    h('p', 'Use a name and a token from the access file of this node.'),
-    login() !== undefined && h('p', { class: 'problem', role: 'alert' }, 'The name or the token is wrong.'),
-    h(
-      'label',
-      'Name',
-      h('input', {
-        name: 'name',
-        required: true,
-        autofocus: true,
-        autocomplete: 'username',
-        autocapitalize: 'none',
-        spellcheck: 'false',
-      }),
-    ),
-    h(
-      'label',
-      'Token',
-      h('input', { name: 'token', type: 'password', required: true, autocomplete: 'current-password' }),
-    ),
-    !isSecureContext && h('p.hint', 'This connection has no TLS: others on the network can read the token.'),
-    h('button.primary', 'Log in'),
-  );
+async function loadLoginPage() {
+  const { LoginPage } = await import('./login.js');
+  app.loginPage ??= new LoginPage({ render: () => render(), begin });
+  return app.loginPage;
+}
+
+async function logOut() {
+  const grant = login()?.grant;
+  begin();
+  if (grant) await (await loadLoginPage()).run(({ endLogin }) => endLogin(grant));
+}
+
+/** Takes a provider's answer out of the address, and logs in with it. */
+async function takeCode() {
+  const answer = new URLSearchParams(location.search);
+  if (!answer.has('state')) return;
+  history.replaceState(null, '', nodeUrl('/'));
+  render();
+  await (await loadLoginPage()).run(({ finishLogin }) => finishLogin(answer));
 }
 
 /** Asks everything again, as another user. @param {Parameters<typeof setLogin>[0]} [user] */
@@ -316,10 +325,10 @@ async function poll() {
   const options = { signal: AbortSignal.timeout(pollTimeoutMs) };
   const askedAtMs = performance.now();
   try {
-    const [{ tables, mode }, { members }, metrics] = await Promise.all([
-      json('/tables', options),
-      json('/cluster', options),
-      session.name === '' ? request('/metrics', options).then((response) => response.text()) : undefined,
+    const { tables, mode, status: seesStatus = true } = await json('/tables', options);
+    const [{ members }, metrics] = await Promise.all([
+      seesStatus ? json('/cluster', options) : { members: [] },
+      seesStatus && session.name === '' ? request('/metrics', options).then((response) => response.text()) : undefined,
     ]);
     await enterMode(mode);
     if (session !== app.session) return;
@@ -338,9 +347,14 @@ async function poll() {
   } catch (error) {
     const silence = new Error(app.explore?.silence ?? 'The node does not respond. Trying again every two seconds.');
     // Without a login, only this path tells the mode: it leads to the console, and a node does not have it.
+    // With credentials, a browser without TLS would open its own window for the password.
     if (error instanceof ApiError && error.status === 401)
-      await fetch('/explore/enter', options)
-        .then(({ url }) => enterMode(url === `${location.origin}/` ? 'explore' : undefined))
+      await fetch(nodeUrl('/explore/enter'), { ...options, credentials: 'omit' })
+        .then(
+          ({ url }) => url === nodeUrl('/'),
+          () => false,
+        )
+        .then(async (isExplore) => (isExplore ? enterMode('explore') : (await loadLoginPage()).readClients()))
         .catch(() => {});
     if (session !== app.session) return;
     app.problem = error instanceof ApiError ? error : silence;
@@ -349,7 +363,8 @@ async function poll() {
     // The last response may have said that all is well.
     for (const each of [...(session.status?.tables ?? []), ...(session.status?.members ?? [])]) each.state = 'outdated';
   }
-  if (isFirst && session.status !== undefined) open();
+  const lacksPage = !hasOverview() && session.shown === '' && session.name !== 'sql';
+  if ((isFirst || lacksPage) && session.status !== undefined) open();
   else if (app.explore?.showsStatus()) render();
   else render(session.name === '' || needsLogin() || tableNames() !== namesBefore || shownFacts() !== factsBefore);
 }
@@ -361,6 +376,7 @@ addEventListener('hashchange', () => {
 });
 // A narrow histogram has fewer labels.
 matchMedia('(max-width: 900px)').onchange = () => render();
+await takeCode();
 setLogin(takeToken() ?? login());
 for (;;) {
   // While the login form is open, there is nothing to ask.

@@ -45,7 +45,7 @@ export class Explore {
     addEventListener('storage', ({ key }) => key === tokenName && this.borrowToken());
     return new Promise((resolve) => {
       document.head.append(
-        h('link', { rel: 'stylesheet', href: '/console/explore.css', onload: resolve, onerror: resolve }),
+        h('link', { rel: 'stylesheet', href: 'console/explore.css', onload: resolve, onerror: resolve }),
       );
     });
   }

@@ -5,7 +5,6 @@ import { keyParameter, keyText } from './api.js';
 import { cardId, cardList, toggledColumns } from './cards.js';
 import { columnChooser } from './chooser.js';
 import { button, count, h, rowCount } from './dom.js';
-import { download } from './download.js';
 import { filterBar } from './filter.js';
 import { begin } from './key.js';
 import { keyDetail } from './key-view.js';
@@ -184,7 +183,7 @@ function rowsView(page, table, list, all) {
           {
             type: 'button',
             id: 'download',
-            onclick: () => download(page, table),
+            onclick: async () => (await import('./download.js')).download(page, table),
             'aria-label': 'Download CSV',
             title: 'All pages, up to 100,000 rows or 50 MB',
           },

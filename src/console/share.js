@@ -1,6 +1,6 @@
 // The buttons at the top of a table's pages: the zone of all times, and the link to the view.
 import { addressOf, changedAddress, readAddress } from './address.js';
-import { keyText } from './api.js';
+import { keyText, nodeUrl } from './api.js';
 import { button, copyButton, h, openDialog, show, verbatim } from './dom.js';
 import { isoText, Zone } from './time.js';
 import { withFixedTimes } from './where.js';
@@ -80,7 +80,7 @@ async function share(zone, explore) {
       body,
       commandView?.(address),
       h('h3', explore ? 'In this browser' : 'Link'),
-      h('pre.value', { tabindex: 0, role: 'region', 'aria-label': 'Link' }, `${location.origin}/${address}`),
+      h('pre.value', { tabindex: 0, role: 'region', 'aria-label': 'Link' }, nodeUrl(`/${address}`)),
       h('div.actions', copyButton('Copy the link'), h('span.hint', 'It has no token.')),
     );
   draw(fixed);

@@ -17,7 +17,7 @@ const listedMax = 200;
 const progressEveryMs = 500;
 
 await new Promise((resolve) => {
-  document.head.append(h('link', { rel: 'stylesheet', href: '/console/sql.css', onload: resolve, onerror: resolve }));
+  document.head.append(h('link', { rel: 'stylesheet', href: 'console/sql.css', onload: resolve, onerror: resolve }));
 });
 
 /** The state of the page. It lasts until the login changes, so the statement and its result are still there when the user returns. */

@@ -1,5 +1,5 @@
 // Requests as curl commands, with the user's login.
-import { login } from './api.js';
+import { login, nodeUrl } from './api.js';
 import { button, h } from './dom.js';
 
 /** @param {string} text */
@@ -12,14 +12,16 @@ export function quoted(text) {
  * @param {{ path: string, method?: string, body?: string | undefined, headers?: Record<string, string> }} sent
  */
 export function curlView(host, { path, method, body, headers = {} }) {
-  const token = login()?.token;
+  const { token, grant } = login() ?? {};
   const name = host.table()?.rights?.name ?? login()?.name;
   const isShown = token !== undefined && host.revealed === token;
   const words = [
     'curl',
-    name !== undefined && `-u ${quoted(isShown ? `${name}:${token}` : name)}`,
+    grant
+      ? `-H "Authorization: Bearer ${isShown ? token : '$TOKEN'}"`
+      : name !== undefined && `-u ${quoted(isShown ? `${name}:${token}` : name)}`,
     method && `-X ${method}`,
-    quoted(location.origin + path),
+    quoted(nodeUrl(path)),
     ...Object.entries(headers).map((header) => `-H ${quoted(header.join(': '))}`),
     body && `-d ${quoted(body)}`,
   ];
@@ -33,7 +35,11 @@ export function curlView(host, { path, method, body, headers = {} }) {
     name !== undefined &&
       h(
         'p.hint',
-        isShown ? 'This line has your token. ' : 'curl asks for your token as the password. ',
+        isShown
+          ? 'This line has your token. '
+          : grant
+            ? 'TOKEN is your token. '
+            : 'curl asks for your token as the password. ',
         token !== undefined && button(isShown ? 'Hide the token' : 'Put it in the line', toggle, { class: 'link' }),
       ),
   );

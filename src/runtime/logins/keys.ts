@@ -22,6 +22,8 @@ export class IssuerKeys {
   all: ReadonlyMap<string, PublicKey> = new Map();
   /** The last fetch has failed, so the issuer may have keys that `all` lacks. */
   hasFailed = false;
+  /** The console fetches its tokens here, which some providers have on another host than the issuer. */
+  tokenUrl = '';
   readonly #settings: IssuerSettings;
   readonly #clock: Clock;
   readonly #logger: Logger;
@@ -98,6 +100,7 @@ export class IssuerKeys {
     const { url } = this.#settings;
     const found = JSON.parse(await this.#get(`${url.replace(/\/$/, '')}/.well-known/openid-configuration`));
     if (found.issuer !== url) throw new Error(`it calls itself ${JSON.stringify(found.issuer)}: set "url" to that`);
+    this.tokenUrl = String(found.token_endpoint ?? '');
     if (maySupplyKeys(String(found.jwks_uri), this.#settings)) return String(found.jwks_uri);
     throw new Error(`its jwks_uri is ${JSON.stringify(found.jwks_uri)}, which is no https: address`);
   }

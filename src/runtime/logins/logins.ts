@@ -61,7 +61,7 @@ export class Logins {
     this.#issuers = (options.issuers ?? []).map((each) => ({ ...each, keys: new IssuerKeys(each, options) }));
   }
 
-  get issuers(): readonly IssuerSettings[] {
+  get issuers(): readonly Issuer[] {
     return this.#issuers;
   }
 

@@ -11,16 +11,24 @@ export interface IssuerSettings {
   readonly audience: string;
   readonly keysFile?: string | undefined;
   readonly consoleClient?: string | undefined;
+  readonly consoleParameters?: Readonly<Record<string, string>> | undefined;
   readonly allowHttp?: boolean | undefined;
 }
 
 const namePattern = '^[\\w.-]{1,64}$';
 const text = (description: string): object => ({ description, type: ['string', 'number'] });
+/** The console sets these parameters itself. */
+const ownParameters = /^(client_id|redirect_uri|response_(type|mode)|state|nonce|code_challenge(_method)?)$/;
 const properties = {
   url: text('The claim "iss" of the tokens, letter for letter. The node finds the keys there by OIDC discovery.'),
   audience: text('The claim "aud" of a token must have this value.'),
   keysFile: text('A file with the public keys, as JWKS or PEM. The node then never connects to the issuer.'),
   consoleClient: text('The id of the public client with which the console logs in.'),
+  consoleParameters: {
+    description: 'Further parameters of the console’s login, such as scope, audience or resource.',
+    type: 'object',
+    additionalProperties: { type: ['string', 'number'] },
+  },
   allowHttp: { description: 'Allows http: for an issuer on another machine.', enum: [true, false, 'on', 'off'] },
 };
 
@@ -55,9 +63,10 @@ function issuerIn(entry: YamlValue, folder: string): IssuerSettings {
     if (!known.includes(setting)) {
       throw value.fault(`issuer "${name}" has the unknown setting ${JSON.stringify(setting)}${hint}`);
     }
+    if (setting === 'consoleParameters') continue;
     if (value.text() === '') throw value.fault(`${setting} is empty: fill it, or remove it`);
   }
-  const [url, audience, keysFile, consoleClient] = known.map((setting) => own.get(setting)?.text());
+  const [url, audience, keysFile, consoleClient] = known.slice(0, 4).map((setting) => own.get(setting)?.text());
   if (url === undefined) throw entry.fault(`issuer "${name}" needs "url": the claim "iss" of its tokens`);
   if (audience === undefined) {
     throw entry.fault(`issuer "${name}" needs "audience", or tokens for other applications would log in here`);
@@ -68,7 +77,17 @@ function issuerIn(entry: YamlValue, folder: string): IssuerSettings {
     const expected = 'an https: address without user, query or fragment';
     throw own.get('url')!.fault(`url must be ${expected}; http: needs localhost or "allowHttp: true"`);
   }
-  return { name, url, audience, keysFile: keysFile && resolve(folder, keysFile), consoleClient, allowHttp };
+  const consoleParameters = parametersIn(own.get('consoleParameters'), consoleClient);
+  const path = keysFile && resolve(folder, keysFile);
+  return { name, url, audience, keysFile: path, consoleClient, consoleParameters, allowHttp };
+}
+
+function parametersIn(listed: YamlValue | undefined, client: string | undefined): Record<string, string> | undefined {
+  if (listed === undefined) return undefined;
+  if (client === undefined) throw listed.fault('consoleParameters needs "consoleClient": add that, or remove this');
+  const taken = listed.entries().find(({ name }) => ownParameters.test(name));
+  if (taken !== undefined) throw taken.fault(`the console sets "${taken.name}" itself: remove it`);
+  return Object.fromEntries(listed.entries().map((each) => [each.name, each.text()]));
 }
 
 /** Without TLS, whoever is on the network could supply keys of their own. */

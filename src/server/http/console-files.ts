@@ -1,19 +1,36 @@
 import { createHash } from 'node:crypto';
 import { readdirSync, readFileSync } from 'node:fs';
 import type { ServerResponse } from 'node:http';
+import { createRequire } from 'node:module';
 import { gzipSync } from 'node:zlib';
 import type { Request, Response } from 'express';
+import type { Issuer } from '../../runtime/logins/verify.ts';
 import { onDemand, packageOnDemand } from '../../runtime/on-demand.ts';
 import { packageFile } from '../../runtime/package-file.ts';
 import { packageVersion } from '../../runtime/version.ts';
+import { Query } from './parameters.ts';
 
 const express = packageOnDemand<typeof import('express')>('express');
 const consoleFolder = packageFile(import.meta.url.endsWith('.ts') ? 'src/console/' : 'dist/console/');
+/** The console loads this package, which is a single module, for a login at an identity provider. */
+const oauthFile = 'oauth4webapi.js';
 
 /**
- * A file of the console. It has no data, so it needs no login. The browser may only load and ask what this node serves, shows the console
- * in no other page, and refuses to make HTML out of text.
+ * The browser may load only what this node serves, and ask only this node and the issuers at which the console logs in. It shows the
+ * console in no other page, and refuses to make HTML out of text.
  */
+function policyOf(issuers: readonly Issuer[]): string {
+  const origins = issuers
+    .flatMap(({ url, keys, consoleClient }) => (consoleClient === undefined ? [] : [url, keys.tokenUrl]))
+    .flatMap((url) => (URL.canParse(url) && /^https?:\/\/[\w.:-]+$/.exec(new URL(url).origin)?.[0]) || []);
+  const asked = ["'self'", ...new Set(origins)].join(' ');
+  return (
+    `default-src 'none'; script-src 'self'; style-src 'self'; img-src 'self'; connect-src ${asked}; base-uri 'none'; ` +
+    "form-action 'none'; frame-ancestors 'none'; require-trusted-types-for 'script'; trusted-types 'none'"
+  );
+}
+
+/** A file of the console has no data, so it needs no login. */
 function showFile(name: string): (request: Request, response: Response) => void {
   let file: ReturnType<typeof readConsoleFile> | undefined;
   return (request, response) => {
@@ -27,14 +44,13 @@ function showFile(name: string): (request: Request, response: Response) => void 
 }
 
 function readConsoleFile(name: string) {
-  const bytes = readFileSync(new URL(name, consoleFolder));
+  const bytes = readFileSync(
+    name === oauthFile ? createRequire(consoleFolder).resolve('oauth4webapi') : new URL(name, consoleFolder),
+  );
   const fields = {
     // Weak, because it is the same for the packed file.
     ETag: `W/"${createHash('sha256').update(bytes).digest('base64url').slice(0, 22)}"`,
     'Cache-Control': 'no-cache',
-    'Content-Security-Policy':
-      "default-src 'none'; script-src 'self'; style-src 'self'; img-src 'self'; connect-src 'self'; base-uri 'none'; " +
-      "form-action 'none'; frame-ancestors 'none'; require-trusted-types-for 'script'; trusted-types 'none'",
     'X-Frame-Options': 'DENY',
     'X-Content-Type-Options': 'nosniff',
     'Referrer-Policy': 'no-referrer',
@@ -43,7 +59,9 @@ function readConsoleFile(name: string) {
 }
 
 export const consolePath = '/console/';
-export const consoleFiles = readdirSync(consoleFolder).filter((name) => name !== 'index.html' && !name.endsWith('.ts'));
+export const consoleFiles = [...readdirSync(consoleFolder), oauthFile].filter(
+  (name) => name !== 'index.html' && !name.endsWith('.ts'),
+);
 
 /** For terminals and scripts at `/`. */
 const overview = `bitacora ${packageVersion()}. Open this address in a browser to see the console.
@@ -60,6 +78,13 @@ GET    /health/ready       tells whether the node has caught up
 GET    /openapi.json       describes all requests
 `;
 
+/** An identity provider sends the browser back to `/` with its answer, which only the console's script reads. */
+export class ConsoleQuery extends Query {
+  override read(url: string, queryAt: number): ReturnType<Query['read']> {
+    return /[?&]state=/.test(url) ? {} : super.read(url, queryAt);
+  }
+}
+
 const app = onDemand(() => {
   const files = express()().disable('x-powered-by').disable('etag');
   const showIndex = showFile('index.html');
@@ -72,7 +97,9 @@ const app = onDemand(() => {
 });
 
 /** Responds to a request for `/` or one of `consoleFiles`. */
-export function showConsole(response: ServerResponse): Promise<void> {
+export function showConsole({ issuers }: { issuers(): readonly Issuer[] }, response: ServerResponse): Promise<void> {
+  // A response with status 304 has the policy too, so browsers learn of new issuers.
+  response.setHeader('Content-Security-Policy', policyOf(issuers()));
   return new Promise((resolve, reject) => {
     response.once('finish', resolve);
     app()(response.req as Request, response as Response, reject);

@@ -4,7 +4,7 @@ import type { NodeFacts } from '../../cluster/node-facts.ts';
 import type { Clock } from '../../runtime/clock.ts';
 import type { ErrorCode } from '../../runtime/errors.ts';
 import type { Logger } from '../../runtime/logger.ts';
-import type { IssuerSettings } from '../../runtime/logins/settings.ts';
+import type { Issuer } from '../../runtime/logins/verify.ts';
 import type { Metrics } from '../../runtime/metrics.ts';
 import type { SqlService } from '../../sql/service.ts';
 import type { LiveResults, TableApi } from '../../table/api/table-api.ts';
@@ -46,7 +46,7 @@ export interface ApiContext {
   readonly sql?: SqlService | undefined;
   /** The OpenAPI document. */
   openApi(): object;
-  issuers(): readonly IssuerSettings[];
+  issuers(): readonly Issuer[];
   isShuttingDown(): boolean;
 }
 

@@ -12,18 +12,26 @@ import { errorAsAnswer } from '../../table/slices.ts';
 import type { Ownership, Table } from '../../table/table.ts';
 import { namedTopic } from '../other-topic.ts';
 import type { ClientTables, Need } from '../tables.ts';
-import { consoleFiles, consolePath, showConsole } from './console-files.ts';
+import { ConsoleQuery, consoleFiles, consolePath, showConsole } from './console-files.ts';
 import type { ApiContext, NodeFacts, Operation, PageResult } from './operation.ts';
 import { Query } from './parameters.ts';
 import { resourceMetadata, resourcePath } from './protected-resource.ts';
 
 type Show = (api: ApiContext, response: ServerResponse, client: ClientTables) => void | Promise<void>;
 
-function page(path: string, id: string, needs: Need, summary: string, show: Show, result: Partial<PageResult> = {}) {
+function page(
+  path: string,
+  id: string,
+  needs: Need,
+  summary: string,
+  show: Show,
+  result: Partial<PageResult> = {},
+  query: Query = new Query({}),
+) {
   const handle: Operation['handle'] = ({ api, tables, response }) =>
     show(api, response.setHeader('Cache-Control', 'no-cache'), tables);
   const returns = { mediaType: 'application/json', statuses: { 200: summary }, ...result };
-  const operation: Operation = { id, summary, needs, query: new Query({}), returns, errors: [], handle };
+  const operation: Operation = { id, summary, needs, query, returns, errors: [], handle };
   return { [path]: { GET: operation } };
 }
 
@@ -72,15 +80,14 @@ export const pages = {
     'console',
     'nothing',
     'The console in a browser; for other clients, a list of requests.',
-    (_served, response) => showConsole(response),
+    showConsole,
     { mediaType: 'text/html' },
+    new ConsoleQuery({}),
   ),
   ...Object.assign(
     {},
     ...consoleFiles.map((name) =>
-      page(`${consolePath}${name}`, name, 'nothing', 'A file of the console.', (_served, response) =>
-        showConsole(response),
-      ),
+      page(`${consolePath}${name}`, name, 'nothing', 'A file of the console.', showConsole),
     ),
   ),
 };

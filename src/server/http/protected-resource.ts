@@ -13,8 +13,8 @@ export function resourceMetadata(api: ApiContext, request: IncomingMessage, path
     resource: originOf(api, request) + path,
     authorization_servers: urls.length === 0 ? undefined : urls,
     bearer_methods_supported: ['header'],
-    bitacora_console_clients: issuers.flatMap(({ name, url, consoleClient }) =>
-      consoleClient === undefined ? [] : [{ name, issuer: url, client_id: consoleClient }],
+    bitacora_console_clients: issuers.flatMap(({ name, url, consoleClient, consoleParameters: parameters }) =>
+      consoleClient === undefined ? [] : [{ name, issuer: url, client_id: consoleClient, parameters }],
     ),
   };
 }

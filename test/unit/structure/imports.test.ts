@@ -146,6 +146,7 @@ const packages: Readonly<Record<string, readonly string[]>> = {
   '@modelcontextprotocol/server': ['src/server/mcp/'],
   cborg: ['src/formats/encodings/cbor.ts'],
   jose: ['src/runtime/logins/verify.ts'],
+  oauth4webapi: ['src/console/'],
   papaparse: ['src/cli/rows/csv-parsers.ts'],
   pino: ['src/runtime/logger.ts'],
   'pino-pretty': ['src/runtime/logger.ts'],

@@ -1,8 +1,12 @@
 import { readdirSync } from 'node:fs';
 import { gunzipSync } from 'node:zlib';
 import { expect } from 'chai';
+import { readIssuers } from '../../../../src/runtime/logins/settings.ts';
+import { parseYaml } from '../../../../src/runtime/options/yaml-file.ts';
+import { AccessFile } from '../../../support/access-file.ts';
 import { ask } from '../../../support/http-client.ts';
 import { startReadyNode, type TestNode } from '../../../support/http-node.ts';
+import { TestIssuer } from '../../../support/issuer.ts';
 
 const folder = new URL('../../../../src/console/', import.meta.url);
 const html = { Accept: 'text/html,application/xhtml+xml,*/*;q=0.8' };
@@ -33,9 +37,9 @@ describe('the console', () => {
       const packed = { ...html, 'Accept-Encoding': 'gzip' };
       const { status, headers, body } = await ask(node, 'GET', path, { headers: packed });
       expect([status, headers['cache-control']]).to.deep.equal([200, 'no-cache']);
-      // A node's console loads the first only for the SQL page, and the second never.
+      // A node's console loads the files of the SQL page, the login and downloads when it needs them, and those of `explore` never.
       if (path.startsWith('/console/sql')) sqlBytes += body.length;
-      else if (!path.startsWith('/console/explore')) bytes += body.length;
+      else if (!/^\/console\/(explore|login|download)/.test(path)) bytes += body.length;
       expect(gunzipSync(body).equals((await ask(node, 'GET', path, { headers: html })).body)).to.equal(true);
       const again = { ...packed, 'If-None-Match': String(headers.etag) };
       const second = await ask(node, 'GET', path, { headers: again });
@@ -53,5 +57,44 @@ describe('the console', () => {
       expect(policy).to.include.members(["default-src 'none'", "script-src 'self'", "connect-src 'self'"]);
       expect(policy).to.include.members(["frame-ancestors 'none'", "require-trusted-types-for 'script'"]);
     }
+  });
+
+  it('may also ask the issuers at which it logs in, and their token endpoints', async () => {
+    const issuer = await TestIssuer.start();
+    issuer.discovery = { token_endpoint: 'https://tokens.example/oauth; script-src *' };
+    const without = await TestIssuer.start();
+    const file = new AccessFile({});
+    const issuers = [{ ...issuer.settings(), consoleClient: 'console' }, without.settings('machines')];
+    const own = await startReadyNode({ accessFile: file.path, issuers });
+    try {
+      // A token waits for the discovery.
+      await ask(own, 'GET', '/tables', { headers: { Authorization: `Bearer ${issuer.token()}` } });
+      const { etag } = (await ask(node, 'GET', '/', { headers: html })).headers;
+      const { status, headers } = await ask(own, 'GET', '/', { headers: { ...html, 'If-None-Match': String(etag) } });
+      expect(status).to.equal(304);
+      expect(headers['content-security-policy']).to.include(
+        `connect-src 'self' ${issuer.url} https://tokens.example; base`,
+      );
+    } finally {
+      await Promise.all([own.stop(), issuer.stop(), without.stop()]);
+      file.remove();
+    }
+  });
+
+  it('takes further parameters of a login from the configuration, but none that it sets itself', () => {
+    const read = (more: string) =>
+      readIssuers(parseYaml('file', `acme: { url: "https://login.example", audience: a, ${more} }`), '.')[0];
+    const parameters = { scope: 'openid offline_access', audience: 'a' };
+    const given = `consoleParameters: ${JSON.stringify(parameters)}`;
+    expect(read(`consoleClient: c, ${given}`)?.consoleParameters).to.deep.equal(parameters);
+    expect(() => read(given)).to.throw('consoleParameters needs "consoleClient"');
+    expect(() => read('consoleClient: c, consoleParameters: { redirect_uri: x }')).to.throw(
+      'sets "redirect_uri" itself',
+    );
+  });
+
+  it('takes the answer of a provider in its address, and no other parameters', async () => {
+    expect((await ask(node, 'GET', '/?code=c&state=s&session_state=x', { headers: html })).status).to.equal(200);
+    expect((await ask(node, 'GET', '/?key=city', { headers: html })).status).to.equal(400);
   });
 });

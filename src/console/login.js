@@ -1,0 +1,86 @@
+// The login page. The console loads it only when somebody has to log in or out.
+import { login, nodeUrl } from './api.js';
+import { button, h } from './dom.js';
+
+/** @typedef {typeof import('./login-provider.js')} Provider */
+
+export class LoginPage {
+  /** The issuers at which the console can log in. @type {import('./login-provider.js').Client[]} */
+  clients = [];
+  /** Why the last step at a provider failed. @type {string | undefined} */
+  problem;
+
+  /** @param {{ render: () => void, begin: (user?: import('./api.js').Login) => void }} host */
+  constructor(host) {
+    this.host = host;
+  }
+
+  async readClients() {
+    const response = await fetch(nodeUrl('/.well-known/oauth-protected-resource'), { cache: 'no-store' });
+    this.clients = (response.ok && (await response.json()).bitacora_console_clients) || [];
+  }
+
+  /** Runs a step at a provider, and shows why it fails. @param {(provider: Provider) => Promise<void>} step */
+  async run(step) {
+    this.problem = undefined;
+    try {
+      await step(await import('./login-provider.js'));
+    } catch (error) {
+      this.problem = /** @type {Error} */ (error).message;
+      this.host.render();
+    }
+  }
+
+  /** @param {Error | undefined} refusal the node's response to the present login */
+  view(refusal) {
+    const { clients } = this;
+    const user = login();
+    const problem = this.problem ?? (user && refusalText(user, refusal));
+    /** @param {SubmitEvent} event */
+    const onsubmit = (event) => {
+      event.preventDefault();
+      const data = new FormData(/** @type {HTMLFormElement} */ (event.target));
+      this.problem = undefined;
+      this.host.begin({ name: String(data.get('name')), token: String(data.get('token')) });
+    };
+    const hasProviders = clients.length > 0;
+    const choices = clients.map((client, at) =>
+      button(`Log in with ${client.name}`, () => this.run(({ beginLogin }) => beginLogin(client)), {
+        class: isSecureContext && 'primary',
+        // Browsers give only secure pages the hash function that PKCE needs.
+        disabled: !isSecureContext,
+        autofocus: at === 0,
+      }),
+    );
+    const name = { name: 'name', autocomplete: 'username', autocapitalize: 'none', spellcheck: 'false' };
+    const token = { name: 'token', type: 'password', autocomplete: 'current-password' };
+    return h(
+      'form',
+      { id: 'login', onsubmit },
+      h('h1', 'Log in'),
+      problem !== undefined && h('p.problem', { role: 'alert' }, problem),
+      hasProviders &&
+        h(
+          'div',
+          { id: 'providers' },
+          choices,
+          !isSecureContext &&
+            h('p.hint', 'A login at a provider needs a secure page. Open the console with https, or at localhost.'),
+        ),
+      h('p', `${hasProviders ? 'Or use' : 'Use'} a name and a token from the access file of this node.`),
+      h('label', { id: 'login-name' }, 'Name', h('input', { ...name, required: true, autofocus: !hasProviders })),
+      h('label', { id: 'login-token' }, 'Token', h('input', { ...token, required: true })),
+      !isSecureContext && h('p.hint', 'This connection has no TLS: others on the network can read the token.'),
+      h('button', { class: !hasProviders && 'primary' }, 'Log in'),
+    );
+  }
+}
+
+/** @param {import('./api.js').Login} user @param {Error | undefined} refusal */
+function refusalText({ grant }, refusal) {
+  if (grant === undefined) return 'The name or the token is wrong.';
+  // Tokens count whole seconds, so one may expire a little sooner than its provider has said.
+  if (Date.now() + 2_000 >= (grant.expiresAtMs ?? Number.POSITIVE_INFINITY))
+    return 'Your login has expired. Log in again to return to this page.';
+  return `The node does not accept the token from ${grant.client.name}. ${refusal?.message}`;
+}
