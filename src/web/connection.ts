@@ -19,16 +19,38 @@ export interface HttpRequest {
   readonly headers?: Readonly<Record<string, string>>;
   readonly body?: string | undefined;
   readonly isWrite?: boolean;
+  /** The function that sends the request; `fetch` by default. */
+  readonly via?: Fetch;
+}
+
+export interface FetchOptions {
+  readonly headers: Headers;
+  readonly body: Uint8Array<ArrayBuffer> | null;
+  readonly signal: AbortSignal;
+}
+
+export type Fetch = (url: string, options: FetchOptions) => Promise<Response>;
+
+/** One result of the option `token`, which all requests share until the node refuses it. */
+interface Login {
+  readonly token: string | undefined;
+  /** Until this time, a refusal may only mean that the node does not know the new token yet. */
+  newUntilMs: number;
 }
 
 const firstPauseMs = 100;
 const longestPauseMs = 5_000;
+/** A node needs a moment to read its access file again, or to fetch an issuer's new key. */
+const newTokenPatienceMs = 5_000;
+/** Timers cannot wait much longer. */
+const retryAfterMsMax = 2 ** 30;
 
 /** Sends requests with the token, and turns every failure into a `DatabaseError` that says whether a write may have happened. */
 export class Connection {
   readonly #url: string;
   readonly #token: ConnectOptions['token'];
-  #currentToken: Promise<string | undefined> | undefined;
+  #login: Promise<Login> | undefined;
+  #refusedToken: string | undefined;
 
   constructor({ url, token }: ConnectOptions) {
     const { href } = new URL(url, (globalThis as { location?: { href: string } }).location?.href);
@@ -41,21 +63,21 @@ export class Connection {
     return typeof this.#token === 'function';
   }
 
-  /** Makes one attempt, and a second one with a new token if the node refuses the first. `read` gets a successful response. */
+  /** Makes one attempt, and more with a new token if the node refuses the first. `read` gets a successful response. */
   async send<R>(request: HttpRequest, signal: AbortSignal, read: (response: Response) => Promise<R>): Promise<R> {
-    const { method, path, body, isWrite } = request;
-    for (let isRenewed = false; ; isRenewed = true) {
-      const source = this.#token;
-      this.#currentToken ??= (async () => (typeof source === 'function' ? source() : source))();
-      const pending = this.#currentToken;
+    const { method, path, body, isWrite, via = fetch } = request;
+    for (let refusals = 0; ; refusals += 1) {
+      this.#login ??= this.#logIn();
+      const pending = this.#login;
       // Calls that fail together share one renewal.
       const forgetToken = () => {
-        if (this.#currentToken === pending) this.#currentToken = undefined;
+        if (this.#login === pending) this.#login = undefined;
       };
       const headers = new Headers(request.headers);
+      let login: Login;
       try {
-        const token = await unlessAborted(pending, signal);
-        if (token) headers.set('Authorization', `Bearer ${token}`);
+        login = await unlessAborted(pending, signal);
+        if (login.token) headers.set('Authorization', `Bearer ${login.token}`);
       } catch (cause) {
         if (signal.aborted) throw this.unavailable(cause);
         forgetToken();
@@ -66,11 +88,16 @@ export class Connection {
       }
       // Bytes get no Content-Type, so that a table of any format takes them.
       const bytes = body === undefined ? null : new TextEncoder().encode(body);
-      const init = { method, headers, body: bytes, signal, cache: 'no-store', redirect: 'error' } as const;
+      // Caches store only responses to GET. With `no-store`, Chromium would also repeat the preflight of every other request.
+      const cache = method === 'GET' ? 'no-store' : 'default';
+      const init = { method, headers, body: bytes, signal, cache, redirect: 'error' } as const;
       let error: DatabaseError;
       try {
-        const response = await fetch(`${this.#url}/rpc${path}`, init);
-        if (response.ok) return await read(response);
+        const response = await via(`${this.#url}/rpc${path}`, init);
+        if (response.ok) {
+          login.newUntilMs = 0;
+          return await read(response);
+        }
         error = await errorOf(response);
       } catch (cause) {
         error = this.unavailable(cause);
@@ -82,9 +109,23 @@ export class Connection {
         throw new DatabaseError({ code: 'write_outcome_unknown', status: error.status, detail }, error);
       }
       if (error.status !== 401 || !this.renewsToken) throw error;
-      forgetToken();
-      if (isRenewed) throw error;
+      if (Date.now() < login.newUntilMs) {
+        // Yet another token would be unknown to the node too.
+        await backOff(refusals, signal);
+        if (signal.aborted) throw error;
+      } else {
+        this.#refusedToken = login.token ?? '';
+        forgetToken();
+        if (refusals > 0) throw error;
+      }
     }
+  }
+
+  async #logIn(): Promise<Login> {
+    const source = this.#token;
+    const token = typeof source === 'function' ? await source() : source;
+    const replacesRefused = token && this.#refusedToken !== undefined && token !== this.#refusedToken;
+    return { token, newUntilMs: replacesRefused ? Date.now() + newTokenPatienceMs : 0 };
   }
 
   unavailable(cause: unknown): DatabaseError {
@@ -103,9 +144,19 @@ async function errorOf(response: Response): Promise<DatabaseError> {
   const { status, headers } = response;
   const text = await response.text();
   const problem = headers.get('Content-Type')?.includes('problem+json') ? (parse(text) as Problem) : undefined;
-  if (problem?.code) return new DatabaseError(problem, problem.code === 'position_unknown' ? response : undefined);
+  // Every 503 of a node asks for a second, although most of them pass much sooner.
+  const retryAfterMs = problem?.code && status === 503 ? undefined : pauseOf(headers.get('Retry-After'));
+  if (problem?.code) {
+    return new DatabaseError({ ...problem, retryAfterMs }, problem.code === 'position_unknown' ? response : undefined);
+  }
   const detail = `Something other than a node responded with ${status}. Check url, and the proxy if there is one.`;
-  return new DatabaseError({ code: 'response_unexpected', status, detail }, response);
+  return new DatabaseError({ code: 'response_unexpected', status, detail, retryAfterMs }, response);
+}
+
+/** Returns the milliseconds that `Retry-After` asks for, as seconds or as a date. */
+function pauseOf(field: string | null): number | undefined {
+  const pauseMs = Number(field) * 1_000 || Date.parse(field!) - Date.now();
+  return pauseMs > 0 ? Math.min(pauseMs, retryAfterMsMax) : undefined;
 }
 
 /** Whether the same request may succeed later. */
@@ -114,8 +165,8 @@ export function isTransient({ code, status }: DatabaseError): boolean {
 }
 
 /** Waits longer after each failure, or until the signal aborts. The time is random, so that clients do not all return at once. */
-export async function backOff(failures: number, signal: AbortSignal): Promise<void> {
-  const pauseMs = Math.min(firstPauseMs * 2 ** failures, longestPauseMs) * (0.5 + Math.random() / 2);
+export async function backOff(failures: number, signal: AbortSignal, atLeastMs = 0): Promise<void> {
+  const pauseMs = atLeastMs + Math.min(firstPauseMs * 2 ** failures, longestPauseMs) * (0.5 + Math.random() / 2);
   let timer: ReturnType<typeof setTimeout> | undefined;
   const paused = new Promise((resolve) => {
     timer = setTimeout(resolve, pauseMs);

@@ -8,6 +8,8 @@ export interface Problem {
   /** The HTTP status, or 0 without a response. */
   readonly status: number;
   readonly detail: string;
+  /** The response has asked for a pause this long before the next attempt. */
+  readonly retryAfterMs?: number | undefined;
 }
 
 /** Every error of the client, except for invalid arguments and a read that its caller has aborted. */
@@ -18,12 +20,14 @@ export class DatabaseError extends Error implements Problem {
   readonly detail: string;
   /** true: the write may take effect, now or later. false: nothing was written. */
   readonly mayBeWritten: boolean;
+  readonly retryAfterMs?: number | undefined;
 
-  constructor({ code, status, detail }: Problem, cause?: unknown) {
+  constructor({ code, status, detail, retryAfterMs }: Problem, cause?: unknown) {
     super(`${code}: ${detail}`, cause === undefined ? {} : { cause });
     this.code = code;
     this.status = status;
     this.detail = detail;
+    this.retryAfterMs = retryAfterMs;
     this.mayBeWritten = code === 'write_outcome_unknown' || code === 'condition_unconfirmed';
   }
 }

@@ -1,6 +1,7 @@
-import { backOff, type Connection, isTransient, withTimeout } from './connection.ts';
+import { backOff, type Connection, type Fetch, isTransient, withTimeout } from './connection.ts';
 import { DatabaseError, type Problem } from './error.ts';
 import { parse } from './json.ts';
+import { socketOrStream } from './socket.ts';
 
 /** `willRetry`: the query goes on, and its next result always comes. Otherwise it has ended. */
 export type LiveErrorListener = (error: DatabaseError, willRetry: boolean) => void;
@@ -23,16 +24,20 @@ interface Line {
 /** A stream that ends sooner counts as a failure, also after results: each new one makes the node send them all again. */
 const steadyMs = 5_000;
 
-/** All live queries of a client. They share one stream, because browsers open only six connections to a node. */
+/** All live queries of a client. They share one stream. */
 export class LiveQueries {
   readonly #connection: Connection;
   readonly #silenceMs: number;
   readonly #subscriptions = new Set<Subscription>();
+  readonly #via: Fetch;
   #running: AbortController | undefined;
+  /** The user has left the page. The browser may keep it for the back button, and would keep its connections too. */
+  #isPageLeft = false;
 
   constructor(connection: Connection, silenceMs: number) {
     this.#connection = connection;
     this.#silenceMs = silenceMs;
+    this.#via = socketOrStream(silenceMs);
   }
 
   /** Returns a function that ends the subscription. */
@@ -49,7 +54,17 @@ export class LiveQueries {
     this.#running?.abort();
     this.#running = new AbortController();
     const { signal } = this.#running;
-    queueMicrotask(() => void this.#run(signal));
+    const page = globalThis as Partial<EventTarget>;
+    const toggle = () => {
+      this.#isPageLeft = !this.#isPageLeft;
+      this.#restart();
+    };
+    if (this.#isPageLeft) {
+      page.addEventListener?.('pageshow', toggle, { signal });
+    } else if (this.#subscriptions.size > 0) {
+      page.addEventListener?.('pagehide', toggle, { signal });
+      queueMicrotask(() => void this.#run(signal));
+    }
   }
 
   async #run(signal: AbortSignal): Promise<void> {
@@ -57,35 +72,45 @@ export class LiveQueries {
     while (!signal.aborted && this.#subscriptions.size > 0) {
       const all = [...this.#subscriptions];
       const startMs = performance.now();
+      let retryAfterMs: number | undefined;
       try {
         await this.#stream(all, signal, (line) => this.#deliver(all[+line.name]!, line));
       } catch (thrown) {
         if (signal.aborted) return;
         const error = thrown as DatabaseError;
+        retryAfterMs = error.retryAfterMs;
         if (this.#isRefusal(error)) await this.#endRefused(all, signal);
         else for (const subscription of all) this.#fail(subscription, error, true);
       }
       if (performance.now() - startMs > steadyMs) failures = 0;
-      await backOff(failures++, signal);
+      await backOff(failures++, signal, retryAfterMs);
     }
   }
 
-  /** Throws when the stream ends. Without `onLine`, it only finds out whether the node accepts the queries. */
+  /**
+   * Throws when the stream ends, unless that may be due to a token that has expired and can be renewed. The next attempt shows whether it was.
+   * Without `onLine`, this only finds out whether the node accepts the queries.
+   */
   #stream(subscriptions: readonly Subscription[], outer: AbortSignal, onLine?: (line: Line) => void): Promise<void> {
     const body = `{"queries":{${subscriptions.map(({ query }, name) => `"${name}":${query}`)}}}`;
     return withTimeout(this.#silenceMs, outer, (signal, restart) =>
-      this.#connection.send({ method: 'POST', path: '/live', body }, signal, async (response) => {
+      this.#connection.send({ method: 'POST', path: '/live', body, via: this.#via }, signal, async (response) => {
         const reader = response.body!.getReader();
         const decoder = new TextDecoder();
+        let hasResults = false;
         try {
           for (let rest = ''; onLine; ) {
             const { done, value } = await reader.read();
+            if (done && hasResults && this.#connection.renewsToken) return;
             if (done || signal.aborted) throw new Error('The stream has ended.');
             restart();
             const lines = decoder.decode(value, { stream: true }).split('\n');
             lines[0] = rest + lines[0];
             rest = lines.pop()!;
-            for (const line of lines) if (line.trim()) onLine(parse(line) as Line);
+            for (const line of lines.filter((each) => each.trim())) {
+              onLine(parse(line) as Line);
+              hasResults = true;
+            }
           }
         } finally {
           await reader.cancel().catch(() => {});

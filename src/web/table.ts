@@ -187,7 +187,7 @@ export class Table<T, R = AnyRelated> {
         if (!(error instanceof DatabaseError) || error.mayBeWritten) throw error;
         if (error.code === 'position_unknown') this.#resetPositions(error.cause as Response);
         else if (!isTransient(error)) throw error;
-        await backOff(failures, signal);
+        await backOff(failures, signal, error.retryAfterMs);
         if (signal.aborted) throw error;
       }
     }

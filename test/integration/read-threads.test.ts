@@ -5,6 +5,7 @@ import { join } from 'node:path';
 import { connect as connectTls } from 'node:tls';
 import { expect } from 'chai';
 import { createClient } from 'redis';
+import { WebSocket } from 'ws';
 import { AccessFile, basic, linesOf, tokenOf } from '../support/access-file.ts';
 import { makeCertificate } from '../support/broker/certificate.ts';
 import { HttpSocket } from '../support/http-socket.ts';
@@ -84,6 +85,21 @@ describe(`a node with reader threads, on ${kafkaName}`, () => {
     for (let i = 0; i < 20; i += 1) expect((await send(socket, 'GET', '/rpc?key=a6', 'counted')).value).to.equal('v');
     socket.destroy();
     expect(await early('http')).to.equal(before);
+  });
+
+  it('passes on a WebSocket for live results', async () => {
+    const socket = await open();
+    const webSocket = new WebSocket(`wss://127.0.0.1:${node.port}/rpc/live`, { rejectUnauthorized: false });
+    let lines = '';
+    webSocket.on('open', () => webSocket.send(`Bearer ${tokenOf('all')}\n{"queries":{"q":{"prefix":"live"}}}`));
+    webSocket.on('message', (line) => {
+      lines += line;
+    });
+    await node.until(async () => lines.includes('"entries":[]'));
+    await send(socket, 'PUT', '/rpc?key=live1', 'all', '{}');
+    await node.until(async () => lines.includes('"key":"live1"'));
+    webSocket.terminate();
+    socket.destroy();
   });
 
   it('responds to a client that has finished sending', async () => {

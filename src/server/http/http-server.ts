@@ -31,6 +31,7 @@ import {
   valueLimit,
 } from './body.ts';
 import { credentialsOf } from './credentials.ts';
+import { asksForLiveSocket, LiveSocket } from './live-socket.ts';
 import { mcpBodyLimit } from './mcp.ts';
 import { openApi } from './openapi.ts';
 import type { ApiContext, Call, NodeIdentity, Operation, OwnFacts } from './operation.ts';
@@ -395,6 +396,10 @@ export class HttpServer implements Service {
     if (this.#guard.admit(request, response) === 'preflight') {
       return this.#api.responses.send(request, response, 204, '', undefined);
     }
+    if (asksForLiveSocket(path, request)) {
+      const respond = () => this.#respond({ url, path }, route, request, response);
+      return LiveSocket.accept(request, response, this.#api).then(respond);
+    }
     const { access, tables } = this.#options;
     if (access === undefined) return this.#dispatch({ url, path }, route, tables, request, response);
     const need = this.#isPrivate(path) ? 'login' : (operationOf(route, request.method)?.needs ?? 'login');
@@ -443,7 +448,7 @@ export class HttpServer implements Service {
     const isPage = typeof operation.returns !== 'string';
     if (operation.body === undefined && (isPage || !mayHaveBody(request))) return operation.handle(call);
     const limit = operation.body === undefined ? noBody(request.method) : this.#bodyLimits[operation.body];
-    return readBody(request, limit).then((body) =>
+    return readBody(request, limit).then((body = LiveSocket.of(request)?.body) =>
       operation.handle({ api, table, tables, values, body, request, response }),
     );
   }
@@ -472,6 +477,11 @@ export class HttpServer implements Service {
       known === undefined
         ? problemOf('internal', 'See the log of the node.')
         : tableProblem(known, request, this.#tableOf.get(request));
+    const socket = LiveSocket.of(request);
+    if (socket !== undefined) {
+      socket.refuse({ status, fields: fields + moreFields, body });
+      return;
+    }
     // A script, such as the console's, asks the user itself.
     const isScript = /^(cors|same-origin)$/.test(String(request.headers['sec-fetch-mode']));
     const login = status === 401 && !isScript ? basicChallenge : '';

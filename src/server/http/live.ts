@@ -6,20 +6,12 @@ import { paced } from '../../runtime/turns.ts';
 import type { LiveOutcome, Subscription, TableApi } from '../../table/api/table-api.ts';
 import type { Consistency } from '../../table/table.ts';
 import { invalid, memberTexts, text } from './json-members.ts';
+import { LiveSocket } from './live-socket.ts';
 import type { Call } from './operation.ts';
 import { problemOf } from './problem.ts';
 import { objectInBody, pageOptions, queryMembers, responseOf, textsOf } from './query.ts';
 import { consistencyOf } from './read.ts';
-import {
-  abortWhenClientLeaves,
-  acceptsEvents,
-  type Chunk,
-  chunkOf,
-  endStream,
-  openStream,
-  send,
-  sendText,
-} from './streams.ts';
+import { abortWhenClientLeaves, acceptsEvents, type Chunk, chunkOf, endStream, openStream, send } from './streams.ts';
 
 interface LiveValues {
   readonly table: string | undefined;
@@ -80,6 +72,8 @@ export async function streamResults(call: Call<LiveValues>): Promise<void> {
 class ResultStream {
   readonly ending = new AbortController();
   readonly #call: Call<LiveValues>;
+  /** The lines go into the response if there is no socket. */
+  readonly #socket: LiveSocket | undefined;
   readonly #format: typeof lines;
   readonly #feeds: Feed[] = [];
   /** The feeds that may have news, the one that has waited longest first. */
@@ -89,7 +83,8 @@ class ResultStream {
 
   constructor(call: Call<LiveValues>) {
     this.#call = call;
-    this.#format = acceptsEvents(call.request) ? serverSentEvents : lines;
+    this.#socket = LiveSocket.of(call.request);
+    this.#format = this.#socket === undefined && acceptsEvents(call.request) ? serverSentEvents : lines;
   }
 
   async subscribe(): Promise<void> {
@@ -120,12 +115,15 @@ class ResultStream {
   async run(): Promise<void> {
     const { response } = this.#call;
     const { signal } = this.ending;
-    openStream(this.#call, this.#format.contentType);
+    // On a socket, an empty line says that the queries are accepted.
+    if (this.#socket === undefined) openStream(this.#call, this.#format.contentType);
+    else this.#write(this.#format.heartbeat);
     this.#isOpen = true;
     (response.socket ?? response).on('drain', () => this.#flush());
     this.#beat();
     if (!signal.aborted) await once(signal, 'abort');
-    endStream(response);
+    if (this.#socket === undefined) endStream(response);
+    else this.#socket.end();
   }
 
   close(): void {
@@ -139,7 +137,7 @@ class ResultStream {
     for (const feed of this.#feeds) this.#due.add(feed);
     this.#flush();
     this.#cancelHeartbeat = this.#call.api.clock.after(heartbeatEveryMs, () => {
-      if (this.#mayWrite) sendText(this.#call.response, this.#format.heartbeat);
+      if (this.#mayWrite) this.#write(this.#format.heartbeat);
       this.#beat();
     });
   }
@@ -166,7 +164,6 @@ class ResultStream {
   }
 
   #send({ head, table }: Feed, outcome: LiveOutcome): void {
-    const { response } = this.#call;
     const tail = `}${this.#format.end}`;
     let encoded = encodings.get(outcome);
     if (encoded === undefined) {
@@ -177,13 +174,19 @@ class ResultStream {
     if (member.bare.length <= copiedBytesMax) {
       if (encoded.last?.head !== head)
         encoded.last = { head, line: chunkOf(Buffer.concat([Buffer.from(head), member.bare, Buffer.from(tail)])) };
-      send(response, encoded.last.line);
+      this.#write(encoded.last.line);
       return;
     }
+    this.#write(head, member, tail);
+  }
+
+  /** Sends the parts of one line. */
+  #write(...parts: (Chunk | string)[]): void {
+    const { response } = this.#call;
+    const chunks = parts.map((part) => (typeof part === 'string' ? chunkOf(Buffer.from(part)) : part));
     response.socket?.cork();
-    sendText(response, head);
-    send(response, member);
-    sendText(response, tail);
+    if (this.#socket === undefined) for (const chunk of chunks) send(response, chunk);
+    else this.#socket.send(chunks);
     response.socket?.uncork();
   }
 }

@@ -272,6 +272,86 @@ describe('the web client with a scripted server', () => {
     expect(pauses).to.deep.equal([75, 150, 300, 75]);
   });
 
+  const tokensSeen = () => seen.map(({ request }) => request.headers.authorization?.replace('Bearer ', ''));
+
+  it('keeps a new token until the node knows it, also for calls that begin meanwhile', async () => {
+    let made = 0;
+    const table = connect({ url, token: () => `t${++made}` }).table();
+    const [refused, empty] = [problem('login_required'), json({ entries: [] })];
+    replies = [refused, refused, refused, empty, empty];
+    const first = table.query({});
+    await until(() => seen.length >= 2);
+    await Promise.all([first, table.query({})]);
+    // A token that has worked is not new any more.
+    replies = [refused, empty];
+    await table.query({});
+    expect(tokensSeen()).to.deep.equal(['t1', 't2', 't2', 't2', 't2', 't2', 't3']);
+  });
+
+  it('reports a new token that stays refused, and asks for another at the next call', async () => {
+    let [made, nowMs] = [0, 0];
+    mock.method(Date, 'now', () => nowMs);
+    const refusedLater: Reply = (response) => {
+      nowMs += 3_000;
+      problem('login_required')(response);
+    };
+    replies = [refusedLater, refusedLater, refusedLater, json({ entries: [] })];
+    const table = connect({ url, token: () => `t${++made}` }).table();
+    expect(await failureOf(table.query({}))).to.include({ code: 'login_required' });
+    await table.query({});
+    expect(tokensSeen()).to.deep.equal(['t1', 't2', 't2', 't3']);
+  });
+
+  it('goes on with a new token when a stream ends, and reports no error', async () => {
+    let made = 0;
+    replies = [
+      (response) => response.end(line(0, 1)),
+      problem('login_required'),
+      (response) => response.write(line(0, 1) + line(0, 2)),
+    ];
+    const heard = listen(connect({ url, token: () => `t${++made}` }), 'a');
+    await until(() => heard.includes(2));
+    expect(heard).to.deep.equal([1, 2]);
+    expect(tokensSeen()).to.deep.equal(['t1', 't1', 't2']);
+  });
+
+  it('reports a stream that ends without a result, although it can renew its token', async () => {
+    replies = [(response) => response.end('\n')];
+    const heard = listen(connect({ url, token: () => 't' }), 'a');
+    await until(() => heard.length === 1);
+    expect(heard).to.deep.equal(['unavailable true']);
+  });
+
+  it("pauses as long as Retry-After asks, except after the node's own 503", async () => {
+    const pauses: number[] = [];
+    const realTimeout = setTimeout;
+    mock.method(Math, 'random', () => 0.5);
+    mock.method(Date, 'now', () => 0);
+    mock.method(globalThis, 'setTimeout', (callback: () => void, ms: number) => {
+      const isPause = ms % 1_000 === 75;
+      if (isPause) pauses.push(ms);
+      return realTimeout(callback, isPause ? 0 : ms);
+    });
+    const busy =
+      (status: number, pause: string): Reply =>
+      (response) =>
+        response.writeHead(status, { 'Retry-After': pause }).end();
+    const db = connect({ url });
+    const refusals = [
+      busy(429, '7'),
+      busy(503, new Date(9_000).toUTCString()),
+      problem('owner_changed', { 'Retry-After': '1' }),
+    ];
+    for (const refusal of refusals) {
+      replies = [refusal, json({ entries: [] })];
+      await db.table().query({});
+    }
+    replies = [busy(429, '3'), (response) => response.write(line(0, 1))];
+    const heard = listen(db, 'a');
+    await until(() => heard.includes(1));
+    expect(pauses).to.deep.equal([7_075, 9_075, 75, 3_075]);
+  });
+
   it('ends live queries whose fixed token is refused', async () => {
     replies = [problem('login_required'), problem('login_required')];
     const heard = listen(connect({ url, token: 'revoked' }), 'a');

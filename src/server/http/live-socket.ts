@@ -1,0 +1,145 @@
+import type { IncomingMessage, ServerResponse } from 'node:http';
+import type { WebSocket } from 'ws';
+import { BitacoraError } from '../../runtime/errors.ts';
+import { packageOnDemand } from '../../runtime/on-demand.ts';
+import { BodyTooLargeError, mayHaveBody } from './body.ts';
+import type { ApiContext } from './operation.ts';
+import type { Problem } from './problem.ts';
+import { queryBodyLimit } from './query.ts';
+import type { Chunk } from './streams.ts';
+
+const loadWs = packageOnDemand<typeof import('ws')>('ws');
+const firstMessageWithinMs = 10_000;
+/** The first message has this much room for its login, besides the body. */
+const loginBytesMax = 32 * 1024;
+const socketOptions = {
+  noServer: true,
+  clientTracking: false,
+  maxPayload: loginBytesMax + queryBodyLimit.bytesMax,
+  // A client that sends many frames at once must leave turns for others.
+  allowSynchronousEvents: false,
+  autoPong: false,
+  // A client that does not confirm the end must not delay the node's shutdown.
+  closeTimeout: 1_000,
+};
+const normalClosure = 1000;
+const policyViolation = 1008;
+
+const sockets = new WeakMap<IncomingMessage, LiveSocket>();
+
+export function asksForLiveSocket(path: string, request: IncomingMessage): boolean {
+  const { method, headers } = request;
+  return (
+    path === '/rpc/live' && method === 'GET' && /^websocket$/i.test(headers.upgrade ?? '') && !mayHaveBody(request)
+  );
+}
+
+/**
+ * A WebSocket that carries one `POST /rpc/live` and its response. Browsers do not count it among their six connections to a host.
+ *
+ * The server has no listener for `upgrade`, because node:http would then hand over every request that offers one, such as Java's `h2c`.
+ * Instead, the handshake is an ordinary request whose response never finishes. So its connection is counted, checked for stalls and closed
+ * like that of any stream.
+ */
+export class LiveSocket {
+  readonly #webSocket: WebSocket;
+  readonly #response: ServerResponse;
+  /** The body that the first message had. */
+  body: Buffer | undefined;
+
+  private constructor(webSocket: WebSocket, response: ServerResponse) {
+    this.#webSocket = webSocket;
+    this.#response = response;
+    // After an invalid frame, ws closes the socket by itself.
+    webSocket.on('error', () => {});
+    webSocket.on('ping', (data) => {
+      if (!response.req.socket.writableNeedDrain) webSocket.pong(data);
+    });
+  }
+
+  /** Returns undefined if the request is plain HTTP. */
+  static of(request: IncomingMessage): LiveSocket | undefined {
+    return sockets.get(request);
+  }
+
+  /** Completes the handshake, waits for the first message, and turns `request` into the POST that the message stands for. */
+  static async accept(request: IncomingMessage, response: ServerResponse, api: ApiContext): Promise<void> {
+    const shutdown = new AbortController();
+    api.watchers.add(shutdown);
+    try {
+      const socket = new LiveSocket(takeOver(request), response);
+      sockets.set(request, socket);
+      const message = await socket.#firstMessage(api, shutdown.signal);
+      socket.#becomePost(request, message);
+    } finally {
+      api.watchers.remove(shutdown);
+    }
+  }
+
+  /** Sends the parts as one message, without copying them. */
+  send(parts: readonly Chunk[]): void {
+    for (const [i, { bare }] of parts.entries())
+      this.#webSocket.send(bare, { binary: false, fin: i === parts.length - 1 });
+  }
+
+  refuse({ status, fields, body }: Problem): void {
+    this.#response.statusCode = status;
+    const retryAfter = /^Retry-After: (\d+)/m.exec(fields)?.[1];
+    this.#webSocket.send(JSON.stringify({ ...JSON.parse(body), retryAfter: retryAfter && Number(retryAfter) }));
+    this.end();
+  }
+
+  end(): void {
+    this.#webSocket.close(normalClosure);
+  }
+
+  #firstMessage({ clock }: ApiContext, shutdown: AbortSignal): Promise<Buffer> {
+    const webSocket = this.#webSocket;
+    let cancelTimer: () => void;
+    return new Promise<Buffer>((resolve, reject) => {
+      const late = `Send the login and the queries within ${firstMessageWithinMs} ms after the handshake.`;
+      cancelTimer = clock.after(firstMessageWithinMs, () => reject(new BitacoraError('request_timeout', late)));
+      shutdown.onabort = () =>
+        reject(new BitacoraError('shutting_down', 'This node is shutting down. Use another node.'));
+      webSocket.once('close', () =>
+        reject(new BitacoraError('request_malformed', 'The socket closed before its first message.')),
+      );
+      webSocket.once('message', (message: Buffer) => {
+        webSocket.once('message', () => webSocket.close(policyViolation, 'Open another socket for other queries.'));
+        resolve(message);
+      });
+    }).finally(() => cancelTimer());
+  }
+
+  #becomePost(request: IncomingMessage, message: Buffer): void {
+    const lineEnd = message.subarray(0, loginBytesMax).indexOf('\n');
+    if (lineEnd < 0) {
+      const detail = `Begin the message with a line of less than ${loginBytesMax} bytes: "Bearer TOKEN", or an empty one. The body follows it.`;
+      throw new BitacoraError('request_malformed', detail);
+    }
+    this.body = message.subarray(lineEnd + 1);
+    if (this.body.length > queryBodyLimit.bytesMax) throw new BodyTooLargeError(queryBodyLimit);
+    // Browsers add a saved password or a certificate to every handshake. CORS denies those to pages of other origins, and so does this.
+    const isOtherOrigin = this.#response.hasHeader('Access-Control-Allow-Origin');
+    if (lineEnd > 0 || isOtherOrigin) request.headers.authorization = message.toString('utf8', 0, lineEnd);
+    request.method = 'POST';
+  }
+}
+
+/** Answers the handshake, and takes the connection's bytes away from node:http. Throws `request_malformed`. */
+function takeOver(request: IncomingMessage): WebSocket {
+  const { socket } = request;
+  const parsers = socket.listeners('data') as (() => void)[];
+  let webSocket: WebSocket | undefined;
+  let reason = 'The connection has closed';
+  const server = new (loadWs().WebSocketServer)(socketOptions).on('wsClientError', ({ message }) => {
+    reason = message;
+  });
+  server.handleUpgrade(request, socket, Buffer.alloc(0), (accepted) => {
+    webSocket = accepted;
+  });
+  if (webSocket === undefined)
+    throw new BitacoraError('request_malformed', `This is no valid WebSocket handshake. ${reason}.`);
+  for (const parse of parsers) socket.off('data', parse);
+  return webSocket;
+}

@@ -1,0 +1,139 @@
+import { once } from 'node:events';
+import { mock } from 'node:test';
+import { expect } from 'chai';
+import { type ClientOptions, WebSocket } from 'ws';
+import { AccessFile, basic, tokenOf } from '../../../support/access-file.ts';
+import { type NodeOptions, startReadyNode, type TestNode } from '../../../support/http-node.ts';
+import { LiveStream } from '../../../support/live-stream.ts';
+import { until } from '../../../support/until.ts';
+
+const all = '{"queries":{"all":{}}}';
+const site = 'https://app.example.com';
+
+describe('live results over a WebSocket', () => {
+  let node: TestNode;
+  let access: AccessFile | undefined;
+
+  afterEach(async () => {
+    mock.restoreAll();
+    await node.stop();
+    access?.remove();
+    access = undefined;
+    expect(node.complaints.filter((each) => each.includes('a request failed'))).to.deep.equal([]);
+  });
+
+  async function start(options: NodeOptions = {}): Promise<void> {
+    node = await startReadyNode({ valueBytesMax: 2 ** 20, allowedOrigins: [site], ...options });
+  }
+
+  /** `closed` resolves with the code of the closure. */
+  async function open(first?: string, options?: ClientOptions) {
+    const socket = new WebSocket(`ws://127.0.0.1:${node.port}/rpc/live`, options);
+    const messages: string[] = [];
+    socket.on('message', (message, isBinary) => messages.push(isBinary ? 'binary' : String(message)));
+    const closed = new Promise<number>((resolve) => socket.on('close', resolve));
+    await once(socket, 'open');
+    if (first !== undefined) socket.send(first);
+    return { socket, messages, closed };
+  }
+
+  /** Returns `accepted`, or the code of the refusal. */
+  async function answerTo(first: string, options?: ClientOptions): Promise<string> {
+    const { messages } = await open(first, options);
+    const answer = await until(() => messages[0]);
+    return answer === '\n' ? 'accepted' : JSON.parse(answer).code;
+  }
+
+  const put = (key: string, value: object) =>
+    fetch(`http://127.0.0.1:${node.port}/rpc?key=${key}`, { method: 'PUT', body: JSON.stringify(value) });
+  const watchers = async () =>
+    /^bitacora_watchers (\d+)/m.exec(await (await fetch(`http://127.0.0.1:${node.port}/metrics`)).text())![1];
+
+  it('sends the lines of the stream, short or long, each as one message', async () => {
+    await start();
+    const { messages, socket } = await open(`\n${all}`, { headers: { Accept: 'text/event-stream' } });
+    const stream = await LiveStream.open(node.port, { all: {} });
+    const lines = () => messages.filter((message) => message !== '\n');
+    await until(() => lines().length === 1);
+    await put('a', { text: 'ü'.repeat(50_000) });
+    await until(() => lines().length === 2 && stream.events.length === 2);
+    expect(lines()).to.deep.equal(stream.lines.filter(Boolean).map((line) => `${line}\n`));
+    stream.close();
+    socket.close();
+    await until(async () => (await watchers()) === '0');
+  });
+
+  it('logs in by the first line, and by the handshake only for pages of its own origin', async () => {
+    access = new AccessFile({ reader: ['read'], writer: ['write'] });
+    await start({ accessFile: access.path });
+    const headers = basic('reader');
+    expect([
+      await answerTo(`Bearer ${tokenOf('reader')}\n${all}`, { origin: site }),
+      await answerTo(`Bearer ${tokenOf('writer')}\n${all}`, { headers }),
+      await answerTo(`Bearer wrong\n${all}`),
+      await answerTo(`\n${all}`),
+      await answerTo(`\n${all}`, { headers, origin: `http://127.0.0.1:${node.port}` }),
+      await answerTo(`\n${all}`, { headers, origin: site }),
+    ]).to.deep.equal(['accepted', 'access_denied', 'login_required', 'login_required', 'accepted', 'login_required']);
+  });
+
+  it('refuses the handshake of another site, for another host name, or with a wrong version', async () => {
+    await start({ anyHost: false });
+    const failure = (options: ClientOptions) => open(undefined, options).catch(({ message }: Error) => message);
+    expect(await failure({ origin: 'https://stranger.test' })).to.include('403');
+    expect(await failure({ headers: { Host: 'stranger.test' } })).to.include('403');
+    expect(await failure({ finishRequest: (sent) => sent.setHeader('Sec-WebSocket-Version', '1').end() })).to.include(
+      '400',
+    );
+  });
+
+  it('refuses messages that are wrong, too large or too many', async () => {
+    await start();
+    expect(await answerTo(all)).to.equal('request_malformed');
+    expect(await answerTo('\n{"queries":{}}')).to.equal('parameter_invalid');
+    expect(await answerTo(`\n${all.padEnd(256 * 1024)}`)).to.equal('accepted');
+    expect(await answerTo(`\n${all.padEnd(256 * 1024 + 1)}`)).to.equal('body_too_large');
+    expect(await (await open(' '.repeat(300 * 1024))).closed).to.equal(1009);
+    const { socket, closed } = await open(`\n${all}`);
+    socket.send(`\n${all}`);
+    expect(await closed).to.equal(1008);
+    await until(async () => (await watchers()) === '1');
+  });
+
+  it('closes a socket whose first message does not come', async () => {
+    await start();
+    const after = node.clock.after.bind(node.clock);
+    mock.method(node.clock, 'after', (ms: number, callback: () => void) => after(ms === 10_000 ? 0 : ms, callback));
+    const { messages, closed } = await open();
+    await closed;
+    expect(JSON.parse(messages[0]!)).to.include({ code: 'request_timeout' });
+  });
+
+  it('sends a client that does not read only the latest result', async () => {
+    await start();
+    const { socket, messages } = await open(`\n${all}`);
+    const reader = await LiveStream.open(node.port, { all: {} });
+    await until(() => messages.length === 2);
+    socket.pause();
+    const writes = 16;
+    for (let n = 1; n <= writes; n += 1) {
+      await put('a', { n, text: 'x'.repeat(1_000_000) });
+      await until(() => reader.events.length > n);
+    }
+    socket.resume();
+    await until(() => messages.some((message) => message.includes(`"n":${writes},`)));
+    expect(messages.length).to.be.below(writes);
+    reader.close();
+  });
+
+  it('answers pings, and ends all sockets when the node drains', async () => {
+    await start();
+    const [live, waiting] = [await open(`\n${all}`), await open()];
+    await until(() => live.messages.length === 2);
+    live.socket.ping();
+    await once(live.socket, 'pong');
+    await node.http.drain();
+    expect([await live.closed, await waiting.closed]).to.deep.equal([1000, 1000]);
+    expect(JSON.parse(waiting.messages[0]!)).to.include({ code: 'shutting_down', retryAfter: 1 });
+  });
+});

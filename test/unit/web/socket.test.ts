@@ -1,0 +1,142 @@
+import { once } from 'node:events';
+import { createServer, type Server } from 'node:http';
+import type { AddressInfo } from 'node:net';
+import type { Duplex } from 'node:stream';
+import { expect } from 'chai';
+import { WebSocket, WebSocketServer } from 'ws';
+import { type ConnectOptions, connect } from '../../../src/web/web.ts';
+import { until } from '../../support/until.ts';
+
+const line = (count: number) => `${JSON.stringify({ name: '0', result: { entries: [], count } })}\n`;
+const refusal = (status: number, code: string, retryAfter?: number) => JSON.stringify({ status, code, retryAfter });
+
+/** Unlike the class of ws, a browser's class does not throw an error that has no listener. */
+class BrowserSocket extends WebSocket {
+  constructor(url: string) {
+    super(url);
+    this.on('error', () => {});
+  }
+}
+
+describe('the web client in a page, with a scripted server', () => {
+  const page = new EventTarget();
+  const pageGlobals = {
+    location: { href: 'http://127.0.0.1/' },
+    WebSocket: BrowserSocket,
+    addEventListener: page.addEventListener.bind(page),
+  };
+  const originals = Object.keys(pageGlobals).map(
+    (name) => [name, Object.getOwnPropertyDescriptor(globalThis, name)] as const,
+  );
+  let server: Server;
+  let sockets: WebSocketServer;
+  /** Each socket gets the next of these lists of messages. `close` ends it. */
+  let scripts: string[][];
+  /** This takes the place of the handshake while it is set. */
+  let obstacle: ((connection: Duplex) => void) | undefined;
+  /** The server notes each handshake that it obstructs, each socket's login, and each stream. */
+  let seen: string[];
+  let heard: unknown[];
+  let stop: () => void;
+
+  beforeEach(async () => {
+    [scripts, obstacle, seen, heard] = [[], undefined, [], []];
+    sockets = new WebSocketServer({ noServer: true });
+    server = createServer((_request, response) => response.write(line(seen.push('stream') * 100)));
+    server.on('upgrade', (request, connection, head) => {
+      if (obstacle !== undefined) {
+        seen.push('handshake');
+        obstacle(connection.on('error', () => {}));
+        return;
+      }
+      sockets.handleUpgrade(request, connection, head, (socket) => {
+        socket.once('message', (message) => {
+          seen.push(`socket ${String(message).split('\n')[0]}`.trim());
+          for (const each of scripts.shift() ?? []) {
+            if (each === 'close') socket.close(1000);
+            else socket.send(each);
+          }
+        });
+      });
+    });
+    await once(server.listen(0, '127.0.0.1'), 'listening');
+    Object.assign(globalThis, pageGlobals);
+  });
+  afterEach(() => {
+    stop();
+    server.close().closeAllConnections();
+    for (const [name, original] of originals) {
+      if (original === undefined) Reflect.deleteProperty(globalThis, name);
+      else Object.defineProperty(globalThis, name, original);
+    }
+  });
+
+  /** Starts a live count, and returns its table. */
+  function listen(options: Partial<ConnectOptions> = {}) {
+    const table = connect({ url: `http://127.0.0.1:${(server.address() as AddressInfo).port}`, ...options }).table();
+    stop = table.live(
+      { count: true },
+      ({ count }) => heard.push(count),
+      ({ code, retryAfterMs }, willRetry) => heard.push([code, willRetry, retryAfterMs]),
+    );
+    return table;
+  }
+
+  it('goes on with a new token when a socket ends, and reports no error', async () => {
+    scripts = [['\n', line(1), 'close'], [refusal(401, 'login_required')], ['\n', line(1), line(2)]];
+    let made = 0;
+    listen({ token: () => `t${++made}` });
+    await until(() => heard.includes(2));
+    expect(heard).to.deep.equal([1, 2]);
+    expect(seen).to.deep.equal(['socket Bearer t1', 'socket Bearer t1', 'socket Bearer t2']);
+  });
+
+  it('reports a refusal with the pause that it asks for', async () => {
+    scripts = [[refusal(429, 'too_many_requests', 60)]];
+    listen();
+    await until(() => heard.length === 1);
+    expect(heard).to.deep.equal([['too_many_requests', true, 60_000]]);
+  });
+
+  const failures: Record<string, () => unknown> = {
+    'an older node refuses the handshake': () => (obstacle = (connection) => connection.end('HTTP/1.1 405 No\r\n\r\n')),
+    'another server answers': () => scripts.push(['{"type":"connected"}']),
+    'only a proxy knows the login': () => scripts.push([refusal(401, 'login_required')]),
+    'the browser forbids sockets': () => Object.assign(globalThis, { WebSocket: () => {} }),
+  };
+  for (const [name, prepare] of Object.entries(failures)) {
+    it(`falls back to a stream, and stays with it, if ${name}`, async () => {
+      prepare();
+      const table = listen();
+      await until(() => heard.length === 1);
+      const before = seen.length;
+      table.live({}, () => {})();
+      await until(() => heard.length === 2);
+      expect(heard).to.deep.equal([before * 100, before * 100 + 100]);
+      expect(seen.slice(before - 1)).to.deep.equal(['stream', 'stream']);
+    });
+  }
+
+  it('falls back to a stream if the handshake gets no answer', async () => {
+    obstacle = (connection) => connection.resume().on('end', () => connection.destroy());
+    listen({ silenceMs: 1_000 });
+    await until(() => heard.some((each) => typeof each === 'number'));
+    expect(seen).to.include('stream');
+  });
+
+  it('closes its socket while the page is left, and sends only what has changed after the return', async () => {
+    scripts = [
+      ['\n', line(1)],
+      ['\n', line(1), line(2)],
+    ];
+    const table = listen();
+    await until(() => heard.length === 1);
+    page.dispatchEvent(new Event('pagehide'));
+    table.live({}, () => {})();
+    await until(() => sockets.clients.size === 0);
+    expect(seen).to.have.length(1);
+    page.dispatchEvent(new Event('pageshow'));
+    await until(() => heard.includes(2));
+    expect(heard).to.deep.equal([1, 2]);
+  });
+});
