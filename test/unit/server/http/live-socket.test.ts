@@ -4,6 +4,7 @@ import { expect } from 'chai';
 import { type ClientOptions, WebSocket } from 'ws';
 import { AccessFile, basic, tokenOf } from '../../../support/access-file.ts';
 import { type NodeOptions, startReadyNode, type TestNode } from '../../../support/http-node.ts';
+import { TestIssuer } from '../../../support/issuer.ts';
 import { LiveStream } from '../../../support/live-stream.ts';
 import { until } from '../../../support/until.ts';
 
@@ -75,6 +76,25 @@ describe('live results over a WebSocket', () => {
       await answerTo(`\n${all}`, { headers, origin: `http://127.0.0.1:${node.port}` }),
       await answerTo(`\n${all}`, { headers, origin: site }),
     ]).to.deep.equal(['accepted', 'access_denied', 'login_required', 'login_required', 'accepted', 'login_required']);
+  });
+
+  it('ends a socket when its JWT expires', async () => {
+    const issuer = await TestIssuer.start();
+    try {
+      access = new AccessFile({});
+      access.write('users jwt:acme/sub read\n');
+      await start({ accessFile: access.path, issuers: [issuer.settings()] });
+      issuer.nowMs = () => node.clock.nowMs();
+      const first = `Bearer ${issuer.token({ exp: node.clock.wallMs / 1_000 + 1 })}\n${all}`;
+      const { messages, closed } = await open(first);
+      await until(() => messages.length > 0);
+      expect(messages[0]).to.equal('\n');
+      node.clock.wallMs += 1_000;
+      expect(await closed).to.equal(1000);
+      expect(await answerTo(first)).to.equal('login_required');
+    } finally {
+      await issuer.stop();
+    }
   });
 
   it('refuses the handshake of another site, for another host name, or with a wrong version', async () => {
