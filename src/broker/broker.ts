@@ -38,9 +38,12 @@ export interface BrokerParts {
 export class Broker {
   /** The advertised addresses, in the order of the options. */
   readonly listeners: readonly Listener[];
+  /** It is undefined without an access file. */
+  readonly logins: BrokerAccess['logins'];
   readonly #stop: () => Promise<void>;
 
-  private constructor(listeners: readonly Listener[], stop: () => Promise<void>) {
+  private constructor(listeners: readonly Listener[], { logins }: BrokerAccess, stop: () => Promise<void>) {
+    this.logins = logins;
     this.listeners = listeners;
     this.#stop = stop;
   }
@@ -84,6 +87,7 @@ export class Broker {
 
       const access = new BrokerAccess({
         path: options.accessFile,
+        issuers: options.issuers,
         folder,
         topicsInUse: {
           byGroup: (groupId) => groups.topicsOf(groupId),
@@ -118,7 +122,7 @@ export class Broker {
       maintenance.start();
       undo.push(async () => maintenance.stop());
       registerMetrics(metrics, { topics, server, faults, maintenance, groups });
-      return new Broker(listeners, stop);
+      return new Broker(listeners, access, stop);
     } catch (error) {
       await stop();
       throw error;

@@ -4,6 +4,7 @@ import { Backoff, type Clock, pause } from '../runtime/clock.ts';
 import { FatalError } from '../runtime/errors.ts';
 import type { Service } from '../runtime/lifecycle.ts';
 import { type Logger, type LogLevel, logWriter } from '../runtime/logger.ts';
+import type { IssuerSettings } from '../runtime/logins/settings.ts';
 import { packageFile } from '../runtime/package-file.ts';
 import { newLockToken } from './folder-lock.ts';
 import type { BrokerOptions } from './options.ts';
@@ -21,6 +22,7 @@ export interface WorkerData extends WorkerInput {
 
 export type ToWorker =
   | { readonly kind: 'start'; readonly data: WorkerData }
+  | { readonly kind: 'issuers'; readonly issuers: readonly IssuerSettings[] }
   | { readonly kind: 'stop' }
   | { readonly kind: 'metrics'; readonly id: number };
 
@@ -93,6 +95,7 @@ export class HostedBroker implements Service {
   /** By the name of a partition's folder. */
   readonly #damages = new Map<string, string>();
   readonly #lockToken = newLockToken();
+  #input: WorkerInput;
   #nextScrape = 0;
   /** Set before the broker has started. */
   #worker: Worker | undefined;
@@ -100,6 +103,13 @@ export class HostedBroker implements Service {
 
   constructor(options: HostedBrokerOptions) {
     this.#options = options;
+    this.#input = options.input;
+  }
+
+  /** A thread that starts later gets these issuers too. */
+  changeIssuers(issuers: readonly IssuerSettings[]): void {
+    this.#input = { ...this.#input, options: { ...this.#input.options, issuers } };
+    this.#send({ kind: 'issuers', issuers });
   }
 
   /** Rejects with a `BrokerTakenError` or another `FatalError`. */
@@ -149,7 +159,7 @@ export class HostedBroker implements Service {
     return new Promise((resolve, reject) => {
       const worker = takeThread();
       this.#worker = worker;
-      this.#send({ kind: 'start', data: { ...this.#options.input, lockToken: this.#lockToken } });
+      this.#send({ kind: 'start', data: { ...this.#input, lockToken: this.#lockToken } });
       const log = logWriter(this.#options.input);
       worker.on('message', (message: FromWorker) => {
         if (message.kind === 'log') return log(message.json);

@@ -1,4 +1,5 @@
 import { logLevels } from '../runtime/logger.ts';
+import type { IssuerSettings } from '../runtime/logins/settings.ts';
 import {
   advertisedList,
   boolean,
@@ -23,6 +24,8 @@ export interface BrokerOptions {
   readonly acceptsDataLoss?: boolean;
   /** The file with names, tokens and rights (ACCESS_FILE). Without it, every client may do everything. */
   readonly accessFile: string | undefined;
+  /** The issuers of JWTs at the start. */
+  readonly issuers?: readonly IssuerSettings[] | undefined;
   readonly connectionsMax: number;
   /** If this is undefined, the limit is `requestBytesPreset`, or more if a topic allows larger messages. */
   readonly requestBytesMax: number | undefined;

@@ -42,6 +42,8 @@ async function start({ options, logLevel, lockToken }: WorkerData): Promise<Brok
 
 port.on('message', (message: ToWorker) => {
   if (message.kind === 'start') broker = start(message.data);
+  // The node has just read the same files of keys. If one fails here, the thread ends and is started again.
+  else if (message.kind === 'issuers') void broker.then((started) => started?.logins?.changeIssuers(message.issuers));
   else if (message.kind === 'metrics') {
     metrics.text().then(
       (text) => tell({ kind: 'metrics', id: message.id, text }),

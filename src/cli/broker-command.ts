@@ -7,6 +7,8 @@ import { createLogger } from '../runtime/logger.ts';
 import { listen } from '../runtime/port.ts';
 import { limitStopping } from '../runtime/process-end.ts';
 import { packageVersion } from '../runtime/version.ts';
+import { issuersOf } from '../server/config-file.ts';
+import { watchIssuers } from '../server/config-watch.ts';
 import { command } from './command.ts';
 import { metricsServer } from './metrics-server.ts';
 
@@ -16,8 +18,8 @@ export const brokerCommand = command({
   flags: brokerOptions,
   isServer: true,
   examples: ['bitacora broker --port 9092 --data-dir ./data'],
-  async run({ flags }, { interrupted }) {
-    const options = brokerOptionsOf(flags);
+  async run({ flags, file }, { interrupted }) {
+    const options = { ...brokerOptionsOf(flags), issuers: issuersOf(file, flags.accessFile) };
     const logger = createLogger(flags.logLevel, { terminal: process.stdout.isTTY });
     const [{ Broker }, { Metrics }] = await Promise.all([
       import('../broker/broker.ts'),
@@ -26,6 +28,8 @@ export const brokerCommand = command({
     const metrics = new Metrics();
     const broker = await Broker.start(options, { clock: systemClock, logger, metrics });
     const server = metricsServer(metrics);
+    const { logins } = broker;
+    if (file && logins) watchIssuers(file, systemClock, logger, (issuers) => logins.changeIssuers(issuers));
     try {
       const { metricsPort: port } = flags;
       if (port !== undefined) {
@@ -46,6 +50,7 @@ export const brokerCommand = command({
       limitStopping();
       logger.info('stopping; a second signal ends the broker at once');
     } finally {
+      file?.watched.stop();
       server.close();
       server.closeAllConnections();
       await broker.stop();

@@ -106,6 +106,14 @@ export function parseConfigFile(path: string, text: string): FileContent {
   return { variables, issuers, views, tables };
 }
 
+/** Throws a `FatalError` if there are issuers but no access file, because everybody would then have all rights. */
+export function issuersOf(file: ConfigFile | undefined, accessFile: string | undefined): FileContent['issuers'] {
+  if (file?.issuers.length && accessFile === undefined) {
+    throw new FatalError(`${file.path} has issuers, whose tokens get their rights from ACCESS_FILE: set that too`);
+  }
+  return file?.issuers ?? [];
+}
+
 function tablesIn(listed: YamlValue): FileTable[] {
   const tables = listed.kind === 'nothing' ? [] : listed.entries({ apart: true }).map(tableIn);
   if (tables.length === 0) throw listed.fault('tables is empty: name at least one table');

@@ -84,6 +84,29 @@ export class ConfigWatch implements TableSource {
   }
 }
 
+/** Follows only the `issuers` of the file, for `bitacora broker`. `change` may refuse them with a `FatalError`. */
+export function watchIssuers(
+  { path, watched }: ConfigFile,
+  clock: Clock,
+  logger: Logger,
+  change: (issuers: FileContent['issuers']) => void,
+): void {
+  let accepted = watched.texts[0]!;
+  const failed = ({ message }: Error): void =>
+    logger.error(`CONFIG_FILE has changed but cannot be used, so the previous issuers stay: ${message}`);
+  const changed = (): void => {
+    const text = watched.texts[0]!;
+    try {
+      checkEnd(path, accepted, text);
+      change(parseConfigFile(path, text).issuers);
+      accepted = text;
+    } catch (error) {
+      failed(error as Error);
+    }
+  };
+  watched.watch(clock, { changed, failed });
+}
+
 /** The first part of a YAML file is often valid, so a file has to end like the one before it. */
 function checkEnd(path: string, before: string, text: string): void {
   const endMarker = /\n\.\.\.\s*$/;

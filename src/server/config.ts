@@ -9,7 +9,7 @@ import { FatalError } from '../runtime/errors.ts';
 import { canonicalHostPort, isLoopback } from '../runtime/host-port.ts';
 import type { ValuesOf } from '../runtime/options/read-options.ts';
 import { Shard } from '../table/shard.ts';
-import type { ConfigFile } from './config-file.ts';
+import { type ConfigFile, issuersOf } from './config-file.ts';
 import { ConfigWatch } from './config-watch.ts';
 import { schemaFilesOf } from './format-options.ts';
 import type { options } from './options.ts';
@@ -77,9 +77,6 @@ export function nodeConfig(values: Values, file?: ConfigFile): Config {
   if (values.allowAnonymous && values.accessFile !== undefined) {
     throw new FatalError('ACCESS_FILE and ALLOW_ANONYMOUS=true contradict each other: unset one');
   }
-  if (file?.issuers.length && values.accessFile === undefined) {
-    throw new FatalError(`${file.path} has issuers, but ACCESS_FILE gives their tokens rights: set ACCESS_FILE too`);
-  }
   if (values.recordAuthor && values.accessFile === undefined) {
     throw new FatalError('RECORD_AUTHOR=true needs the names of tokens: set ACCESS_FILE too, or unset RECORD_AUTHOR');
   }
@@ -141,7 +138,7 @@ export function nodeConfig(values: Values, file?: ConfigFile): Config {
     ...values,
     topics: topicsOf(tables),
     tables,
-    issuers: file?.issuers,
+    issuers: issuersOf(file, values.accessFile),
     hasTablesFromFile: file?.tables !== undefined,
     tableSource:
       file &&

@@ -75,7 +75,7 @@ export function createNode(
   const metrics = new Metrics();
   const { apiHost: host, apiPort, valueBytesMax } = config;
   const self = { id: config.nodeId, instance: randomUUID(), socket: config.avroSocket };
-  const broker = config.mayHostBroker ? localBroker(config, clock, logger, metrics) : undefined;
+  const { hosted, broker } = config.mayHostBroker ? localBroker(config, clock, logger, metrics) : {};
   const kafka = kafkaClient(config, broker, clock, logger);
   kafka.register(metrics);
   let onNamed!: (name: string | undefined) => void;
@@ -114,7 +114,12 @@ export function createNode(
     path === undefined
       ? undefined
       : new Access({ path, clusterSecret, nodeId: self.id, tables, issuers, clock, logger });
-  if (tableSource !== undefined) tableSource.onIssuers = (changed) => access?.logins.changeIssuers(changed);
+  if (tableSource !== undefined && access !== undefined) {
+    tableSource.onIssuers = (changed) => {
+      access.logins.changeIssuers(changed);
+      hosted?.changeIssuers(changed);
+    };
+  }
   const tls = config.tls && new ServerTls({ ...config.tls, clock, logger });
   const guard = { anyHost: allowAnonymous || access !== undefined, allowedOrigins: config.allowedOrigins ?? [] };
   const sql = sqlServiceOf({ config, memory, clock, logger, metrics });
@@ -228,12 +233,20 @@ function step(name: string, steps: Partial<Omit<Service, 'name'>>): Service {
 }
 
 /** Where nobody has named a Kafka: the broker that this machine has, or else one of this node's own. */
-function localBroker(config: Config, clock: Clock, logger: Logger, metrics: Metrics): LocalBroker {
-  const options = embeddedBroker(config);
+function localBroker(
+  config: Config,
+  clock: Clock,
+  logger: Logger,
+  metrics: Metrics,
+): { hosted: HostedBroker; broker: LocalBroker } {
+  const options = { ...embeddedBroker(config), issuers: config.issuers };
   const input = { options, logLevel: config.logLevel, terminal: process.stdout.isTTY };
   const hosted = new HostedBroker({ input, clock, logger });
   metrics.include(() => hosted.metrics());
-  return new LocalBroker({ hosted, port: config.brokerPort, folder: options.folder, clock, logger });
+  return {
+    hosted,
+    broker: new LocalBroker({ hosted, port: config.brokerPort, folder: options.folder, clock, logger }),
+  };
 }
 
 function kafkaClient(config: Config, broker: LocalBroker | undefined, clock: Clock, logger: Logger): KafkaClient {

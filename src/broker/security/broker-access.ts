@@ -1,12 +1,14 @@
 import { readFileSync, rmSync, writeFileSync } from 'node:fs';
 import { join } from 'node:path';
 import { KafkaError } from '../../kafka/protocol/errors.ts';
-import { AccessList, type AccessListOptions, type Entry, hashOf, newToken } from '../../runtime/access.ts';
+import { WireError } from '../../kafka/protocol/wire.ts';
+import { AccessList, type Entry, hashOf, newToken } from '../../runtime/access.ts';
 import type { Service } from '../../runtime/lifecycle.ts';
+import { Logins, type LoginsOptions, type Token, tokenOf } from '../../runtime/logins/logins.ts';
 import { ClientAccess, type TopicsInUse } from './client-access.ts';
 import { needsByApi } from './rights.ts';
 
-export interface BrokerAccessOptions extends Omit<AccessListOptions, 'path'> {
+export interface BrokerAccessOptions extends Omit<LoginsOptions, 'list'> {
   /** ACCESS_FILE; undefined: every client may do everything. */
   readonly path: string | undefined;
   /** The folder in which nodes of this machine find their token. */
@@ -18,6 +20,8 @@ export interface BrokerAccessOptions extends Omit<AccessListOptions, 'path'> {
 export interface Login {
   readonly name: string;
   readonly key: string;
+  /** It is set if the client has logged in by the claims of a JWT. */
+  readonly token?: Token;
 }
 
 export interface Caller {
@@ -35,7 +39,8 @@ const anybody: Entry = { name: 'ANONYMOUS', key: '', grants: everything };
 export class BrokerAccess implements Service {
   readonly name = 'access control';
   readonly #options: BrokerAccessOptions;
-  readonly #list: AccessList | undefined;
+  /** It is undefined without an access file. */
+  readonly logins: Logins | undefined;
   /** The entry of nodes on this machine. */
   #node: Entry | undefined;
 
@@ -43,15 +48,15 @@ export class BrokerAccess implements Service {
   constructor(options: BrokerAccessOptions) {
     this.#options = options;
     const { path } = options;
-    if (path !== undefined) this.#list = new AccessList({ ...options, path });
+    if (path !== undefined) this.logins = new Logins({ ...options, list: new AccessList({ ...options, path }) });
   }
 
   async run(): Promise<void> {
     const path = tokenPath(this.#options.folder);
     // A broker that was killed may have left its token.
     rmSync(path, { force: true });
-    if (this.#list === undefined) return;
-    await this.#list.run();
+    if (this.logins === undefined) return;
+    await this.logins.run();
     const token = newToken();
     this.#node = { name: nodeName, key: hashOf(token), grants: everything };
     writeFileSync(path, token, { mode: 0o600 });
@@ -59,28 +64,38 @@ export class BrokerAccess implements Service {
 
   async stop(): Promise<void> {
     rmSync(tokenPath(this.#options.folder), { force: true });
-    await this.#list?.stop();
+    await this.logins?.stop();
   }
 
   /** Whether there is an access file. */
   get isOn(): boolean {
-    return this.#list !== undefined;
+    return this.logins !== undefined;
   }
 
-  /** Takes the message of SASL's mechanism PLAIN (RFC 4616). Throws a `KafkaError` SASL_AUTHENTICATION_FAILED. */
-  logIn(message: Buffer): Login {
-    const [authorization = '', name = '', token = '', ...more] = message.toString('utf8').split('\0');
-    const isAsSelf = authorization === '' || authorization === name;
-    const key = hashOf(token);
-    if (isAsSelf && more.length === 0 && this.#find(key)?.name === name) return { name, key };
-    throw new KafkaError('SASL_AUTHENTICATION_FAILED', 'Authentication failed: Invalid username or password');
+  /** Takes the message of SASL's mechanism PLAIN (RFC 4616). Rejects with a `KafkaError` SASL_AUTHENTICATION_FAILED, or a `WireError`. */
+  async logIn(message: Buffer): Promise<Login> {
+    const [authorization = '', name = '', secret = '', ...more] = message.toString('utf8').split('\0');
+    const token = tokenOf(secret, name);
+    let reason = 'Invalid username or password';
+    if ((authorization === '' || authorization === name) && more.length === 0) {
+      await this.logins?.verify(token);
+      const entry = this.#find(token);
+      if (entry?.login !== undefined) return { name: entry.name, key: token.key, token };
+      if (entry?.name === name) return { name, key: token.key };
+      const refusal = token.jwt !== undefined && this.logins?.issuers.length ? this.logins.refusalOf(token) : undefined;
+      // Clients give up after a failed login, but try again after a lost connection.
+      if (refusal !== undefined && refusal.code !== 'login_required') throw new WireError(refusal.detail);
+      reason = refusal?.detail ?? reason;
+    }
+    throw new KafkaError('SASL_AUTHENTICATION_FAILED', `Authentication failed: ${reason}`);
   }
 
   /** What the client may do with one request, by its current rights. */
   of({ api, login, address }: Caller): ClientAccess {
     const { topicsInUse, logger } = this.#options;
     return new ClientAccess({
-      entry: () => (login === undefined ? anybody : (this.#find(login.key) ?? { ...login, grants: [] })),
+      entry: () =>
+        login === undefined ? anybody : (this.#find(login.token ?? { key: login.key }) ?? { ...login, grants: [] }),
       needs: needsByApi[api]!,
       topicsInUse,
       audit: (kind, resource) =>
@@ -91,8 +106,8 @@ export class BrokerAccess implements Service {
     });
   }
 
-  #find(key: string): Entry | undefined {
-    return key === this.#node?.key ? this.#node : this.#list?.find(key);
+  #find(token: Token): Entry | undefined {
+    return token.key === this.#node?.key ? this.#node : this.logins?.find(token);
   }
 }
 

@@ -162,7 +162,9 @@ export class Connection implements RequestHolder {
       this.#waitingBytes -= frame.length;
       this.steer();
       try {
+        const wasOpen = this.#isOpen;
         const response = await this.#answer(frame);
+        if (!wasOpen) this.#closeWhenLoginEnds();
         if (response !== undefined && !this.#send(response)) await this.#drained();
         if (this.#hasFailedLogin) return this.#turnAway();
         if (this.#throttleTimeMs > 0) await this.#mute();
@@ -217,9 +219,17 @@ export class Connection implements RequestHolder {
     }
   }
 
+  /** As in Kafka, the connection ends with its JWT, and the client connects again. */
+  #closeWhenLoginEnds(): void {
+    const token = this.#state.login?.token;
+    if (token === undefined || this.#ended.signal.aborted) return;
+    const stop = this.#options.access.logins!.whenEnded(token, ({ detail }) => this.#refuse(new WireError(detail)));
+    this.#ended.signal.addEventListener('abort', stop);
+  }
+
   /** Handshake version 0: the SASL message and the empty response have no Kafka header. */
-  #logIn(message: Buffer): Response {
-    this.#state.login = this.#options.access.logIn(message);
+  async #logIn(message: Buffer): Promise<Response> {
+    this.#state.login = await this.#options.access.logIn(message);
     this.#state.expects = undefined;
     return { parts: [Buffer.alloc(4)] };
   }

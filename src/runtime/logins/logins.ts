@@ -1,6 +1,6 @@
 import { type AccessList, type Entry, hashOf, type JwtLine } from '../access.ts';
 import type { Clock } from '../clock.ts';
-import { BitacoraError, knownError } from '../errors.ts';
+import { BitacoraError } from '../errors.ts';
 import type { Logger } from '../logger.ts';
 import { getOrAdd } from '../maps.ts';
 import { entryOfLogin } from './entry.ts';
@@ -90,13 +90,14 @@ export class Logins {
     this.#warnOfIdleLines();
   }
 
-  /** Await this before `find`. Returns undefined unless the token is a JWT that has to be verified. `refusalOf` tells of a failure. */
+  /** Await this before `find`. Returns undefined unless the token is a JWT that has to be verified. It never rejects. */
   verify(token: Token): Promise<void> | undefined {
     const { key, jwt } = token;
     if (jwt === undefined || this.#issuers.length === 0 || this.find(token) !== undefined) return undefined;
     const verifying = getOrAdd(this.#verifying, key, () =>
       verifyJwt(jwt, this.#issuers, this.#options.clock)
-        .then((signed) => this.#remember(key, { ...signed, bytes: 2 * jwt.length + bytesBesideClaims }), knownError)
+        .then((signed) => this.#remember(key, { ...signed, bytes: 2 * jwt.length + bytesBesideClaims }))
+        .catch((error: unknown) => (error instanceof BitacoraError ? error : this.#internal(error)))
         .finally(() => this.#verifying.delete(key)),
     );
     return verifying.then((outcome) => void this.#outcomes.set(token, outcome));
@@ -143,6 +144,11 @@ export class Logins {
     };
     checkLater(this.find(token));
     return () => cancel();
+  }
+
+  #internal(error: unknown): BitacoraError {
+    this.#options.logger.error({ err: error }, 'internal error in the verification of a JWT');
+    return new BitacoraError('internal', 'See the log of the node.');
   }
 
   #isValid(outcome: Verified | BitacoraError | undefined): outcome is Verified {

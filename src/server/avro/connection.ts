@@ -4,10 +4,10 @@ import { type Frame, FrameError, FrameReader } from '../../client/wire/frames.ts
 import { Outbox, type Slab } from '../../client/wire/outbox.ts';
 import { callMetadata, handshakeRequests, handshakeResponses, typeOf } from '../../client/wire/protocol.ts';
 import { MalformedError, SchemaRefusedError, Walk } from '../../formats/avro/bounds.ts';
-import { hashOf } from '../../runtime/access.ts';
 import type { Clock } from '../../runtime/clock.ts';
 import { BitacoraError } from '../../runtime/errors.ts';
 import type { Logger } from '../../runtime/logger.ts';
+import { tokenOf } from '../../runtime/logins/logins.ts';
 import { onDemand } from '../../runtime/on-demand.ts';
 import { tracedCall } from '../../runtime/tracing.ts';
 import type { Access, Credentials } from '../access/access.ts';
@@ -281,13 +281,35 @@ export class Connection {
   #carryOut({ serial, body }: Frame): void {
     const walk = new Walk(body, 0);
     const handshake = this.#methods === undefined ? this.#shakeHands(serial, walk) : undefined;
-    const methods = this.#methods;
-    if (methods === undefined) return;
+    if (this.#methods === undefined) return;
+    try {
+      this.#readMetadata(walk);
+    } catch (error) {
+      this.#respondFailure(serial, handshake, undefined, asKnown(error));
+      return;
+    }
+    const verifying = this.#options.access?.verify(this.#credentials);
+    if (verifying === undefined) {
+      this.#call(serial, handshake, walk);
+      return;
+    }
+    this.#isStarting = true;
+    this.#openCalls += 1;
+    const resume = (): void => {
+      this.#isStarting = false;
+      this.#call(serial, handshake, walk);
+    };
+    void verifying.then(() => this.#finishCall(0, resume));
+  }
+
+  /** `walk` stands at the name of the message. */
+  #call(serial: number, handshake: Buffer | undefined, walk: Walk): void {
+    const body = walk.bytes;
     let method: Method | undefined;
+    let tables: ClientTables;
     let value: unknown;
     let topic: string | undefined;
     try {
-      this.#readMetadata(walk);
       const name = nameAt(walk);
       if (name === '') {
         // So that a client learns of a wrong token at once. Others begin with a ping too, and send their token later.
@@ -295,10 +317,10 @@ export class Connection {
         this.#outbox.put(serial, headOf(handshake, succeeded), nothing(), null);
         return;
       }
-      method = methods.named(name);
+      method = this.#methods!.named(name);
       const { handler } = method;
       if (handler.isCostly) this.#work += costlyCallWork + body.length / bytesOfWork;
-      const tables = this.#enter(handler.needs);
+      tables = this.#enter(handler.needs);
       const parameters = method.parametersAt(walk) as { readonly table?: string | null };
       if (this.#drainingSinceMs !== undefined) {
         throw new BitacoraError('shutting_down', 'The node is shutting down; send the call to another one.');
@@ -309,9 +331,7 @@ export class Connection {
       const pendingOf = (result: unknown) => (result instanceof StartedCall ? result.response : result);
       value = tracedCall(`avro ${name}`, () => handler.run(parameters, table), pendingOf);
     } catch (error) {
-      const isMalformed = error instanceof MalformedError;
-      const known = isMalformed ? new BitacoraError('request_malformed', `${error.message}.`) : error;
-      this.#respondFailure(serial, handshake, method, known, topic);
+      this.#respondFailure(serial, handshake, method, asKnown(error), topic);
       return;
     }
     if (value instanceof StartedCall) {
@@ -331,7 +351,7 @@ export class Connection {
     this.#openCalls += 1;
     this.#callBytes += requestBytes;
     this.#options.held.callBytes += requestBytes;
-    if (mayWait) value = this.#patient(value, requestBytes);
+    if (mayWait) value = this.#patient(value, requestBytes, tables);
     const [sent, known] = [handshake, method];
     (value as Promise<unknown>).then(
       (result) => this.#finishCall(requestBytes, () => this.#respondSuccess(serial, sent, known, result)),
@@ -346,7 +366,7 @@ export class Connection {
       return;
     }
     const { token } = callMetadata().read(walk);
-    if (token !== undefined) this.#credentials = { key: hashOf(token) };
+    if (token !== undefined) this.#credentials = tokenOf(token);
   }
 
   #enter(need: Need): ClientTables {
@@ -370,7 +390,7 @@ export class Connection {
   }
 
   /** The response to a call that may wait for a change. Other calls go on meanwhile. */
-  async #patient(response: Promise<unknown>, requestBytes: number): Promise<unknown> {
+  async #patient(response: Promise<unknown>, requestBytes: number, { client }: ClientTables): Promise<unknown> {
     const result = await response;
     if (!(result instanceof LongPoll)) return result;
     if (this.#waitsEnd === undefined) {
@@ -386,9 +406,15 @@ export class Connection {
     };
     count(-1);
     this.#pumpSoon();
+    // Calls that wait with a newer token end too, with an empty page.
+    const stopWaiting = client?.whenLoginEnds?.(() => {
+      this.#waitsEnd?.abort();
+      this.#waitsEnd = undefined;
+    });
     try {
       return await result.response(this.#waitsEnd.signal);
     } finally {
+      stopWaiting?.();
       count(1);
     }
   }
@@ -521,6 +547,10 @@ export class Connection {
     );
     largest.#destroy('overloaded');
   }
+}
+
+function asKnown(error: unknown): unknown {
+  return error instanceof MalformedError ? new BitacoraError('request_malformed', `${error.message}.`) : error;
 }
 
 function headOf(handshake: Buffer | undefined, flag: Buffer): Buffer {

@@ -1,8 +1,9 @@
 import { randomBytes } from 'node:crypto';
 import type { Socket } from 'node:net';
 import { TLSSocket } from 'node:tls';
-import { hashOf } from '../../runtime/access.ts';
 import { BitacoraError, type ErrorCode, errorTable, hasCode } from '../../runtime/errors.ts';
+import { tokenOf } from '../../runtime/logins/logins.ts';
+import { jwtBytesMax } from '../../runtime/logins/verify.ts';
 import { paced } from '../../runtime/turns.ts';
 import { withCommas } from '../../runtime/with-commas.ts';
 import { statementBytesMax } from '../../sql/service.ts';
@@ -35,6 +36,8 @@ const version = 3 << 16;
 const authentication = { ok: 0, password: 3 };
 const tlsHandshake = 0x16;
 const loginBytesMax = 10_000;
+/** The message also has its length, and a zero after the password. */
+const jwtMessageBytesMax = jwtBytesMax + 5;
 const loginTimeoutMs = 60_000;
 /** This limit leaves room for the formats, types and lengths of parameters. */
 const messageBytesMax = 2 * statementBytesMax;
@@ -114,14 +117,20 @@ export class Connection implements ServedConnection {
     const parameters = await this.#startUp();
     if (parameters === undefined) return;
     const { sql, tables, clock } = this.#options;
-    const client = sqlClientOf(await this.#logIn(parameters.get('user') ?? ''), tables);
+    const login = await this.#logIn(parameters.get('user') ?? '');
+    const client = sqlClientOf(login, tables);
     sql.check(client);
     const conversation = new Conversation(this.#channel, clock, { sql, client, settings: startSettings(parameters) });
     this.#conversation = conversation;
     this.#channel.put(message('R', authentication.ok));
     this.#channel.put(message('K', this.#key));
     conversation.ready();
-    await this.#converse(conversation);
+    const stopWaiting = login.client?.whenLoginEnds?.((error) => {
+      const fault = failure('28000', error.message);
+      conversation.cancel(fault);
+      this.#end(fault);
+    });
+    await this.#converse(conversation).finally(stopWaiting);
     this.#end();
   }
 
@@ -184,8 +193,10 @@ export class Connection implements ServedConnection {
       this.#channel.put(message('R', authentication.password));
       this.#channel.flush();
       if ((await this.#channel.read(1)).toString() !== 'p') throw violation('Send the token as a password.');
+      const password = await this.#readBeforeLogin(access.logins.issuers.length > 0 ? jwtMessageBytesMax : undefined);
       // Clients suggest the user "postgres", so it works with any token, as "default" does on the Redis port.
-      this.#credentials = { key: hashOf((await this.#readBeforeLogin()).text()), ...(name !== 'postgres' && { name }) };
+      this.#credentials = tokenOf(password.text(), name === 'postgres' ? undefined : name);
+      await access.verify(this.#credentials);
     }
     return this.#enter();
   }
@@ -197,10 +208,10 @@ export class Connection implements ServedConnection {
     return access?.enter({ ...entrance, need: 'login' }) ?? tables;
   }
 
-  async #readBeforeLogin(): Promise<Fields> {
+  async #readBeforeLogin(bytesMax = loginBytesMax): Promise<Fields> {
     const length = (await this.#channel.read(4)).readInt32BE();
-    if (length > 4 && length <= loginBytesMax) return new Fields(await this.#channel.read(length - 4));
-    const limit = `Before the login, a message may have ${withCommas(loginBytesMax)} bytes.`;
+    if (length > 4 && length <= bytesMax) return new Fields(await this.#channel.read(length - 4));
+    const limit = `Before the login, a message may have ${withCommas(bytesMax)} bytes.`;
     throw violation(`This is the SQL port, for clients of PostgreSQL. ${limit}`);
   }
 

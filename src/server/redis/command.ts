@@ -16,8 +16,8 @@ export interface Session extends CachingClient {
   readonly pending: Pending;
   /** undefined: the client does not cache what it reads. */
   tracking: Tracking | undefined;
-  /** Returns an error if the token is not valid. */
-  login(token: Buffer, name: string): ErrorReply | undefined;
+  /** Logs in and returns the reply of `next`, or an error if the token is not valid. */
+  login(token: Buffer, name: string, next: () => Reply | Promise<Reply>): Reply | Promise<Reply>;
   /** Throws `login_required` if the client has to log in first. */
   requireLogin(): void;
   /** Counts a request of the client's user. Throws `too_many_requests`. */

@@ -22,21 +22,26 @@ export const connectionCommands: readonly Command[] = [
   { name: 'config', arity: -2, needs: 'login', run: config },
 ];
 
-function hello({ args, session }: Call): Reply {
+function hello({ args, session }: Call): Reply | Promise<Reply> {
   const [version, ...options] = args;
   if (version !== undefined && !/^[23]$/.test(version.toString('latin1'))) {
     return new ErrorReply('NOPROTO unsupported protocol version');
   }
   let name: string | undefined;
+  let login: [token: Buffer, user: string] | undefined;
   while (options.length > 0) {
     const option = nameOf(options.shift()!);
     if (option === 'auth' && options.length >= 2) {
       const user = options.shift()!.toString('latin1');
-      const refusal = session.login(options.shift()!, user);
-      if (refusal !== undefined) return refusal;
+      login = [options.shift()!, user];
     } else if (option === 'setname' && options.length >= 1) name = options.shift()!.toString('latin1');
     else return syntaxError;
   }
+  const greet = (): Reply => greeting(session, version, name);
+  return login === undefined ? greet() : session.login(...login, greet);
+}
+
+function greeting(session: Session, version: Buffer | undefined, name: string | undefined): Reply {
   session.requireLogin();
   if (version?.toString('latin1') === '2' && session.tracking !== undefined) return trackingNeedsVersion3;
   if (version !== undefined) session.version = Number(version.toString('latin1')) as Version;
@@ -53,9 +58,9 @@ function hello({ args, session }: Call): Reply {
   ]);
 }
 
-function auth({ args, session }: Call): Reply {
+function auth({ args, session }: Call): Reply | Promise<Reply> {
   if (args.length > 2) return syntaxError;
-  return session.login(args.at(-1)!, args.length === 2 ? args[0]!.toString('latin1') : 'default') ?? ok;
+  return session.login(args.at(-1)!, args.length === 2 ? args[0]!.toString('latin1') : 'default', () => ok);
 }
 
 function quit({ session }: Call): Reply {

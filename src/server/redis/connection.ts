@@ -1,8 +1,8 @@
 import type { Socket } from 'node:net';
-import { hashOf } from '../../runtime/access.ts';
 import type { Clock } from '../../runtime/clock.ts';
 import { BitacoraError, type ErrorCode, hasCode } from '../../runtime/errors.ts';
 import type { Logger } from '../../runtime/logger.ts';
+import { tokenOf } from '../../runtime/logins/logins.ts';
 import { isTracing, tracedCall } from '../../runtime/tracing.ts';
 import { nextTurn } from '../../runtime/turns.ts';
 import type { PlainWrite, TableApi } from '../../table/api/table-api.ts';
@@ -132,7 +132,9 @@ export class Connection implements Session {
   /** Closes the connection if it has been silent or incomplete for too long. Call it about once a second. */
   check(nowMs: number): void {
     const isOver = (sinceMs: number | undefined, msMax: number) => sinceMs !== undefined && nowMs - sinceMs > msMax;
-    const { socket } = this.#options;
+    const { socket, access } = this.#options;
+    // A client that has lost its login must hear of no more changes. It drops its cache when the connection closes.
+    if (this.tracking !== undefined && !this.#isEnding && access?.knows(this.#credentials) === false) this.drain();
     // Node.js counts what the client takes of a large reply as activity, too. Its timer costs time at each read and write.
     const timeoutMs = socket.writableLength > 0 ? messageTimeoutMs : 0;
     if ((socket.timeout ?? 0) !== timeoutMs) socket.setTimeout(timeoutMs);
@@ -158,7 +160,7 @@ export class Connection implements Session {
     this.#isEnding = true;
   }
 
-  login(token: Buffer, name: string): ErrorReply | undefined {
+  login(token: Buffer, name: string, next: () => Reply | Promise<Reply>): Reply | Promise<Reply> {
     const { access } = this.#options;
     if (access === undefined) {
       // Some clients know this text, and go on.
@@ -167,15 +169,18 @@ export class Connection implements Session {
       );
     }
     // Clients send this name if they have none.
-    const credentials = { key: hashOf(token), ...(name !== 'default' && { name }) };
-    try {
-      this.#enter('login', credentials);
-    } catch (error) {
-      if (!(error instanceof BitacoraError)) throw error;
-      return new ErrorReply(`WRONGPASS ${error.message}`);
-    }
-    this.#credentials = credentials;
-    return undefined;
+    const credentials = tokenOf(token, name === 'default' ? undefined : name);
+    const enter = (): Reply | Promise<Reply> => {
+      try {
+        this.#enter('login', credentials);
+      } catch (error) {
+        if (!hasCode(error, 'login_required')) throw error;
+        return new ErrorReply(`WRONGPASS ${error.message}`);
+      }
+      this.#credentials = credentials;
+      return next();
+    };
+    return access.verify(credentials)?.then(enter) ?? enter();
   }
 
   requireLogin(): void {

@@ -1,3 +1,4 @@
+import { seesStatus } from '../../runtime/access.ts';
 import { type Call, nameOf } from './command.ts';
 import type { Reply } from './resp.ts';
 
@@ -50,12 +51,16 @@ const sections: Readonly<Record<string, Section>> = {
   },
 };
 
+/** These sections tell how busy the node is, so a JWT needs the right `status` for them. */
+const statusSections = ['Clients', 'Memory', 'Stats', 'CPU', 'Commandstats'];
+
 export function info(call: Call): Reply {
   const asked = call.args.map(nameOf);
   const isAll = asked.includes('all') || asked.includes('everything');
   const isDefault = asked.length === 0 || asked.includes('default');
   return Object.entries(sections)
     .filter(([title]) => isAll || (isDefault && title !== 'Commandstats') || asked.includes(title.toLowerCase()))
+    .filter(([title]) => !statusSections.includes(title) || seesStatus(call.table.rights.client?.entry))
     .map(([title, section]) => {
       const lines = Object.entries(section(call)).map(([name, value]) => `${name}:${value}\r\n`);
       return `# ${title}\r\n${lines.join('')}`;

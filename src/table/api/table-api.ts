@@ -51,7 +51,7 @@ export class TableApi {
   readonly topic: string;
   readonly format: TableFormat;
   readonly facts: TableFacts;
-  readonly rights: Pick<Rights, 'checkAny' | 'mayRead' | 'summary' | 'shown'>;
+  readonly rights: Pick<Rights, 'client' | 'checkAny' | 'mayRead' | 'summary' | 'shown'>;
   readonly #rights: Rights;
   readonly #others: OtherTables | undefined;
   readonly #onWritten: OnWritten | undefined;

@@ -1,5 +1,5 @@
 import { Metrics } from '../../../src/runtime/metrics.ts';
-import { Access } from '../../../src/server/access/access.ts';
+import { Access, type AccessOptions } from '../../../src/server/access/access.ts';
 import { AvroServer } from '../../../src/server/avro/avro-server.ts';
 import { Tables } from '../../../src/server/tables.ts';
 import type { ServerTls } from '../../../src/server/tls.ts';
@@ -19,6 +19,7 @@ export interface AvroRigOptions {
   /** Whether scans are possible; false by default. */
   readonly ordered?: boolean;
   readonly accessFile?: string;
+  readonly issuers?: AccessOptions['issuers'];
   readonly tls?: ServerTls;
 }
 
@@ -38,6 +39,7 @@ export class AvroRig {
     valueBytesMax = 1024,
     ordered = false,
     accessFile: path,
+    issuers,
     tls,
   }: AvroRigOptions) {
     this.replica = new ReplicaRig({ partitions, store: testStore({ ordered }) });
@@ -49,7 +51,7 @@ export class AvroRig {
     this.server = new AvroServer({
       tables,
       tls,
-      access: path === undefined ? undefined : new Access({ ...parts, path }),
+      access: path === undefined ? undefined : new Access({ ...parts, path, issuers }),
       host: '127.0.0.1',
       port: 0,
       http: { port: 8082 },

@@ -1,7 +1,7 @@
 import { once } from 'node:events';
 import { connect, type Socket } from 'node:net';
 import { Metrics } from '../../../src/runtime/metrics.ts';
-import { Access } from '../../../src/server/access/access.ts';
+import { Access, type AccessOptions } from '../../../src/server/access/access.ts';
 import { RedisServer } from '../../../src/server/redis/redis-server.ts';
 import { Tables } from '../../../src/server/tables.ts';
 import type { Table } from '../../../src/table/table.ts';
@@ -15,6 +15,7 @@ export interface RedisRigOptions {
   readonly partitions?: number;
   readonly valueBytesMax?: number;
   readonly accessFile?: string;
+  readonly issuers?: AccessOptions['issuers'];
   readonly readOnly?: boolean;
   readonly splitsTransactions?: boolean;
   readonly allowsFlush?: boolean;
@@ -39,6 +40,7 @@ export class RedisRig {
     partitions = 1,
     valueBytesMax = 100_000,
     accessFile: path,
+    issuers,
     readOnly,
     served,
     transactionMsMax = patientMs,
@@ -53,7 +55,7 @@ export class RedisRig {
     const parts = { tables, clock, logger, clusterSecret: undefined, nodeId: 'node.test:8082' };
     const options = {
       tables,
-      access: path === undefined ? undefined : new Access({ ...parts, path }),
+      access: path === undefined ? undefined : new Access({ ...parts, path, issuers }),
       splitsTransactions: false,
       allowsFlush: false,
       ...given,

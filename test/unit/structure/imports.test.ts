@@ -109,6 +109,7 @@ const doors: Readonly<Record<string, readonly string[]>> = {
     'guess/',
     'config.ts',
     'config-file.ts',
+    'config-watch.ts',
     'options.ts',
     'registry-renewal.ts',
     'format-options.ts',

@@ -6,12 +6,12 @@ import { handler } from '../../server/handler.ts';
 /** SaslAuthenticate (key 36) carries a SASL message. */
 export const saslAuthenticate = (access: Pick<BrokerAccess, 'logIn'>) =>
   handler(saslAuthenticateApi, {
-    handle({ connection }, { authBytes }) {
+    async handle({ connection }, { authBytes }) {
       if (connection.expects === undefined) {
         throw new KafkaError('ILLEGAL_SASL_STATE', 'SaslAuthenticate request received after successful authentication');
       }
       connection.expects = undefined;
-      connection.login = access.logIn(authBytes);
+      connection.login = await access.logIn(authBytes);
       return {};
     },
   });

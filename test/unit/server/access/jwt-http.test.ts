@@ -1,9 +1,12 @@
 import { Agent } from 'node:http';
 import { expect } from 'chai';
+import { systemClock } from '../../../../src/runtime/clock.ts';
 import { AccessFile, basic, linesOf, tokenOf } from '../../../support/access-file.ts';
 import { ask } from '../../../support/http-client.ts';
 import { startReadyNode, type TestNode } from '../../../support/http-node.ts';
 import { bearer, signingKey, TestIssuer } from '../../../support/issuer.ts';
+import { LiveStream } from '../../../support/live-stream.ts';
+import { until } from '../../../support/until.ts';
 
 describe('a JWT over HTTP', () => {
   let issuer: TestIssuer;
@@ -52,6 +55,24 @@ describe('a JWT over HTTP', () => {
     agent.destroy();
     expect(status).to.equal(401);
     expect(text).to.include('has expired');
+  });
+
+  it('ends watches and live results at its expiry, although nothing changes', async () => {
+    // Heartbeats would notice the loss of rights too, so their timers never fire here.
+    node.clock.after = (delayMs, callback) => (delayMs > 1_000 ? () => {} : systemClock.after(delayMs, callback));
+    // The check comes after a millisecond of real time, and again until the wall clock has moved.
+    const { headers } = as({ company: 7, exp: (node.clock.wallMs + 1) / 1_000 });
+    const url = `http://127.0.0.1:${node.port}/rpc/watch?prefix=ana:`;
+    await until(async () => (await ask(node, 'GET', '/rpc/scan?prefix=ana:', { headers })).status === 200);
+    const watch = await fetch(url, { headers: { ...headers, Accept: 'text/event-stream' } });
+    const live = await LiveStream.open(node.port, { all: {} }, { headers });
+    await live.until('all');
+    node.clock.wallMs += 1;
+    await until(() => live.hasEnded);
+    expect(await watch.text())
+      .to.include('retry:')
+      .and.not.include('bookmark');
+    expect(live.events).to.have.length(1);
   });
 
   it('sees the status pages only with the right status or admin, unlike a token of the file', async () => {

@@ -11,6 +11,7 @@ import type { Statement } from '../../../../src/sql/statement.ts';
 import { AccessFile, linesOf, tokenOf } from '../../../support/access-file.ts';
 import { Certificates } from '../../../support/certificates.ts';
 import { FakeClock } from '../../../support/fake-clock.ts';
+import { TestIssuer } from '../../../support/issuer.ts';
 import { orSkip } from '../../../support/kafka/kafka.ts';
 import { requests, WireClient, wire } from '../../../support/postgres-clients/wire-client.ts';
 import { keepingLogger } from '../../../support/replica-rig.ts';
@@ -73,9 +74,17 @@ describe('a connection to the SQL port', () => {
   let lines: string[];
   const cleanUps: (() => unknown)[] = [];
 
-  async function serve({ file, certificates }: { file?: AccessFile; certificates?: Certificates } = {}): Promise<void> {
+  async function serve(
+    given: { file?: AccessFile; certificates?: Certificates; issuer?: TestIssuer } = {},
+  ): Promise<void> {
+    const { file, certificates, issuer } = given;
     [clock, sql, lines] = [new FakeClock(), new ScriptedSql(), []];
-    const parts = { tables: new Tables([]), clock, logger: keepingLogger(lines) };
+    const parts = {
+      tables: new Tables([]),
+      clock,
+      logger: keepingLogger(lines),
+      issuers: issuer && [issuer.settings()],
+    };
     const access = file && new Access({ ...parts, path: file.path, clusterSecret: undefined, nodeId: 'node:8082' });
     const [certFile = '', keyFile = '', clientCaFile] = ['node.pem', 'node.key', 'ca.pem'].map((name) =>
       certificates?.path(name),
@@ -181,6 +190,27 @@ describe('a connection to the SQL port', () => {
     }
     await clock.leap(1_000);
     expect(await client.query('one')).to.deep.equal(oneRow);
+  });
+
+  it('takes a large JWT as the password of any user, and ends idle and busy sessions when it expires', async () => {
+    const issuer = await TestIssuer.start();
+    cleanUps.push(() => issuer.stop());
+    const file = new AccessFile({});
+    file.write('analysts jwt:acme/sub read sql');
+    await serve({ file, issuer });
+    issuer.nowMs = () => clock.nowMs();
+    const stranger = await started({ user: 'ana' });
+    expect(await stranger.ask(password(issuer.token({ aud: 'other' })))).to.deep.equal(['E FATAL 28P01', 'closed']);
+    const [quiet, busy] = [await started({ user: 'whoever' }), await started({ user: 'postgres' })];
+    const token = issuer.token({ groups: 'g'.repeat(12_000) });
+    for (const client of [quiet, busy]) expect(await client.ask(password(token))).to.include('R 0');
+    expect(await quiet.query('one')).to.deep.equal(oneRow);
+    const answer = busy.query('slow');
+    await until(() => sql.finish !== undefined);
+    await clock.leap(3_600_000);
+    expect(await answer).to.deep.equal(['E FATAL 28000', 'closed']);
+    expect(sql.last!.options.signal.aborted).to.equal(true);
+    expect(await quiet.ask()).to.deep.equal(['E FATAL 28000', 'closed']);
   });
 
   it('gives no further row of an open result once the rights of the token have changed', async () => {
