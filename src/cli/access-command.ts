@@ -16,6 +16,7 @@ export const accessCommand = command({
   notes: [
     'The file gets the name, the hash of the token and the rights. Nobody can read the token from it, so this is the only time that you see it.',
     `A right is ${grantForm}. A token without rights can only see how the node is.`,
+    'The users of an identity provider need no token from this command. Add lines for their claims to the file; see docs/ACCESS.md.',
     'Beside the rights, limit:requests=N, limit:queries=N and limit:live=N limit what the name may take of each node.',
   ],
   examples: [
