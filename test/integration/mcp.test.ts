@@ -1,4 +1,4 @@
-import { writeFileSync } from 'node:fs';
+import { appendFileSync, writeFileSync } from 'node:fs';
 import { fileURLToPath } from 'node:url';
 import { expect } from 'chai';
 import { limits } from '../../src/server/mcp/answers.ts';
@@ -8,6 +8,7 @@ import { runWell } from '../support/conformance/program.ts';
 import { pythonWith } from '../support/conformance/python.ts';
 import { ask } from '../support/http-client.ts';
 import { InProcessNode } from '../support/in-process-node.ts';
+import { TestIssuer } from '../support/issuer.ts';
 import { kafkaName, type OwnKafka, orSkip, ownKafka } from '../support/kafka/kafka.ts';
 import { createTopic, produceRaw, withAdmin } from '../support/kafka/topics.ts';
 import { callMessage, McpClient, mcpHeaders, type ToolResult, toolResult } from '../support/mcp.ts';
@@ -20,10 +21,12 @@ const bigId = '9007199254740993';
 const orders = [
   { key: 'a:1', value: '{"id":0}' },
   { key: 'a:1', value: `{"id":${bigId},"company":"acme","margin":3,"note":"${planted}","${planted}S":{"x":[1]}}` },
-  { key: 'b:1', value: '{"id":9007199254740992,"company":"bolt","margin":4,"only_bolt":true}' },
+  { key: 'b:1', value: '{"id":9007199254740992,"company":"bolt","margin":4,"note":{"only_bolt":true}}' },
 ];
 const pages = Array.from({ length: 30 }, (_, i) => ({ key: `p${10 + i}`, value: `{"text":"${'é'.repeat(2_000)}"}` }));
 const huge = { key: 'p20+', value: JSON.stringify({ text: '😀"\\'.repeat(20_000) }) };
+
+const endless = `select count(*) from ${Array.from({ length: 50 }, (_, i) => `ids t${i}`)}`;
 
 const keysOf = ({ data }: ToolResult): string[] => data.entries.map(({ key }: { key: string }) => key);
 
@@ -32,6 +35,7 @@ describe(`MCP, on ${kafkaName}`, function () {
   let kafka: OwnKafka;
   let access: AccessFile;
   let node: InProcessNode;
+  let issuer: TestIssuer;
   const as = (name: string): McpClient => new McpClient(node, tokenOf(name));
 
   before(async function () {
@@ -51,7 +55,22 @@ describe(`MCP, on ${kafkaName}`, function () {
       notes: {},
     };
     const configFile = `${access.path}.json`;
-    writeFileSync(configFile, JSON.stringify({ tables }));
+    issuer = await TestIssuer.start();
+    const issuers = { idp: { url: issuer.url, audience: issuer.audience } };
+    const views = {
+      mine: {
+        table: 'orders',
+        where: { company: { $claim: 'company' } },
+        fields: ['id', 'note'],
+        relations: ['lines'],
+      },
+      ids: { table: 'orders', fields: ['id'] },
+    };
+    appendFileSync(
+      access.path,
+      'customers jwt:idp/company read:mine\nanalysts jwt:idp/role=analyst read:ids read:mine sql\n',
+    );
+    writeFileSync(configFile, JSON.stringify({ tables, issuers, views }));
     node = await InProcessNode.start({
       BROKER_LIST: kafka.brokerList,
       CONFIG_FILE: configFile,
@@ -62,6 +81,7 @@ describe(`MCP, on ${kafkaName}`, function () {
   });
   after(async () => {
     await node?.end();
+    await issuer?.stop();
     access?.remove();
     await kafka?.stop();
   });
@@ -99,6 +119,60 @@ describe(`MCP, on ${kafkaName}`, function () {
     const notes = await as('admin').call('describe_table', { table: 'notes' });
     expect(notes.words).to.include('not JSON');
     expect(notes.data.sample[0]).to.include({ key: 'n1', value: 'plain text' });
+  });
+
+  it('shows a JWT its view, and nothing of hidden fields or other rows', async () => {
+    const agent = new McpClient(node, issuer.token({ company: 'acme' }));
+    expect(await agent.toolNames()).to.deep.equal(allTools.slice(0, 4));
+    const results = [
+      await agent.call('list_tables'),
+      await agent.call('describe_table', { table: 'mine' }),
+      await agent.call('get', { table: 'mine', key: 'a:1', include: ['lines'] }),
+      await agent.call('query', { table: 'mine', where: { $search: 'a' } }),
+      await agent.call('query', { table: 'mine', where: { 'note.only': true } }),
+      await agent.call('describe_table', { table: 'other' }),
+    ];
+    const [listed, described, row, found] = results;
+    expect(results.map(({ isError }) => isError)).to.deep.equal([false, false, false, false, false, true]);
+    expect(listed!.data.tables).to.deep.equal(['mine']);
+    expect(described!.data).to.deep.include({ viewFields: ['id', 'note'], relations: { lines: {} } });
+    expect(described!.data).not.to.have.property('rowCount');
+    expect(described!.data.fields.map(({ name }: { name: string }) => name)).to.deep.equal(['id', 'note']);
+    expect(row!.text).to.include(`"id":${bigId}`).and.include('{"sku":"pump"}');
+    expect(keysOf(found!)).to.deep.equal(['a:1']);
+    for (const { words, text } of results)
+      expect(words + text).not.to.match(/bolt|b:1|margin|company|cost|orders|USERS/);
+    const rowOf = (key: string) => agent.call('get', { table: 'mine', key });
+    expect(await rowOf('b:1')).to.deep.equal(await rowOf('none'));
+    for (const [name, given] of [
+      ['query', { table: 'mine', where: { margin: 3 } }],
+      ['query', { table: 'orders' }],
+      ['history', { table: 'mine', key: 'a:1' }],
+      ['sql', { sql: 'select * from mine' }],
+    ] as const)
+      expect((await agent.call(name, given)).data.code, name).to.match(/^(access_denied|parameter_invalid)$/);
+    expect((await as('admin').call('history', { table: 'ids', key: 'a:1' })).data.detail).to.include('is a view');
+  });
+
+  it('lists no view whose claim a JWT lacks, and tells a client with an expired one where to log in', async () => {
+    const analyst = new McpClient(node, issuer.token({ role: 'analyst' }));
+    expect((await analyst.call('list_tables')).data.tables).to.deep.equal(['ids']);
+    expect((await analyst.call('describe_table', { table: 'mine' })).data.code).to.equal('access_denied');
+    const expired = new McpClient(node, issuer.token({ company: 'acme', exp: 1 }));
+    const { status, headers } = await expired.post(callMessage('list_tables', {}));
+    expect(status).to.equal(401);
+    expect(headers['www-authenticate']).to.include('/.well-known/oauth-protected-resource/mcp');
+  });
+
+  it('[nightly] runs SQL on a view without claims only, and ends it with 401 when the JWT expires', async () => {
+    const analyst = new McpClient(node, issuer.token({ role: 'analyst', company: 'acme' }));
+    const { text } = await analyst.call('sql', { sql: 'select * from ids' });
+    expect(text)
+      .to.include(bigId)
+      .and.not.match(/margin|acme|note/);
+    expect((await analyst.call('sql', { sql: 'select * from mine' })).isError).to.equal(true);
+    const brief = new McpClient(node, issuer.token({ role: 'analyst', exp: Math.ceil(Date.now() / 1_000) + 1 }));
+    expect((await brief.post(callMessage('sql', { sql: endless }))).status).to.equal(401);
   });
 
   it('keeps all digits of numbers, in arguments and in results', async () => {
@@ -194,22 +268,21 @@ describe(`MCP, on ${kafkaName}`, function () {
     const wide = await sql('select text from pages order by length(text) desc');
     expect(Buffer.byteLength(wide.text)).to.be.at.most(limits.bytes);
     expect(wide.words).to.include(`cut after ${wide.data.rows.length} rows`).and.include('substr');
-    const failed = await sql('select note::int from orders');
-    expect([failed.isError, failed.text.includes(planted), failed.words.includes(planted)]).to.deep.equal([
+    const failed = await sql(`select company::int from orders where company = 'acme'`);
+    expect([failed.isError, failed.text.includes('acme'), failed.words.includes('acme')]).to.deep.equal([
       true,
       true,
       false,
     ]);
     expect((await sql('delete from orders')).data.code).to.equal('sql_unsupported');
 
-    const isOpen = async (count: number) =>
-      (await (await node.fetch('/metrics')).text()).includes(`\nbitacora_sql_open_statements ${count}\n`);
+    const isOpen = async (count: number) => (await node.metric('bitacora_sql_open_statements')) === count;
     const leaving = new AbortController();
-    const body = callMessage('sql', { sql: 'select pg_sleep(600)' });
+    const body = callMessage('sql', { sql: endless });
     const asked = node.fetch('/mcp', { method: 'POST', headers: mcpHeaders, body, signal: leaving.signal });
     await until(() => isOpen(1));
     leaving.abort();
-    await asked.catch(() => {});
+    expect(await asked.catch(() => 'left')).to.equal('left');
     await until(() => isOpen(0));
     expect(node.output).not.to.include('a tool of MCP failed');
   });

@@ -29,7 +29,7 @@ There are also $avg, $min and $max. {"field":"ts","every":"1h"} in "by" groups b
 
 export const descriptions = {
   list_tables: {
-    description: 'Lists the names of the tables that you may read.',
+    description: 'Lists the names of the tables that you may read. A view is used like a table.',
     required: [],
     properties: { contains: string('Lists only the names with this text in them.'), after },
   },

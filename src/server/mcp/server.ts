@@ -18,6 +18,7 @@ const advice: Partial<Record<ErrorCode, string>> = {
   table_unknown: 'Call list_tables for the names.',
   access_denied: 'Do not repeat the call. Tell the user which right is missing.',
   query_too_slow: 'Narrow the filter, or try again later.',
+  too_many_requests: 'Wait a second, and make fewer calls at a time.',
   not_caught_up: 'Repeat the call in a few seconds.',
 };
 

@@ -49,7 +49,7 @@ const smallPages = { ...pageOptions, lengthMax: 1024 * 1024 };
 const kinds: Readonly<Record<string, string>> = { '"': 'text', t: 'boolean', f: 'boolean', n: 'null' };
 const readInParts = 'The tool "get" reads a large row in parts.';
 
-const mayRead = (agent: Agent): boolean => agent.tables.unopened !== undefined || namesFor(agent, 'read').length > 0;
+const mayRead = (agent: Agent): boolean => agent.tables.unopened !== undefined || readable(agent).length > 0;
 
 export const tools: Readonly<Record<ToolName, Tool>> = {
   list_tables: { isFor: () => true, run: listTables },
@@ -57,9 +57,7 @@ export const tools: Readonly<Record<ToolName, Tool>> = {
   get: { isFor: mayRead, run: onTable('read', get) },
   query: { isFor: mayRead, run: onTable('read', query) },
   history: {
-    isFor: (agent) =>
-      agent.tables.unopened !== undefined ||
-      namesFor(agent, 'history').some((name) => !agent.tables.find(name).format.hasRecords),
+    isFor: (agent) => agent.tables.unopened !== undefined || withHistory(agent).length > 0,
     run: onTable('history', history),
   },
   sql: {
@@ -71,15 +69,22 @@ export const tools: Readonly<Record<ToolName, Tool>> = {
   },
 };
 
-function namesFor({ tables, login: { client } }: Agent, right: Right): string[] {
-  const names = tables.all.map(({ name }) => name);
-  return names.filter((name) => client === undefined || prefixesOf(client.entry, right, name).length > 0);
+/** Returns the names of the tables and views that the client may read. */
+function readable({ tables, login }: Agent): string[] {
+  const names = [...tables.all.map(({ name }) => name), ...tables.views];
+  return names.filter((name) => login.named(name, 'login').rights.mayRead);
+}
+
+/** Returns the names of the tables whose history the client may see. */
+function withHistory({ tables, login: { client } }: Agent): string[] {
+  const names = tables.all.filter(({ format }) => !format.hasRecords).map(({ name }) => name);
+  return names.filter((name) => client === undefined || prefixesOf(client.entry, 'history', name).length > 0);
 }
 
 async function listTables(call: ToolCall): Promise<Answer> {
   const [contains, after] = [textIn(call, 'contains', '').toLowerCase(), textIn(call, 'after', '')];
   const unopened = (await call.tables.unopened?.names()) ?? [];
-  const all = [...new Set([...namesFor(call, 'read'), ...namesFor(call, 'history'), ...unopened])].sort();
+  const all = [...new Set([...readable(call), ...withHistory(call), ...unopened])].sort();
   const names = all.filter((name) => name > after && name.toLowerCase().includes(contains));
   const read = async (limit: number): Promise<string> =>
     JSON.stringify({ tables: names.slice(0, limit), after: names.length > limit ? names[limit - 1] : undefined });
@@ -113,7 +118,7 @@ async function openTopic({ tables, signal, clock }: ToolCall, name: string): Pro
 
 /** It takes its sample by a query, and so tells of nothing but what the client could read itself. */
 async function describeTable(table: TableApi, { tables, signal }: ToolCall): Promise<Answer> {
-  const { name, format } = table;
+  const { name, format, view } = table;
   const page = await table.queries.page(parseQuery({ limit: sample.rows }), { ...local, signal }, smallPages);
   const fields = await fieldsOf(page);
   const rows = await sampleOf(table, page);
@@ -122,14 +127,16 @@ async function describeTable(table: TableApi, { tables, signal }: ToolCall): Pro
     table: name,
     ...(format.hasRecords ? { rows: 'records', completeSince: table.facts.completeSince } : { rows: 'keys' }),
     format: format.names,
-    rowCount: await table.scans.rowCount(),
-    ...table.queries.timeFields,
+    ...(view === undefined
+      ? { rowCount: await table.scans.rowCount(), ...table.queries.timeFields }
+      : { viewFields: view.shown.names, ...(await table.queries.timeFieldsOfView()) }),
     notices: tables.unopened?.doubtsOf(name),
   });
   const { relations = '{}' } = table.queries;
   return {
     words: [
       `The fields are those of the first ${page.entries.length} rows, so other rows may have more.`,
+      view !== undefined && 'This is a view. Queries can name only its "viewFields", and what is inside of them.',
       shownFields.length < fields.length && `The list is cut after ${shownFields.length} fields. A query shows all.`,
       shownRows.hasParts && `Some rows are too large, so "part" has only the start of their JSON. ${readInParts}`,
       page.notJson > 0 && 'Some values are not JSON. No query finds them, but "get" and "sql" read them.',
@@ -139,11 +146,12 @@ async function describeTable(table: TableApi, { tables, signal }: ToolCall): Pro
 }
 
 /** Returns the JSON of a few rows. Only a scan finds values that are not JSON, and it needs the right to the whole table. */
-async function sampleOf({ format, scans }: TableApi, { entries, notJson }: QueryPage): Promise<string[]> {
+async function sampleOf(table: TableApi, { entries, notJson }: QueryPage): Promise<string[]> {
+  const { format } = table;
   const first = entries.slice(0, sample.shownRows);
-  if (first.length > 0 || notJson === 0 || scans.totals === undefined)
+  if (first.length > 0 || notJson === 0 || table.scans.totals === undefined)
     return first.map(({ key, stored, json }) => jsonEntry(format, key, stored, { valueJson: json }));
-  const scanned = (await (await scans.rows({ limit: sample.shownRows }, local)).first())().entries;
+  const scanned = (await (await table.scans.rows({ limit: sample.shownRows }, local)).first())().entries;
   await prepareEntries(format, scanned);
   return scanned.map(([key, stored]) => jsonEntry(format, key, stored, {}));
 }
