@@ -33,6 +33,7 @@ export function coverageNote(table, since, zone) {
 
 /** @param {import('./api.js').Table | undefined} table */
 export function keepNote(table) {
+  if (table?.view) return `“${table.table}” is a read-only view.`;
   if (!table?.keep) return undefined;
   return `Read-only: the node keeps only ${table.keepFields ? `the fields ${table.keepFields.join(', ')}` : 'the rows'}.`;
 }
@@ -66,11 +67,25 @@ export function aboutTable(table, { sent }, host) {
     Memory: memoryBytes !== undefined && bytes(memoryBytes),
   });
   const mayNotSee = rights !== undefined && memoryBytes === undefined;
+  const terminal = [h('h3', 'These rows in a terminal'), curlView(host, sent)];
+  const panel = { id: 'about', popover: true, role: 'region', tabindex: 0 };
+  const opener = { type: 'button', id: 'about-opener', popovertarget: 'about' };
+  if (table.view) {
+    const fields = factList([['Fields', table.fields?.join(', ')]]);
+    const content = h(
+      'div.panel',
+      { ...panel, 'aria-label': 'About this view' },
+      h('h2', table.table),
+      fields,
+      terminal,
+    );
+    return [h('button', opener, 'About'), content];
+  }
   return [
-    h('button', { type: 'button', id: 'about-opener', popovertarget: 'about' }, 'Indexes'),
+    h('button', opener, 'Indexes'),
     h(
       'div.panel',
-      { id: 'about', popover: true, role: 'region', 'aria-label': 'Indexes and columns', tabindex: 0 },
+      { ...panel, 'aria-label': 'Indexes and columns' },
       h('h2', table.table),
       factList(facts),
       h('h3', 'Indexes'),
@@ -89,8 +104,7 @@ export function aboutTable(table, { sent }, host) {
           ? 'Only a token for the whole table sees them.'
           : 'None. The node makes one for each field that a query reads in many rows.',
       ),
-      h('h3', 'These rows in a terminal'),
-      curlView(host, sent),
+      terminal,
     ),
   ];
 }

@@ -13,7 +13,7 @@ import { pause } from './dom.js';
  *   rights?: { name: string } & Partial<Record<import('./rights.js').Right, string[]>>, rows?: 'records', completeSince?: string, hiddenOffsets?: number,
  *   indexes?: { fields: string[], state: string, reason?: string, bytes?: number }[], columns?: { field: string, complete: boolean, bytes: number }[],
  *   types?: Record<string, string>, timeFields?: string[], dateFields?: string[], keep?: 'rows', keepFields?: string[], relations?: Record<string, import('./related.js').Relation>,
- *   topic?: string, swap?: Swap, skipped?: { summary: string, advice: string } }} Table
+ *   view?: true, fields?: string[], hasClaims?: true, topic?: string, swap?: Swap, skipped?: { summary: string, advice: string } }} Table
  * @typedef {{ topic: string, state: string, reason?: string, progress?: Table['progress'],
  *   nodes: { id: string, topic?: string, switched: boolean }[] }} Swap
  * @typedef {{ id: string, url: string, self: boolean, state: string, ready: boolean, lagMs?: number, lastSeen?: number, shard?: string,
@@ -195,7 +195,7 @@ const reset = { event: 'reset', partition: -1, offset: -1 };
  * Calls `onEvents` with up to `eventsMax` changes at a time until `signal` aborts, and waits for it. When the connection breaks or the page
  * was hidden, it continues after the last change. `onProblem` gets the reason while there is no connection, then undefined.
  * The event `reset` means that changes were missed, for example because the table has switched to another topic.
- * @param {string} query
+ * @param {string} query the parameters of a watch, or the body of a live query, each of whose results counts as a `put`
  * @param {{ signal: AbortSignal, onEvents: (events: any[]) => unknown, onProblem: (error?: Error) => void,
  *   onOpen?: () => unknown }} options `onOpen` runs after each connection, before its events
  */
@@ -209,8 +209,9 @@ export async function watch(query, { signal, onEvents, onProblem, onOpen }) {
     document.addEventListener('visibilitychange', hide);
     try {
       const headers = /** @type {Record<string, string>} */ (id === '' ? {} : { 'Last-Event-ID': id });
-      const response = await request(`/rpc/watch?${query}`, {
-        headers,
+      const isLive = query.startsWith('{');
+      const response = await request(isLive ? '/rpc/live' : `/rpc/watch?${query}`, {
+        ...(isLive ? { method: 'POST', body: query } : { headers }),
         signal: AbortSignal.any([signal, hidden.signal]),
       });
       await onOpen?.();
@@ -219,7 +220,7 @@ export async function watch(query, { signal, onEvents, onProblem, onOpen }) {
       hasMissed = false;
       for await (const part of lines(response)) {
         // Nobody reads more at once.
-        const events = part.slice(-eventsMax).map(parseEntries);
+        const events = part.slice(-eventsMax).map(isLive ? (line) => ({ event: line && 'put' }) : parseEntries);
         id = events.at(-1).id ?? '';
         const last = events.findLastIndex(({ event }) => event === 'reset');
         if (last >= 0) await onEvents([reset]);
@@ -232,7 +233,7 @@ export async function watch(query, { signal, onEvents, onProblem, onOpen }) {
         const isLost = error.code === 'table_unknown' || (id !== '' && [409, 410].includes(error.status));
         if (isLost) [id, hasMissed] = ['', true];
         if (!isLost || error.code === 'table_unknown') onProblem(error);
-        if (error.status !== 503 && !isLost) return;
+        if (![429, 503].includes(error.status) && !isLost) return;
       } else if (!hidden.signal.aborted) {
         onProblem(new Error('The connection to the node broke. Trying again.'));
       }

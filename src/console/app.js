@@ -8,7 +8,7 @@ import { KeysPage } from './keys.js';
 import { keysView } from './keys-view.js';
 import { lacksKafka, overview, stateOf } from './overview.js';
 import { newestFirst } from './query.js';
-import { may, maySql, readablePrefix } from './rights.js';
+import { may, maySql, readablePrefix, showsRecords } from './rights.js';
 import { viewButtons, zoneStorageName } from './share.js';
 import { Queries, refreshQueries } from './slow-queries.js';
 import { utc, Zone } from './time.js';
@@ -88,7 +88,7 @@ function route() {
   const known = app.explore || name === 'sql' || seen.has(table) ? table : (first?.table ?? '');
   const isList = app.explore && name !== 'sql' && (table === '' || !['keys', 'changes'].includes(name));
   const about = status?.tables.find((each) => each.table === known);
-  const sort = place.sort || (about?.rows === 'records' ? newestFirst(place) : '');
+  const sort = place.sort || (showsRecords(about) ? newestFirst(place) : '');
   const zone = encodeURIComponent(app.host.zone.name);
   return {
     name: isList ? 'topics' : name,
@@ -100,11 +100,16 @@ function hasOverview() {
   return app.session.status?.members.length !== 0;
 }
 
+/** A view has no watches. @param {string} name */
+function hasChanges(name) {
+  return !app.host.tables().some(({ table, view }) => view && table === name);
+}
+
 /** Leads to the keys in place of a page that this login does not have. */
 function leaveClosedPage() {
   const { name, place } = route();
-  const isOpen = name === 'keys' || name === 'sql' || name === 'changes' || hasOverview();
-  if (!isOpen && place.table !== '') history.replaceState(null, '', addressOf('keys', { table: place.table }));
+  const isOpen = name === 'keys' || name === 'sql' || (name === 'changes' ? hasChanges(place.table) : hasOverview());
+  if (!isOpen && place.table !== '') history.replaceState(null, '', addressOf('keys', place));
 }
 
 /** Takes the zone from the address, or puts it there. */
@@ -212,7 +217,7 @@ function render(withMain = true) {
   const titles = Object.entries({
     ...(hasOverview() && { '': 'Overview' }),
     keys: 'Keys',
-    changes: 'Changes',
+    ...(hasChanges(app.session.last.table || route().place.table) && { changes: 'Changes' }),
     ...(hasSql && { sql: 'SQL' }),
   });
   const title = titles.find(([name]) => name === page)?.[1] ?? (hasOverview() && 'Overview');
@@ -270,8 +275,8 @@ function shownTable() {
 function shownSource() {
   const table = shownTable();
   if (table === undefined) return undefined;
-  const { topic, rows, format, keep, keepFields, rights, types } = table;
-  return JSON.stringify([topic, rows, format, keep, keepFields, rights, types]);
+  const { topic, rows, format, keep, keepFields, rights, types, fields } = table;
+  return JSON.stringify([topic, rows, format, keep, keepFields, rights, types, fields]);
 }
 
 /** What the page with keys shows of the table's status. */

@@ -47,9 +47,12 @@ function tabs(panel) {
 /** @param {KeyPanel} panel */
 function valueTab(panel) {
   const { problem, found } = panel;
+  const absence = panel.page.isView
+    ? 'The view has no row with this key.'
+    : 'This key has no value. It was never written, was deleted, or has expired.';
   return [
     problem !== undefined && h('p.problem', { role: 'alert' }, problem.message),
-    found === null && h('p.empty', 'This key has no value. It was never written, was deleted, or has expired.'),
+    found === null && h('p.empty', absence),
     ...(found ? valueDetail(panel, found) : []),
   ];
 }
@@ -59,16 +62,17 @@ function valueDetail(panel, { entry, forms, headers }) {
   const { host, task } = panel;
   const table = host.table();
   const { partition, offset, timestamp, expiresAt, contentType, schema, decodeError } = entry;
-  const names = formNames(forms);
+  const isStored = !table?.view;
+  const names = formNames(forms).filter((name) => isStored || name === 'JSON');
   const chosen = names.find((name) => name.toLowerCase() === panel.page.place.tab) ?? names[0] ?? 'Hex';
   const left = expiresAt !== undefined && duration(Math.max(0, expiresAt - Date.now()));
   const facts = Object.entries({
     Version: [`${partition}-${offset}`, h('span.muted', ` partition ${partition}, offset ${offset}`)],
     Written: host.zone.text(timestamp),
     Expires: expiresAt === undefined ? 'never' : `${host.zone.text(expiresAt)} (in ${left})`,
-    'Content type': contentType ?? 'not given',
-    Size: bytes(forms.bytes.length),
-    Schema: schema ? `${schema.type} ${schema.id ?? ''}` : 'none',
+    'Content type': isStored && (contentType ?? 'not given'),
+    Size: isStored && bytes(forms.bytes.length),
+    Schema: isStored && (schema ? `${schema.type} ${schema.id ?? ''}` : 'none'),
   });
   // With `auto`, the node would store JSON in place of a value whose schema is not of the topic's subject.
   const canEdit = (forms.json ?? forms.text) !== undefined && !(schema && table?.format.value === 'auto');
@@ -85,13 +89,14 @@ function valueDetail(panel, { entry, forms, headers }) {
     table?.keep && h('p.hint', keepNote(table)),
     factList(facts),
     decodeError !== undefined && h('p.problem', `The value does not fit the format of the table: ${decodeError}`),
-    h(
-      'div.forms',
-      { role: 'group', 'aria-label': 'Show the value as' },
-      names.map((name) =>
-        button(name, () => chooseTab(panel, name.toLowerCase()), { 'aria-pressed': String(name === chosen) }),
+    isStored &&
+      h(
+        'div.forms',
+        { role: 'group', 'aria-label': 'Show the value as' },
+        names.map((name) =>
+          button(name, () => chooseTab(panel, name.toLowerCase()), { 'aria-pressed': String(name === chosen) }),
+        ),
       ),
-    ),
     h('div', valueView(forms, chosen)),
     relatedView(panel.related, host.tables(), host.zone),
     headersView(headers),

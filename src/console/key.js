@@ -1,6 +1,6 @@
 // One key: its state, and how to read, change and delete it. key-view.js draws it.
 import { ApiError, encode, json, parseEntries, request, watch } from './api.js';
-import { focus } from './dom.js';
+import { focus, pause } from './dom.js';
 import { openHistory, refreshHistory } from './history.js';
 import { misfitRequest, readMisfit } from './misfit-key.js';
 import { followRelated } from './related.js';
@@ -21,6 +21,8 @@ import { formsOf } from './value.js';
  * @property {string} [problem]
  * @property {{ theirs: Found | undefined }} [conflict]
  */
+
+const viewRowEveryMs = 3_000;
 
 /** The state of the open key. It follows every later version of the key. */
 export class KeyPanel {
@@ -55,7 +57,8 @@ export class KeyPanel {
     this.table = page.place.table;
     if (key === '') return;
     void load(this);
-    if (misfitRequest(this)) return;
+    if (page.isView) void loadRepeatedly(this);
+    if (page.isView || misfitRequest(this)) return;
     const onEvents = (/** @type {import('./api.js').Entry[]} */ events) => update(this, events.at(-1));
     void watch(`table=${this.table}&key=${key}`, { signal: this.leave.signal, onEvents, onProblem: () => {} });
   }
@@ -69,6 +72,12 @@ export class KeyPanel {
     this.extras.abort();
     this.history = undefined;
   }
+}
+
+/** A view has no watches, and the row need not be on the page that its live query follows. @param {KeyPanel} panel */
+async function loadRepeatedly(panel) {
+  const { signal } = panel.leave;
+  for (await pause(viewRowEveryMs, signal); !signal.aborted; await pause(viewRowEveryMs, signal)) await load(panel);
 }
 
 /** Opens or closes the history, as the address says. @param {KeyPanel} panel */
@@ -101,7 +110,7 @@ export async function load(panel) {
   try {
     const batch = misfitRequest(panel);
     const misfit = batch && (await readMisfit(batch));
-    const found = batch ? undefined : ((await read(panel.path())) ?? null);
+    const found = batch ? undefined : ((await read(panel.path(), page.isView)) ?? null);
     if (leave.signal.aborted) return;
     [panel.found, panel.misfit, panel.problem] = [found, misfit, undefined];
     panel.extras.abort();
@@ -110,10 +119,11 @@ export async function load(panel) {
       const { entry } = found;
       if (page.list && !page.showsRows)
         page.list.rows = page.list.rows.map((row) => (row.key === entry.key ? entry : row));
-      void readHeaders(panel.path(), entry, panel.extras.signal).then((headers) => {
-        found.headers = headers;
-        if (panel.found === found) host.render();
-      });
+      if (!page.isView)
+        void readHeaders(panel.path(), entry, panel.extras.signal).then((headers) => {
+          found.headers = headers;
+          if (panel.found === found) host.render();
+        });
       void followRelated(panel, panel.extras.signal);
     } else panel.related = [];
   } catch (error) {
@@ -142,12 +152,13 @@ async function readHeaders(path, { partition, offset }, signal) {
   }
 }
 
-/** @param {string} path @returns {Promise<Found | undefined>} undefined if the key has no value */
-async function read(path) {
+/** Returns undefined if the key has no value. A view has only JSON. @param {string} path @returns {Promise<Found | undefined>} */
+async function read(path, isView = false) {
   try {
     for (let attempt = 1; ; attempt += 1) {
       const response = await request(path);
       const entry = parseEntries(await response.text());
+      if (isView) return { entry, etag: '', forms: formsOf(entry, new Uint8Array()) };
       const raw = await request(path, { headers: { Accept: 'application/octet-stream' } });
       const forms = formsOf(entry, new Uint8Array(await raw.arrayBuffer()));
       // If the key changes all the time, the bytes may be newer. A write over them then fails, as it should.

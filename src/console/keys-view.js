@@ -131,7 +131,7 @@ function rowsView(page, table, list, all) {
     isBuilding && buildingNote,
     coverageNote(table, list.completeSince ?? table.completeSince, host.zone),
     keepNote(table),
-    costNote(list),
+    !table.view && costNote(list),
     notJson && 'Values that are not JSON are left out.',
     undecodedNote(hints),
     isEditing && mayEdit && 'Click a cell to edit it.',
@@ -210,7 +210,7 @@ function rowsView(page, table, list, all) {
             { role: 'status' },
             h('p', next ? 'No row on this page matches.' : 'No row matches.'),
             reasons.map((text) => h('p.why', text)),
-            place.search !== '' && !page.isRecords && headersNote(page),
+            place.search !== '' && !page.isRecords && !table.view && headersNote(page),
             place.from + place.to !== '' &&
               h('a', { href: page.address({ from: '', to: '', after: '' }) }, 'Look at all times'),
           ),
@@ -234,6 +234,7 @@ function emptyList(page, shown) {
   const { table, prefix } = page.place;
   const hidden = hiddenNote(shown);
   if (hidden) return h('p.empty', hidden);
+  if (shown.view && prefix === '') return h('p.empty', `The view “${table}” has no rows.`);
   if (page.isRecords)
     return h(
       'div.empty',

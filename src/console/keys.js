@@ -7,18 +7,19 @@ import { changedCells, columnsOf, recordTime } from './cells.js';
 import { shownColumns } from './chooser.js';
 import { pause } from './dom.js';
 import { Completion, learnNames } from './filter.js';
-import { KeyPanel, showTab } from './key.js';
+import { KeyPanel, load as loadKey, showTab } from './key.js';
 import {
   followsClock,
   isNarrowed,
   isQuery,
+  liveBody,
   newestFirst,
   readCount,
   readPage,
   timeFieldOf,
   watchParameters,
 } from './query.js';
-import { noRightNote, prefixesOf } from './rights.js';
+import { noRightNote, prefixesOf, showsRecords } from './rights.js';
 import { showSearch } from './search.js';
 import { isTimeField } from './time.js';
 import { loadTimeline, Timeline } from './timeline.js';
@@ -88,11 +89,16 @@ export class KeysPage {
   }
 
   get isRecords() {
-    return this.host.table()?.rows === 'records';
+    return showsRecords(this.host.table());
+  }
+
+  get isView() {
+    return this.host.table()?.view === true;
   }
 
   get showsRows() {
-    return this.hasObjects || isQuery(this.place) || this.place.columns !== '' || this.place.fields !== '';
+    const { place } = this;
+    return this.hasObjects || this.isView || isQuery(place) || place.columns !== '' || place.fields !== '';
   }
 
   /** The fields that lead a table of records. Returns undefined for a table of keys. @returns {import('./chooser.js').Lead} */
@@ -108,6 +114,8 @@ export class KeysPage {
   /** Whether the address names all rows. Unlike values, records are always JSON, so their order leaves none out. */
   get isWholeTable() {
     const { place } = this;
+    // The node's status does not count the rows of a view.
+    if (this.isView) return false;
     if (!this.isRecords) return place.prefix === '' && !isQuery(place);
     return !isNarrowed(place) && prefixesOf(this.host.table(), 'read').includes('');
   }
@@ -244,6 +252,7 @@ export async function load(page, isUpdate = false) {
     if (found.rows.length > 0)
       page.hasObjects = found.rows.filter(({ fields }) => fields).length > found.rows.length / 2;
     page.problem = undefined;
+    if (isUpdate && page.isView && page.panel.key !== '') void loadKey(page.panel);
     void loadTypes(page);
     void loadTimeline(page);
     // The user is about to correct a filter that finds nothing.
@@ -272,8 +281,9 @@ export async function load(page, isUpdate = false) {
   } catch (error) {
     if (signal.aborted) return;
     [page.problem, page.isBuilding] = [/** @type {Error} */ (error), false];
-    // The node is still reading the topic.
-    if (error instanceof ApiError && error.status === 503) setTimeout(() => signal.aborted || load(page), 2_000);
+    // The node is still reading the topic, or the user is over a limit.
+    if (error instanceof ApiError && [429, 503].includes(error.status))
+      setTimeout(() => signal.aborted || load(page), 2_000);
   }
   // However busy the table is, this page takes at most a tenth of the node's time.
   const restMs = Math.max(1_000, 9 * (performance.now() - startMs));
@@ -282,7 +292,8 @@ export async function load(page, isUpdate = false) {
     page.isResting = false;
     if (page.isStale && page.live !== undefined) void load(page, true);
   }, restMs);
-  if (followsClock(place))
+  // The live query of a view tells only of this page, while counts and bars are of all pages.
+  if (followsClock(place) || (page.isView && (place.after !== '' || page.list?.next !== undefined)))
     void pause(Math.max(restMs, clockEveryMs), signal).then(() =>
       signal.aborted ? undefined : page.live && load(page, true),
     );
@@ -296,7 +307,9 @@ export function follow(page) {
   // The node would refuse the same request again.
   const isRefused = problem !== undefined && !(problem instanceof TypeError);
   const isWanted = !page.isClosed && host.isLive && page.showsRows && noRightNote(host.table()) === undefined;
-  const query = isWanted && !isRefused ? watchParameters(page.place, host.context()) : undefined;
+  const queryOf = () =>
+    page.isView ? page.list && liveBody(page.place, page.list) : watchParameters(page.place, host.context());
+  const query = isWanted && !isRefused ? queryOf() : undefined;
   if (query === page.live?.query) return;
   page.live?.stop.abort();
   page.live = undefined;
@@ -311,8 +324,8 @@ export function follow(page) {
   void watch(query, {
     signal: own.stop.signal,
     onEvents: (events) => events.length > 0 && update(),
-    // A key may have changed before the watch began.
-    onOpen: update,
+    // A key may have changed before the watch began. A live query begins with a result.
+    onOpen: () => page.isView || update(),
     onProblem: (error) => {
       own.problem = error;
       host.render();

@@ -30,7 +30,9 @@ export function toolbar(page, host, place, ...more) {
   );
   const choose = (/** @type {Event & { target: HTMLSelectElement }} */ { target }) =>
     location.assign(`#/${page}/${target.value}`);
-  const options = tables.map((each) => h('option', { selected: each.table === table }, each.table));
+  const options = tables
+    .filter(({ view }) => !view || page === 'keys')
+    .map((each) => h('option', { selected: each.table === table }, each.table));
   if (shown === undefined) options.unshift(h('option', { selected: true, disabled: true }, table));
   const bar = h(
     'div.toolbar',

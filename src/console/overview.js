@@ -38,7 +38,11 @@ export function stateOf(of) {
  * @param {{ tables: Table[], members: Member[] }} status
  * @param {{ traffic: import('./charts.js').Traffic, queries: import('./slow-queries.js').Queries, render: () => void }} page
  */
-export function overview({ tables, members }, { traffic, queries, render }) {
+export function overview({ tables: all, members }, { traffic, queries, render }) {
+  const tables = all.filter(({ view }) => !view);
+  const views = all.flatMap(({ table, fields }) =>
+    fields ? [[h('a', { href: `#/keys/${table}` }, table), fields.join(', ')]] : [],
+  );
   const nodeBytes = traffic.samples.at(-1)?.memoryBytes ?? 0;
   const self = members.find((member) => member.self);
   const partitionsOf = (/** @type {string} */ name, served = name) =>
@@ -94,6 +98,7 @@ export function overview({ tables, members }, { traffic, queries, render }) {
         ],
       ),
     ),
+    views.length > 0 && section('Views', ['View', 'Fields'], views),
     slowSection(queries, self?.lastSeen ?? Date.now(), render),
     ...tables.map(({ table, swap }) => swap && swapSection(table, swap, self?.id)),
     section(

@@ -97,11 +97,18 @@ export function watchParameters(search, context) {
   return `table=${search.table}&prefix=${search.prefix}${isFiltered ? `&where=${where}` : ''}`;
 }
 
+/** Returns the body of a live query for this page of a view. @param {Search} search @param {Page} page */
+export function liveBody({ table, prefix }, { sent: { body = '' } }) {
+  const source = JSON.stringify({ table, prefix: keyText(prefix) || undefined });
+  return `{"queries":{"page":${source.slice(0, -1)},${body.slice(1)}}}`;
+}
+
 /** @param {Search} search @param {number} limit @param {Options} options */
 export async function readPage(search, limit, options) {
   const { signal } = options;
   const { table, prefix, sort, after } = search;
-  if (isQuery(search)) {
+  // A view has no scans.
+  if (isQuery(search) || options.table?.view) {
     const order = sort === '' ? undefined : keyText(sort).split(',');
     return pageOf(await query(search, { sort: order, limit, after: keyText(after) || undefined }, options), 'json');
   }

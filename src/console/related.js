@@ -6,8 +6,8 @@ import { cellView } from './time.js';
 import { compact, fieldView } from './value.js';
 
 /**
- * @typedef {{ table: string, key?: string | Record<string, string>, on?: Record<string, string>, where?: object, sort?: string[] }} Relation
- * @typedef {{ name: string, relation: Relation, rows: string[], isCut?: boolean, values?: string[], where?: string | undefined,
+ * @typedef {{ table?: string, key?: string | Record<string, string>, on?: Record<string, string>, where?: object, sort?: string[] }} Relation A view tells only the names of its relations.
+ * @typedef {{ name: string, relation: Relation, rows: string[], isList?: boolean, isCut?: boolean, values?: string[], where?: string | undefined,
  *   problem?: string }} Related `rows`, `where` and the parent's `values` are JSON
  */
 
@@ -54,7 +54,7 @@ async function read(path, table, name, relation, signal) {
   const where = relation.on && relation.where && (await whereOf(table?.table, name, signal));
   const { key, on } = relation;
   const values = (typeof key === 'string' ? [key] : Object.values(key ?? on ?? {})).map(own);
-  return { rows, isCut: entry.cut?.includes(name), values, where };
+  return { rows, isList: found.startsWith('['), isCut: entry.cut?.includes(name), values, where };
 }
 
 /** The JSON inside of compact JSON. @param {string | undefined} outer @param {...string} path */
@@ -109,21 +109,23 @@ export function relatedView(all, tables, zone) {
 
 /** @param {Related} related @param {import('./api.js').Table[]} tables @param {import('./time.js').Zone} zone */
 function relationView(related, tables, zone) {
-  const { name, relation, rows, isCut, values, problem } = related;
-  const { table, on } = relation;
+  const { name, relation, rows, isList, isCut, values, problem } = related;
+  const { table } = relation;
   const total = `${isCut ? 'More than ' : ''}${rowCount(rows.length)}`;
   const shown = rows.slice(0, rowsMax);
   const none = values?.includes('null')
     ? 'None, because this row has no value to look for.'
-    : `No row of ${table} matches.`;
+    : `No row${table ? ` of ${table}` : ''} matches.`;
   return h(
     'section',
     { 'aria-label': `Related: ${name}` },
     h(
       'h3',
       name,
-      on && rows.length > 0 && h('span.muted', total),
-      rows.length > 0 && h('a', { href: `#/keys/${table}?${searchOf(related, tables)}` }, `Open in ${table} →`),
+      isList && rows.length > 0 && h('span.muted', total),
+      table &&
+        rows.length > 0 &&
+        h('a', { href: `#/keys/${table}?${searchOf(related, tables)}` }, `Open in ${table} →`),
     ),
     problem === undefined ? rows.length === 0 && h('p.hint', none) : h('p.problem', problem),
     rows.length > 0 && gridOf(shown, name, { table: tables.find((each) => each.table === table), zone }),

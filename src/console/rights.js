@@ -4,7 +4,7 @@
 
 /** The prefixes to which the token has the right, percent-encoded. @param {import('./api.js').Table | undefined} table @param {Right} right */
 export function prefixesOf(table, right) {
-  if (table === undefined || (right === 'write' && table.readOnly)) return [];
+  if (table === undefined || (right === 'write' && table.readOnly) || (right === 'history' && table.view)) return [];
   return table.rights === undefined
     ? ['']
     : [...new Set([...(table.rights[right] ?? []), ...(table.rights.admin ?? [])])];
@@ -26,7 +26,17 @@ export function may(table, right, key) {
 
 /** `admin` with a prefix does not include `sql`. @param {import('./api.js').Table} table */
 export function maySql(table) {
-  return prefixesOf(table, 'sql').includes('') && may(table, 'read');
+  return prefixesOf(table, 'sql').includes('') && may(table, 'read') && !table.hasClaims;
+}
+
+/** A query of a view may name only its fields, and what lies inside them. @param {import('./api.js').Table | undefined} table @param {string} name */
+export function mayName(table, name) {
+  return table?.fields?.some((field) => `${name}.`.startsWith(`${field}.`)) ?? true;
+}
+
+/** Whether the rows are records that can be put in the order of time. A view may hide that order. @param {import('./api.js').Table | undefined} table */
+export function showsRecords(table) {
+  return table?.rows === 'records' && mayName(table, '$record.time') && mayName(table, '$record.offset');
 }
 
 /**

@@ -8,7 +8,7 @@ import { keyFields, keyLabel } from './key-label.js';
 import { load } from './keys.js';
 import { isMisfit, linkedKey } from './misfit-key.js';
 import { newestFirst } from './query.js';
-import { may } from './rights.js';
+import { may, mayName } from './rights.js';
 import { cellView } from './time.js';
 import { fieldView, preview } from './value.js';
 import { offerValue } from './value-menu.js';
@@ -46,7 +46,8 @@ export function rowTable(rows, page, view) {
       const label = `Edit ${name} of ${keyText(key)}`;
       const offer = (/** @type {{ currentTarget: HTMLElement }} */ { currentTarget: opener }) =>
         json && getSelection()?.isCollapsed && offerValue(page, { field: name, json, opener, href });
-      const canFilter = name !== '' && json !== undefined && json.length <= filteredLengthMax;
+      const canFilter =
+        name !== '' && mayName(view.table, name) && json !== undefined && json.length <= filteredLengthMax;
       const value = canFilter ? h('span.pick', { tabindex: -1, onclick: offer }, shown) : shown;
       return h(
         'td',
@@ -110,7 +111,7 @@ export function timeLabel(row, context, field = recordTime) {
 }
 
 /** The head of a column. @param {string} name @param {string} type @param {KeysPage} page @param {View} view */
-function title(name, type, page, { toggle }) {
+function title(name, type, page, { table, toggle }) {
   const [first] = keyText(page.place.sort).split(',');
   const order = first === name ? 'ascending' : first === `-${name}` ? 'descending' : undefined;
   const isTime = page.isRecords && keyText(newestFirst(page.place)).startsWith(`-${name},`);
@@ -119,7 +120,7 @@ function title(name, type, page, { toggle }) {
   const next = order === undefined ? (isTime ? '' : name) : orders[order];
   const choose = () => location.assign(page.address({ sort: encodeURIComponent(next), after: '' }));
   // A query cannot name such a field.
-  const canName = !/^(\$(?!record\.)|$)/.test(name);
+  const canName = !/^(\$(?!record\.)|$)/.test(name) && mayName(table, name);
   const canSort = canName && !/^-|,/.test(name);
   const label = `Values of ${name}`;
   const values = h(

@@ -59,6 +59,7 @@ describe('a login of the console at an identity provider', function () {
   });
   beforeEach(async () => {
     [complaints, requests, acme.hasRefreshTokens, acme.grants.length] = [[], [], true, 0];
+    acme.tokenLifeSeconds = 600;
     node.clock.wallMs = Date.now() + 300_000;
     page = await browser.newPage();
     page.on('request', (sent) => requests.push(sent.url()));
@@ -95,7 +96,7 @@ describe('a login of the console at an identity provider', function () {
       sessionStorage['bitacora-login'] = JSON.stringify(login);
     }`);
 
-  it('returns to the page that was asked for, also under the path of a proxy, lasts over a reload, and ends', async () => {
+  it('returns to the page that was asked for, also under the path of a proxy, lasts over a reload, is renewed, and ends', async () => {
     const address = `${proxyUrl}#/keys/test?key=secret`;
     await page.goto(address);
     await logIn('ana');
@@ -108,9 +109,11 @@ describe('a login of the console at an identity provider', function () {
     // The size limit of the first load leaves these files out, and this token lacks the right "status".
     expect(requests.filter((each) => /login|oauth|download|cluster|metrics/.test(each))).to.deep.equal([]);
     expect(await page.locator('#nav a, .problem').allTextContents()).to.deep.equal(['Keys', 'Changes']);
+    await change("login.token = 'refused'");
     await click('Edit');
     await click('Save');
     await shows('Saved.');
+    expect(acme.grants).to.deep.equal(['authorization_code', 'refresh_token']);
 
     const { refreshToken } = (await stored()).grant;
     await click('Log out ana');
@@ -127,21 +130,26 @@ describe('a login of the console at an identity provider', function () {
     await page.getByRole('heading', { name: 'Nodes' }).waitFor();
   });
 
-  it('renews its token once when it is due, and again when the node refuses it', async () => {
-    await page.goto(url);
+  it('[nightly] renews its token once when it is due, and goes on with a stream when the token expires', async () => {
+    await page.goto(`${url}#/changes/test`);
     await logIn('ana');
-    await page.getByRole('link', { name: 'secret' }).click();
-    await showsValue('treasure');
-    const { renewAtMs, grant } = await stored();
+    await shows('Waiting for changes.');
+    const { token, renewAtMs, grant } = await stored();
     expect(grant.expiresAtMs - renewAtMs).to.be.within(140_000, 160_000);
-    for (const statement of ['login.renewAtMs = 1', "login.token = 'expired'"]) {
-      const { token } = await stored();
-      await change(statement);
-      // The page then sends several requests at once.
-      await page.reload();
-      await showsValue('treasure');
-      await until(async () => ![token, 'expired'].includes((await stored()).token));
-    }
+    await change('login.renewAtMs = 1');
+    // The page then sends several requests at once.
+    await page.reload();
+    await until(async () => (await stored()).token !== token);
+    const isShown = (text: string) => until(() => page.getByText(text).first().isVisible(), { pause: () => put(text) });
+    await isShown('silver');
+    await page.evaluate(`new MutationObserver(() => {
+      for (const { textContent } of document.querySelectorAll('.problem')) console.error(textContent);
+    }).observe(document.body, { childList: true, subtree: true })`);
+    acme.tokenLifeSeconds = 7_200;
+    const reconnected = page.waitForResponse((response) => response.url().includes('/rpc/watch') && response.ok());
+    node.clock.wallMs += 3_600_000;
+    await reconnected;
+    await isShown('treasure');
     expect(acme.grants).to.deep.equal(['authorization_code', 'refresh_token', 'refresh_token']);
   });
 

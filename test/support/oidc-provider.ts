@@ -10,6 +10,7 @@ export const resource = 'https://bitacora.example/';
 export class OidcProvider {
   url = '';
   hasRefreshTokens = true;
+  tokenLifeSeconds = 600;
   /** Holds the type of each grant for which the provider has issued tokens. */
   readonly grants: string[] = [];
   readonly #server = createServer();
@@ -38,7 +39,14 @@ export class OidcProvider {
       ],
       jwks: { keys: [key] },
       cookies: { keys: ['test'] },
-      ttl: { AccessToken: 600, IdToken: 3_600, RefreshToken: 3_600, Grant: 3_600, Session: 3_600, Interaction: 600 },
+      ttl: {
+        AccessToken: () => this.tokenLifeSeconds,
+        IdToken: 3_600,
+        RefreshToken: 3_600,
+        Grant: 3_600,
+        Session: 3_600,
+        Interaction: 600,
+      },
       clientBasedCORS: () => true,
       issueRefreshToken: () => this.hasRefreshTokens,
       findAccount: (_context, accountId) => ({ accountId, claims: () => ({ sub: accountId }) }),

@@ -259,7 +259,7 @@ async function viewJson(own: TableApi, table: Table): Promise<string> {
     ...{ table: own.name, view: true, fields: view!.shown.names, topic: namedTopic(own), format: format.names },
     ...(format.hasRecords && { rows: 'records', completeSince: table.completeSince }),
     ...(types.length > 0 && { types: Object.fromEntries(types) }),
-    ...{ readOnly: true, state, ready },
+    ...{ hasClaims: view!.hasClaims || undefined, readOnly: true, state, ready },
     ...(times === undefined || times instanceof BitacoraError ? { timeFields: [] } : times),
     rights: own.rights.summary,
     relations: queries.relations && JSON.parse(queries.relations),

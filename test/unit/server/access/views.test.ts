@@ -275,6 +275,7 @@ describe('a view', () => {
     expect(tables[0]).to.deep.include({
       table: 'mine',
       view: true,
+      hasClaims: true,
       fields: mine.fields,
       timeFields: ['at'],
       readOnly: true,
