@@ -24,7 +24,8 @@ export class ViewReadApi extends ReadApi {
   }
 
   override async getIncluding(text: Buffer, include: string, consistency: Consistency): Promise<FoundIncluding> {
-    return this.#find(text, new Includes(include, this.rights, this.others), consistency);
+    const includes = new Includes(include, this.rights, this.others);
+    return this.running(() => this.#find(text, includes, consistency));
   }
 
   override recall(text: Buffer, include?: string): FoundIncluding | undefined {

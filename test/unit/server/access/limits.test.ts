@@ -1,5 +1,9 @@
+import { once } from 'node:events';
 import { Agent } from 'node:http';
 import { expect } from 'chai';
+import { WebSocket } from 'ws';
+import { Relations } from '../../../../src/formats/query/include-plan.ts';
+import { NamedView } from '../../../../src/formats/query/named-view.ts';
 import { deferred } from '../../../../src/runtime/promises.ts';
 import { AccessFile, tokenOf } from '../../../support/access-file.ts';
 import { AvroRig, databaseProtocol } from '../../../support/avro/avro-rig.ts';
@@ -17,6 +21,7 @@ describe('limits for each user', () => {
     let issuer: TestIssuer;
     let file: AccessFile;
     let node: TestNode;
+    let other: TestNode;
     const as = (sub: string, plan: string, more = {}) => ({ headers: bearer(issuer.token({ sub, plan, ...more })) });
     const statusOf = async (path: string, parts: RequestParts) => (await ask(node, 'GET', path, parts)).status;
 
@@ -25,14 +30,21 @@ describe('limits for each user', () => {
       file = new AccessFile({});
       const plans = ['requests=4', 'queries=1', 'live=2'].map((limit) => `a jwt:acme/plan=${limit} limit:${limit}`);
       file.write(['all jwt:acme/sub read write history', ...plans].join('\n'));
-      node = await startReadyNode({ accessFile: file.path, issuers: [issuer.settings()], allowedOrigins: [origin] });
+      other = await startReadyNode({ name: 'rows' });
+      other.table.relations = new Relations('{"same":{"table":"test","key":"n","fields":["n"]}}');
+      const view = new NamedView({ name: 'few', where: '{}', fields: ['n'], relations: ['same'] });
+      other.table.views = new Map([['few', view]]);
+      await ask(other, 'PUT', '/rpc?key=k', { body: '{"n":1}' });
+      const parts = { otherTables: [other.table], indexes: [['n']], allowedOrigins: [origin] };
+      node = await startReadyNode({ ...parts, accessFile: file.path, issuers: [issuer.settings()] });
       issuer.nowMs = () => node.clock.nowMs();
       await ask(node, 'PUT', '/rpc?key=k', { ...as('setup', ''), body: '{"n":1}' });
-      await until(async () => (await statusOf('/rpc/scan', as('setup', ''))) === 200);
+      await until(() => node.table.store.isOrdered && other.table.store.isOrdered);
+      await until(() => node.table.indexes!.all.every(({ isBuilt }) => isBuilt));
     });
     afterEach(() => Reflect.deleteProperty(node.clock, 'monotonicMs'));
     after(async () => {
-      await Promise.all([node.stop(), issuer.stop()]);
+      await Promise.all([node.stop(), other.stop(), issuer.stop()]);
       file.remove();
     });
 
@@ -45,7 +57,8 @@ describe('limits for each user', () => {
       };
     }
 
-    for (const [path, status] of Object.entries({ '/rpc?key=k': 200, '/rpc?key=none': 404, '/rpc/query': 200 })) {
+    const reads = { '/rpc?key=k': 200, '/rpc?key=none': 404, '/rpc/query?where={%22n%22:1}': 200, '/rpc/query': 200 };
+    for (const [path, status] of Object.entries(reads)) {
       it(`count each request for ${path} once, whichever part of the server responds`, async () => {
         stopClock();
         const parts = { ...as(path, 'requests=4'), agent: new Agent({ keepAlive: true }) };
@@ -80,7 +93,7 @@ describe('limits for each user', () => {
       expect((await agent.post(callMessage('list_tables', {}))).status).to.equal(429);
     });
 
-    it('count queries, also those of agents, scans and histories while they run', async () => {
+    it('count queries, includes, scans and histories of tables, views and agents while they run', async () => {
       const parts = as('eva', 'queries=1');
       const [asked, answered] = [deferred(), deferred()];
       node.log.endsInstead = async () => {
@@ -92,6 +105,7 @@ describe('limits for each user', () => {
       const waiting = statusOf('/rpc/query?consistency=linearizable', parts);
       await asked.promise;
       const paths = ['/rpc/query', '/rpc/scan', '/rpc/scan?where={}', '/rpc/history?key=k'];
+      paths.push('/rpc?table=rows&key=k&include=same', '/rpc?table=few&key=k&include=same', '/rpc/query?table=few');
       for (const path of paths) expect(await statusOf(path, parts), path).to.equal(429);
       const agent = new McpClient(node, issuer.token({ sub: 'eva', plan: 'queries=1' }));
       expect((await agent.call('query', { table: 'test' })).text).to.include('limit:queries=1');
@@ -116,6 +130,26 @@ describe('limits for each user', () => {
         return opened instanceof LiveStream && opened;
       });
       again.close();
+    });
+
+    it('count a WebSocket as one request, and its live results until it closes', async () => {
+      const sockets: WebSocket[] = [];
+      async function answerTo(plan: string): Promise<string> {
+        const socket = new WebSocket(`ws://127.0.0.1:${node.port}/rpc/live`);
+        sockets.push(socket);
+        await once(socket, 'open');
+        socket.send(`Bearer ${issuer.token({ sub: `socket ${plan}`, plan })}\n{"queries":{"a":{},"b":{}}}`);
+        const answer = String((await once(socket, 'message'))[0]);
+        return answer === '\n' ? 'accepted' : answer;
+      }
+      expect(await answerTo('live=2')).to.equal('accepted');
+      expect(await answerTo('live=2')).to.match(/"status":429.*limit:live=2.*"retryAfter":1/);
+      sockets[0]!.terminate();
+      await until(async () => (await answerTo('live=2')) === 'accepted');
+      stopClock();
+      for (let i = 0; i < 4; i += 1) expect(await answerTo('requests=4')).to.equal('accepted');
+      expect(await answerTo('requests=4')).to.include('limit:requests=4');
+      for (const socket of sockets) socket.terminate();
     });
   });
 
