@@ -61,7 +61,7 @@ const brokers = named('integration', 'broker/*');
 /** These files also prove that the embedded broker behaves as Kafka does. */
 const onBoth = named('integration', 'kafka/kafka-log-*', 'kafka/take-over', 'kafka/wire-client', 'kafka/writer');
 const onEmbedded = without(integration, nightlyOnly, mainJob, onKafka, onThreeBrokers);
-const pages = named('integration', 'console*', 'web-*', 'pages', 'recipes', 'examples', 'catalogue');
+const pages = named('integration', 'console*', 'web-*', 'pages', 'recipes', 'examples', 'catalogue', 'companies');
 const sql = named('integration', 'sql/*');
 const clusters = named('integration', 'cluster/*');
 const programs = named('integration', 'avro/*', 'client/*', 'embed/*', 'cli/*');

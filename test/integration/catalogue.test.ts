@@ -134,6 +134,32 @@ describe('examples/catalogue in Chromium, from another origin with a token', fun
     await shows('#likes', ['3']);
   });
 
+  it('lets the browser keep the preflights of queries and writes, but no response', async () => {
+    const headers = { Authorization: `Bearer ${tokenOf('page')}` };
+    const preflights = async () => {
+      const metrics = await (await fetch(`${node.url}/metrics`, { headers })).text();
+      // The metrics count OPTIONS as "other".
+      const counts = metrics.matchAll(/^bitacora_http_requests_total\{.*method="other",status="204".* (\d+)$/gm);
+      return [...counts].reduce((sum, [, count]) => sum + Number(count), 0);
+    };
+    const before = await preflights();
+    await page.evaluate(`(async () => {
+      const { connect } = await import('bitacora-db/web');
+      movies = connect({ url: ${JSON.stringify(node.url)}, token: ${JSON.stringify(tokenOf('page'))} }).table('movies');
+      for (let n = 0; n < 5; n += 1) {
+        await movies.put('kept', { n });
+        await movies.query({ where: { n } });
+      }
+    })()`);
+    expect((await preflights()) - before).to.equal(2);
+
+    const [request] = await Promise.all([page.waitForRequest(/key=kept/), page.evaluate("movies.get('kept')")]);
+    await fetch(`${node.url}/rpc?key=kept`, { method: 'DELETE', headers });
+    // With `force-cache`, a stored response would come back, even without a token.
+    const fromCache = `fetch(${JSON.stringify(request.url())}, { cache: 'force-cache' }).then(({ status }) => status)`;
+    expect(await page.evaluate(fromCache)).to.equal(401);
+  });
+
   it('lets the client delete, renew its token and read errors', async () => {
     const outcome = await page.evaluate(`(async () => {
       const { connect } = await import('bitacora-db/web');

@@ -7,14 +7,22 @@ const names = ['chromium', 'chromium-browser', 'google-chrome'];
 /** The console rests nine times as long as a request took. In tests, the page counts calls instead of time, so that load makes no rest longer. */
 const countingNow = '{ let calls = 0; performance.now = () => ++calls / 1000; }';
 
-/** Headless Chromium: what CHROMIUM names, or the first one on PATH. `hosts` resolve to this machine. */
-export async function startBrowser({ hosts }: { readonly hosts: readonly string[] }): Promise<Browser> {
+export interface BrowserOptions {
+  /** These names resolve to this machine. */
+  readonly hosts: readonly string[];
+  /** The browser keeps left pages for the back button, as those of users do. Playwright turns that off by default. */
+  readonly hasBackForwardCache?: boolean;
+}
+
+/** Headless Chromium: what CHROMIUM names, or the first one on PATH. */
+export async function startBrowser({ hosts, hasBackForwardCache }: BrowserOptions): Promise<Browser> {
   const rules = hosts.map((host) => `MAP ${host} 127.0.0.1`).join(', ');
   const browser = await chromium.launch({
     executablePath: process.env.CHROMIUM ?? (await browserOnPath()),
     // Chromium has no sandbox for root, who runs tests in containers.
     chromiumSandbox: process.getuid?.() !== 0,
     args: [`--host-resolver-rules=${rules}`],
+    ignoreDefaultArgs: hasBackForwardCache ? ['--disable-back-forward-cache'] : [],
   });
   // `newPage` calls `newContext` too.
   const newContext = browser.newContext.bind(browser);
