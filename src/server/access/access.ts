@@ -24,6 +24,8 @@ export type Credentials = Token | { readonly signature: string; readonly path: s
 
 export interface Entrance {
   readonly credentials: Credentials | undefined;
+  /** Returns the current credentials of a connection that can log in again. They decide the rights of requests that last. */
+  readonly latest?: () => Credentials | undefined;
   readonly need: Need;
   /** The IP address of the client. */
   readonly address: string | undefined;
@@ -86,7 +88,7 @@ export class Access implements Service {
    * The tables as the client may use them. Throws `login_required`, `issuer_unavailable` or `too_many_requests`. The rights are those of this
    * moment, so call it once for each request, also on a connection that stays open.
    */
-  enter({ credentials, need, address, isFree }: Entrance): ClientTables {
+  enter({ credentials, latest, need, address, isFree }: Entrance): ClientTables {
     const { tables, logger } = this.#options;
     const entry = need === 'nothing' ? nobody : this.#entryOf(credentials);
     const note = (what: object, message: string): void =>
@@ -114,7 +116,7 @@ export class Access implements Service {
     }
     // A signature is valid for a moment only.
     const isLasting = need !== 'nothing' && token !== undefined;
-    const latestEntry = (): Entry => (isLasting ? (this.#entryOf(credentials) ?? nobody) : entry);
+    const latestEntry = (): Entry => (isLasting ? (this.#entryOf(latest?.() ?? credentials) ?? nobody) : entry);
     return tables.for({
       entry,
       isNode: entry === otherNode,

@@ -75,6 +75,7 @@ export class Connection implements Session {
   readonly #options: ConnectionOptions;
   readonly #reader: RequestReader;
   #credentials: Credentials | undefined;
+  readonly #latest = (): Credentials | undefined => this.#credentials;
   readonly #replies: ReplyWriter;
   readonly #tunnel: Tunnel | undefined;
   #last: { readonly name: Buffer | undefined; readonly found: Served | undefined } = {
@@ -189,7 +190,9 @@ export class Connection implements Session {
 
   #enter(need: Need, credentials = this.#credentials): ClientTables {
     const { access, tables, socket } = this.#options;
-    return access?.enter({ credentials, need, address: socket.remoteAddress, isFree: true }) ?? tables;
+    return (
+      access?.enter({ credentials, latest: this.#latest, need, address: socket.remoteAddress, isFree: true }) ?? tables
+    );
   }
 
   countRequest(): void {

@@ -85,6 +85,24 @@ describe('a JWT', () => {
       expect(await plain.ask('GET', 'ana:1')).to.match(/^-NOAUTH .*has expired/);
       expect(await renewed.ask('GET', 'ana:1')).to.equal('_');
     });
+
+    it('tells a client with BCAST of changes by the rights of its latest token', async () => {
+      const rig = await started<RedisRig>(RedisRig);
+      const [writer, renewed, other] = [await rig.client(), await rig.client(), await rig.client()];
+      for (const [client, first, second] of [
+        [renewed, expiringIn(5), issuer.token()],
+        [other, issuer.token(), issuer.token({ sub: 'bob' })],
+      ] as const) {
+        await client.ask('HELLO', 3, 'AUTH', 'default', first);
+        expect(await client.ask('CLIENT', 'TRACKING', 'ON', 'BCAST', 'PREFIX', 'ana:')).to.equal('+OK');
+        expect(await client.ask('AUTH', second)).to.equal('+OK');
+      }
+      await rig.replica.clock.pass(6_000);
+      await writer.ask('AUTH', issuer.token());
+      await writer.ask('SET', 'ana:1', 'v');
+      await until(() => [renewed, other].every(({ isClosed, received }) => isClosed || received !== ''));
+      expect([renewed, other].map(({ received }) => received.includes('ana:1'))).to.deep.equal([true, false]);
+    });
   });
 
   describe('on the Avro port', () => {
