@@ -96,8 +96,8 @@ export async function watchKeys(call: Call<WatchValues>): Promise<void> {
   };
   const watcher = new AbortController();
   const { signal } = watcher;
-  const stopListening = abortWhenClientLeaves(call, watcher);
   const query = parsed && table.watches.filter(parsed.filter, signal);
+  const stopListening = abortWhenClientLeaves(call, watcher);
   let last: WatchPosition | undefined;
   let release: (() => void) | undefined;
   try {

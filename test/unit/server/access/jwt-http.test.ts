@@ -57,6 +57,23 @@ describe('a JWT over HTTP', () => {
     expect(text).to.include('has expired');
   });
 
+  it('leaves no timer behind if its watch is refused', async () => {
+    const timers = new Set<unknown>();
+    node.clock.after = (delayMs, callback) => {
+      const cancel = systemClock.after(delayMs, callback);
+      // Only the check of this token has this delay.
+      if (delayMs === 750) timers.add(cancel);
+      return () => {
+        timers.delete(cancel);
+        cancel();
+      };
+    };
+    const path = `/rpc/watch?prefix=ana:&where=${encodeURIComponent('{"at":{"$gt":{"$now":"-1h"}}}')}`;
+    const { text } = await ask(node, 'GET', path, as({ company: 7, exp: (node.clock.wallMs + 750) / 1_000 }));
+    expect(text).to.include('cannot follow the clock');
+    expect(timers.size).to.equal(0);
+  });
+
   it('ends watches and live results at its expiry, although nothing changes', async () => {
     // Heartbeats would notice the loss of rights too, so their timers never fire here.
     node.clock.after = (delayMs, callback) => (delayMs > 1_000 ? () => {} : systemClock.after(delayMs, callback));
