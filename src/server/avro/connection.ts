@@ -109,6 +109,8 @@ export class Connection {
   #isTurnDue = false;
   /** A call is still starting its work, and others would overtake it. */
   #isStarting = false;
+  /** This call waits until its token is verified. It counts as an incomplete message, because anybody may send it. */
+  #unverified: [serial: number, handshake: Buffer | undefined, walk: Walk] | undefined;
   /** The work since this connection last waited for a turn. */
   #work = 0;
   #unknownProtocols = 0;
@@ -271,6 +273,7 @@ export class Connection {
     const { limits, held } = this.#options;
     return (
       this.#isStarting ||
+      this.#unverified !== undefined ||
       this.#openCalls >= limits.callsMax ||
       this.#waits >= limits.waitsMax ||
       this.#callBytes >= limits.callBytesMax ||
@@ -293,13 +296,15 @@ export class Connection {
       this.#call(serial, handshake, walk);
       return;
     }
-    this.#isStarting = true;
+    this.#unverified = [serial, handshake, walk];
     this.#openCalls += 1;
-    const resume = (): void => {
-      this.#isStarting = false;
-      this.#call(serial, handshake, walk);
-    };
-    void verifying.then(() => this.#finishCall(0, resume));
+    void verifying.then(() => this.#finishCall(0, () => this.#callVerified()));
+  }
+
+  #callVerified(): void {
+    const call = this.#unverified!;
+    this.#unverified = undefined;
+    this.#call(...call);
   }
 
   /** `walk` stands at the name of the message. */
@@ -518,6 +523,7 @@ export class Connection {
 
   #release(): void {
     this.#isLingering = true;
+    this.#unverified = undefined;
     this.#waitsEnd?.abort();
     this.#options.held.bytes -= this.#heldBytes;
     this.#heldBytes = 0;
@@ -526,7 +532,8 @@ export class Connection {
   /** Updates the memory held for messages that have arrived in part. */
   #accountForMemory(): void {
     const { held, clock } = this.#options;
-    const { heldBytes, isWithinFrame } = this.#reader;
+    const { isWithinFrame } = this.#reader;
+    const heldBytes = this.#reader.heldBytes + (this.#unverified?.[2].bytes.length ?? 0);
     held.bytes += heldBytes - this.#heldBytes;
     this.#heldBytes = heldBytes;
     if (!isWithinFrame) this.#frameBeganMs = undefined;

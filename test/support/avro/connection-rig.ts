@@ -3,6 +3,7 @@ import { Duplex } from 'node:stream';
 import { Slab } from '../../../src/client/wire/outbox.ts';
 import { ownProtocol } from '../../../src/client/wire/protocol.ts';
 import { Metrics } from '../../../src/runtime/metrics.ts';
+import type { Access } from '../../../src/server/access/access.ts';
 import { Connection, type ConnectionLimits, type HeldMemory } from '../../../src/server/avro/connection.ts';
 import { CallMetrics } from '../../../src/server/avro/metrics.ts';
 import type { Handler, ServedProtocol } from '../../../src/server/avro/protocols.ts';
@@ -141,12 +142,12 @@ export class ConnectionRig {
     this.#callMetrics = new CallMetrics(this.#metrics, () => this.#open.size);
   }
 
-  open(handshakes = this.handshakes): { socket: ScriptedSocket; connection: Connection } {
+  open(handshakes = this.handshakes, access?: Access): { socket: ScriptedSocket; connection: Connection } {
     const socket = new ScriptedSocket();
     const connection = new Connection({
       socket: socket as unknown as Socket,
       tables: this.#tables,
-      access: undefined,
+      access,
       handshakes,
       limits: this.limits,
       held: this.held,

@@ -1,5 +1,6 @@
 import { expect } from 'chai';
 import { ownProtocol } from '../../../../src/client/wire/protocol.ts';
+import type { Access } from '../../../../src/server/access/access.ts';
 import { type Handshakes, LongPoll } from '../../../../src/server/avro/protocols.ts';
 import { type ClientProtocol, framed, int32 } from '../../../support/avro/avro-bytes.ts';
 import { AvroRig, originalProtocol } from '../../../support/avro/avro-rig.ts';
@@ -208,6 +209,17 @@ describe('a busy connection of the Avro socket', () => {
     for (const { socket } of opened) socket.destroy();
     await settled();
     expect(rig.held.bytes).to.equal(0);
+  });
+
+  it('counts a message among that memory while its token is verified', async () => {
+    const rig = new ConnectionRig({ heldBytesMax: 25_000 });
+    const access = { verify: () => new Promise(() => {}) } as unknown as Access;
+    for (let i = 0; i < 3; i += 1) {
+      await rig.open(undefined, access).socket.send(framed(0, client.opening(), Buffer.alloc(9_000)));
+      await settled();
+    }
+    expect(await rig.closings()).to.deep.equal({ overloaded: 1 });
+    expect(rig.held.bytes).to.be.within(18_000, 25_000);
   });
 
   it('takes no call while those of all connections take too much memory', async () => {
