@@ -61,14 +61,20 @@ export const configCommand = command({
         name: table.name,
         settings: rowsOf(table).filter((row) => row.name === 'topic' || isShown(row)),
       })),
+      issuers: (config.issuers ?? []).map(({ name, url, audience, keysFile = 'discovery' }) => {
+        const shown = (text: string): string => (mayHaveSecret(text) ? hidden : text);
+        return { name, url: shown(url), audience: shown(audience), keys: shown(keysFile) };
+      }),
       unused: unusedIn(file),
     };
     if (flags.json) return output.json(report);
     const cells = ({ name, value, source }: Row): string[] => [name, value, source];
     const tableRows = report.tables.flatMap(({ name, settings }) => settings.map((row) => [name, ...cells(row)]));
+    const issuerRows = report.issuers.map(({ name, url, audience, keys }) => [name, url, audience, keys]);
     const parts = [
       ...(report.options.length > 0 ? [textTable(['OPTION', 'VALUE', 'FROM'], report.options.map(cells))] : []),
       textTable(['TABLE', 'SETTING', 'VALUE', 'FROM'], tableRows),
+      ...(issuerRows.length > 0 ? [textTable(['ISSUER', 'URL', 'AUDIENCE', 'KEYS'], issuerRows)] : []),
       ...report.unused.map(({ source, reason }) => `${source} is not used: ${reason}.`),
       `The options are valid. Requests that name no table go to "${config.tables[0].name}".`,
     ];

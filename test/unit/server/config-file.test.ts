@@ -251,6 +251,17 @@ describe('CONFIG_FILE', () => {
     expect(await run(['config', 'check', path], { AVRO_PORT: '1' })).to.include({ code: 1, stdout: '' });
   });
 
+  it('has its issuers listed by "config check"', async () => {
+    const issuers = 'a: { url: https://a.test, audience: x }, b: { url: "b:hunter2@b", audience: y, keysFile: k }';
+    writeFileSync(path, `accessFile: access.txt\nissuers: { ${issuers} }`);
+    expect((await run(['config', 'check', path])).stdout.replace(/ +/g, ' ').split('\n')).to.include.members([
+      'a https://a.test x discovery',
+      `b (hidden) y ${join(folder, 'k')}`,
+    ]);
+    const { stdout } = await run(['config', 'check', path, '--json']);
+    expect(JSON.parse(stdout).issuers).to.have.length(2);
+  });
+
   it('shows no secret that stands in the wrong place', async () => {
     const values = [
       'SASL_SSL://ana:hunter2@k:9092',
