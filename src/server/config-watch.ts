@@ -7,8 +7,8 @@ import type { TableList, TableSource } from './table-settings.ts';
 
 /** Follows the `tables` and `issuers` of CONFIG_FILE, and logs the changes that need a restart. */
 export class ConfigWatch implements TableSource {
-  /** Gets the issuers after each change of the file. It may refuse the file with a `FatalError`. */
-  onIssuers: ((issuers: FileContent['issuers']) => void) | undefined;
+  /** Gets the issuers after each change of the file. It has to call `changeTables` before it applies them, because both may refuse the file. */
+  onIssuers = (_issuers: FileContent['issuers'], changeTables: () => void): void => changeTables();
   readonly #file: ConfigFile;
   readonly #resolve: (content: FileContent) => TableList;
   /** The last text that was accepted. */
@@ -52,8 +52,9 @@ export class ConfigWatch implements TableSource {
     }
     const before = this.#tables;
     const tables = this.#resolve(content);
-    this.onIssuers?.(content.issuers);
-    if (JSON.stringify(tables) !== JSON.stringify(before)) change(tables);
+    this.onIssuers(content.issuers, () => {
+      if (JSON.stringify(tables) !== JSON.stringify(before)) change(tables);
+    });
     this.#tables = tables;
     if (tables[0].name !== before[0].name) {
       logger.warn(

@@ -115,8 +115,8 @@ export function createNode(
       ? undefined
       : new Access({ path, clusterSecret, nodeId: self.id, tables, issuers, clock, logger });
   if (tableSource !== undefined && access !== undefined) {
-    tableSource.onIssuers = (changed) => {
-      access.logins.changeIssuers(changed);
+    tableSource.onIssuers = (changed, changeTables) => {
+      access.logins.changeIssuers(changed, changeTables);
       hosted?.changeIssuers(changed);
     };
   }

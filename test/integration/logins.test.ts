@@ -5,9 +5,13 @@ import { saslAuthenticateApi } from '../../src/kafka/protocol/messages/sasl-auth
 import { saslHandshakeApi } from '../../src/kafka/protocol/messages/sasl-handshake.ts';
 import { AccessFile } from '../support/access-file.ts';
 import { WireClient } from '../support/broker/wire-client.ts';
+import { Certificates } from '../support/certificates.ts';
 import { CliProcess, runCli } from '../support/cli-process.ts';
+import { InProcessNode } from '../support/in-process-node.ts';
 import { bearer, TestIssuer } from '../support/issuer.ts';
+import { orSkip, sharedKafka } from '../support/kafka/kafka.ts';
 import { freePort } from '../support/kafka/ports.ts';
+import { freshTopicName } from '../support/kafka/topics.ts';
 import { LiveStream } from '../support/live-stream.ts';
 import { NodeProcess } from '../support/node-process.ts';
 import { RedisClient } from '../support/redis/redis-rig.ts';
@@ -74,6 +78,63 @@ describe('the issuers of CONFIG_FILE', () => {
     const kafka = await kafkaClient();
     configure('');
     await until(() => kafka.isClosed);
+  });
+
+  describe('beside its tables', () => {
+    let node: InProcessNode;
+    let topics: string[];
+    const tablesOf = ([a, b]: string[]): string => `tables: { carts: { topic: ${a} }, b: { topic: ${b} } }\n`;
+
+    beforeEach(async function () {
+      const { brokerList } = await sharedKafka(this);
+      topics = [freshTopicName('carts'), freshTopicName('b')];
+      file.write('users jwt:acme/sub admin\n');
+      configure(issuer.yaml() + tablesOf(topics));
+      node = await InProcessNode.start({ CONFIG_FILE: configFile, BROKER_LIST: brokerList });
+      cleanUps.push(() => node.end());
+      await node.ready();
+      node.token = issuer.token();
+    });
+
+    it('stay if a change of the tables is refused', async () => {
+      configure(tablesOf(topics.reverse()));
+      await until(() => node.output.includes('so the node goes on as before: table'));
+      expect((await node.fetch('/tables')).status).to.equal(200);
+    });
+
+    it('give tokens whose running SQL statements end at their expiry [nightly]', async () => {
+      for (const key of ['a', 'b']) await node.fetch(`/rpc?key=${key}`, { method: 'PUT', body: '{"n":1}' });
+      const body = `select count(*) from ${Array.from({ length: 40 }, (_, i) => `carts t${i}`)}`;
+      const headers = bearer(issuer.token({ exp: Date.now() / 1_000 + 600 }));
+      const asked = fetch(`${node.url}/rpc/sql`, { method: 'POST', body, headers });
+      await until(async () => (await node.metric('bitacora_sql_open_statements')) === 1);
+      node.clock.nowMs = () => Date.now() + 600_000;
+      expect(await (await asked).text()).to.include('has expired');
+      await until(async () => (await node.metric('bitacora_sql_open_statements')) === 0);
+    });
+  });
+
+  it('may have https:, with a certificate that the node trusts [nightly]', async function () {
+    const certificates = new Certificates();
+    cleanUps.push(() => certificates.remove());
+    const secureIssuer = async (name: string): Promise<TestIssuer> => {
+      await orSkip(this, certificates.make(name));
+      const [key, cert] = [certificates.bytes(`${name}.key`), certificates.bytes(`${name}.pem`)];
+      const started = await TestIssuer.start({ key, cert });
+      cleanUps.push(() => started.stop());
+      return started;
+    };
+    const [trusted, other] = [await secureIssuer('trusted'), await secureIssuer('other')];
+    configure(`issuers: ${JSON.stringify({ acme: trusted, other }, ['acme', 'other', 'url', 'audience'])}\n`);
+    const NODE_EXTRA_CA_CERTS = certificates.path('trusted.pem');
+    const node = await NodeProcess.start({ CONFIG_FILE: configFile, KAFKA_TOPIC: 'carts', NODE_EXTRA_CA_CERTS });
+    cleanUps.push(() => node.kill());
+    await node.ready();
+    node.token = trusted.token();
+    expect((await node.fetch('/tables')).status).to.equal(200);
+    node.token = other.token();
+    expect((await node.fetch('/tables')).status).to.equal(503);
+    await until(() => /keys of issuer .*other.*self.signed certificate/.test(node.output));
   });
 
   it('are refused without an access file, where everybody would have all rights', async () => {

@@ -1,6 +1,7 @@
 import { generateKeyPairSync, type KeyObject, sign } from 'node:crypto';
 import { once } from 'node:events';
-import { createServer } from 'node:http';
+import { createServer, type RequestListener } from 'node:http';
+import { createServer as createTlsServer } from 'node:https';
 import type { AddressInfo } from 'node:net';
 import type { IssuerSettings } from '../../src/runtime/logins/settings.ts';
 
@@ -19,7 +20,7 @@ export function unsignedJwt(header: object, claims: object): string {
   return [header, claims].map((part) => Buffer.from(JSON.stringify(part)).toString('base64url')).join('.');
 }
 
-/** An identity provider on loopback, with OIDC discovery and a JWKS. It signs any claims, with ES256. */
+/** An identity provider on loopback, with OIDC discovery and a JWKS. It signs any claims, with ES256 or Ed25519. */
 export class TestIssuer {
   /** The JWKS has these keys, and the last one signs. */
   keys: SigningKey[] = [signingKey('key-1')];
@@ -34,18 +35,20 @@ export class TestIssuer {
   readonly audience = 'bitacora';
   url = '';
   #made = 1;
-  readonly #server = createServer((request, response) => {
+  #server = createServer();
+  readonly #respond: RequestListener = (request, response) => {
     const isDiscovery = request.url === '/.well-known/openid-configuration';
     if (isDiscovery) this.fetches += 1;
     const body = isDiscovery ? { issuer: this.url, jwks_uri: `${this.url}/keys`, ...this.discovery } : this.jwks;
     response.writeHead(this.isDown ? 503 : 200, { 'Content-Type': 'application/json' });
     response.end(this.isDown ? '' : JSON.stringify(body));
-  });
+  };
 
-  static async start(): Promise<TestIssuer> {
+  static async start(tls?: { key: Buffer; cert: Buffer }): Promise<TestIssuer> {
     const issuer = new TestIssuer();
-    await once(issuer.#server.listen(0, '127.0.0.1'), 'listening');
-    issuer.url = `http://127.0.0.1:${(issuer.#server.address() as AddressInfo).port}`;
+    if (tls !== undefined) issuer.#server = createTlsServer(tls);
+    await once(issuer.#server.on('request', issuer.#respond).listen(0, '127.0.0.1'), 'listening');
+    issuer.url = `${tls ? 'https' : 'http'}://127.0.0.1:${(issuer.#server.address() as AddressInfo).port}`;
     return issuer;
   }
 
@@ -70,8 +73,9 @@ export class TestIssuer {
   }
 
   token(changes: object = {}, { kid, privateKey: key } = this.keys.at(-1)!, header: object = {}): string {
-    const unsigned = unsignedJwt({ alg: 'ES256', kid, ...header }, this.claims(changes));
-    const signature = sign('sha256', Buffer.from(unsigned), { key, dsaEncoding: 'ieee-p1363' });
+    const [alg, hash] = key.asymmetricKeyType === 'ed25519' ? ['EdDSA', null] : ['ES256', 'sha256'];
+    const unsigned = unsignedJwt({ alg, kid, ...header }, this.claims(changes));
+    const signature = sign(hash, Buffer.from(unsigned), { key, dsaEncoding: 'ieee-p1363' });
     return `${unsigned}.${signature.toString('base64url')}`;
   }
 

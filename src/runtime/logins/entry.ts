@@ -19,8 +19,10 @@ export function entryOfLogin(key: string, login: Login, lines: readonly JwtLine[
       return [];
     }),
   );
+  // Nodes of all releases write an author with one byte for each character, so only ASCII keeps users apart.
+  const user = String(claims.sub).replace(/[^ -$&-~]+/g, encodeURIComponent);
   // The name of a line has no slash, so a user cannot pass for one.
-  return { name: `${issuer}/${claims.sub}`, key, grants, limits: highestLimits(matching), login, lack };
+  return { name: `${issuer}/${user}`, key, grants, limits: highestLimits(matching), login, lack };
 }
 
 function matches(claims: Claims, { claim, value }: Condition): boolean {

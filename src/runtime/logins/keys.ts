@@ -1,5 +1,5 @@
 import { createPublicKey, type JsonWebKey } from 'node:crypto';
-import type { Clock } from '../clock.ts';
+import { type Clock, pause } from '../clock.ts';
 import { FatalError, rootMessage } from '../errors.ts';
 import { WatchedFiles } from '../file-watch.ts';
 import { sendWithin } from '../http-request.ts';
@@ -29,7 +29,7 @@ export class IssuerKeys {
   readonly #logger: Logger;
   readonly #file: WatchedFiles | undefined;
   readonly #fetching = new SharedWork();
-  #coolUntilMs = Number.NEGATIVE_INFINITY;
+  readonly #cooling = new SharedWork();
   #cancelRefresh: (() => void) | undefined;
 
   /** Throws a `FatalError` if the file of keys cannot be used. */
@@ -75,17 +75,22 @@ export class IssuerKeys {
     return this.#fetching.running;
   }
 
-  /** Fetches the keys because of a token that none of them fits, unless another such token has just done so. Never rejects. */
-  async lookForNew(): Promise<void> {
-    if (this.#file !== undefined || this.#clock.monotonicMs() < this.#coolUntilMs) return this.fetched;
+  /**
+   * Fetches the keys because of a token that none of them fits. If another such token has just done so, only one whose key `mayBeNew` waits
+   * for the next fetch, and only while the issuer answers. Never rejects.
+   */
+  async lookForNew(mayBeNew: boolean): Promise<void> {
+    const cooling = this.#cooling.running;
+    if (this.#file !== undefined || (cooling !== undefined && (!mayBeNew || this.hasFailed))) return;
+    await cooling;
     await this.#fetch();
-    this.#coolUntilMs = this.#clock.monotonicMs() + cooldownMs;
+    void this.#cooling.join(() => pause(this.#clock, cooldownMs));
   }
 
   #fetch(): Promise<void> {
     return this.#fetching.join(async () => {
       try {
-        this.all = keysIn(await this.#get(await this.#discover()));
+        this.all = keysOfSet(await this.#get(await this.#discover()));
         if (this.hasFailed) this.#logger.info(`the keys of issuer "${this.#settings.name}" can be read again`);
         this.hasFailed = false;
       } catch (error) {
@@ -119,28 +124,30 @@ export class IssuerKeys {
   }
 }
 
-/** Reads a JWKS, or public keys and certificates in PEM format. */
+/** Reads a file with a JWKS, or with public keys and certificates in PEM format. */
 function keysIn(text: string): Map<string, PublicKey> {
+  const pems = text.match(/-----BEGIN [^-]+-----[^-]+-----END [^-]+-----/g) ?? [];
   const keys = text.trimStart().startsWith('{')
     ? keysOfSet(text)
-    : text.match(/-----BEGIN [^-]+-----[^-]+-----END [^-]+-----/g)?.map((pem) => publicPartOf(pem));
-  if (keys === undefined) throw new Error('expected a JWKS with public keys, or public keys in PEM format');
-  return new Map(keys.map((key) => [JSON.stringify(key), key]));
+    : byJson(pems.map((pem) => createPublicKey(pem).export({ format: 'jwk' })));
+  if (keys.size > 0 || /"keys":\s*\[\s*\]/.test(text)) return keys;
+  throw new Error('expected a JWKS with public keys, or public keys in PEM format');
 }
 
-/** Leaves out secrets and keys of unknown types, as RFC 7517 asks. Returns undefined if the text has nothing else, or is no JWKS. */
-function keysOfSet(text: string): PublicKey[] | undefined {
+/** Leaves out secrets and keys of unknown types, as RFC 7517 asks. */
+function keysOfSet(text: string): Map<string, PublicKey> {
   try {
     const listed = JSON.parse(text).keys as JsonWebKey[];
     const usable = listed.filter(({ kty, use = 'sig' }) => use === 'sig' && ['RSA', 'EC', 'OKP'].includes(kty!));
-    if (usable.length === 0 && listed.length > 0) return undefined;
-    return usable.map(({ kty, kid, alg, n, e, crv, x, y }) => ({ kty, kid, alg, n, e, crv, x, y }) as PublicKey);
+    return byJson(
+      usable.map(({ kty, kid, alg, n, e, crv, x, y }) => ({ kty, kid, alg, n, e, crv, x, y }) as PublicKey),
+    );
   } catch {
     // The parser's message would quote the text, which may have a private key.
-    return undefined;
+    throw new Error('expected a JWKS');
   }
 }
 
-function publicPartOf(pem: string): PublicKey {
-  return createPublicKey(pem).export({ format: 'jwk' });
+function byJson(keys: readonly PublicKey[]): Map<string, PublicKey> {
+  return new Map(keys.map((key) => [JSON.stringify(key), key]));
 }

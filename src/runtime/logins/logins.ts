@@ -36,6 +36,8 @@ interface Verified extends Signed {
 const cacheBytesPreset = 64 * 1024 * 1024;
 const bytesBesideClaims = 1_500;
 const checkEveryMs = 1_000;
+/** Further requests with unknown keys get 503 at once, so that strangers cannot fill the memory. */
+const waitingMax = 1_000;
 
 export function tokenOf(secret: string | Buffer, name?: string): Token {
   const key = hashOf(secret);
@@ -52,6 +54,8 @@ export class Logins {
   readonly #cache = new Map<string, Verified>();
   #cacheBytes = 0;
   readonly #verifying = new Map<string, Promise<Verified | BitacoraError>>();
+  /** Counts the requests that await a verification. */
+  #waiting = 0;
   /** A connection or a stream keeps its login here when the cache drops it. */
   readonly #outcomes = new WeakMap<Token, Verified | BitacoraError>();
 
@@ -76,16 +80,21 @@ export class Logins {
     await this.#options.list.stop();
   }
 
-  /** Ends the logins of issuers that have left or changed. Throws a `FatalError`, and changes nothing, if a file of keys cannot be used. */
-  changeIssuers(settings: readonly IssuerSettings[]): void {
+  /**
+   * Ends the logins of issuers that have left or changed. Throws a `FatalError`, and changes nothing, if a file of keys cannot be used or if
+   * `changeRest` throws one.
+   */
+  changeIssuers(settings: readonly IssuerSettings[], changeRest?: () => void): void {
     const trustOf = ({ name, url, audience, keysFile, allowHttp }: IssuerSettings): string =>
       JSON.stringify([name, url, audience, keysFile, allowHttp]);
     const before = new Map(this.#issuers.map((each) => [trustOf(each), each.keys]));
-    this.#issuers = settings.map((each) => ({
+    const issuers = settings.map((each) => ({
       ...each,
       keys: before.get(trustOf(each)) ?? new IssuerKeys(each, this.#options),
     }));
-    for (const each of this.#issuers) if (!before.delete(trustOf(each))) each.keys.run();
+    changeRest?.();
+    this.#issuers = issuers;
+    for (const each of issuers) if (!before.delete(trustOf(each))) each.keys.run();
     for (const keys of before.values()) keys.stop();
     this.#warnOfIdleLines();
   }
@@ -94,13 +103,17 @@ export class Logins {
   verify(token: Token): Promise<void> | undefined {
     const { key, jwt } = token;
     if (jwt === undefined || this.#issuers.length === 0 || this.find(token) !== undefined) return undefined;
-    const verifying = getOrAdd(this.#verifying, key, () =>
-      verifyJwt(jwt, this.#issuers, this.#options.clock)
+    const mayWait = this.#waiting < waitingMax;
+    const start = (): Promise<Verified | BitacoraError> =>
+      verifyJwt(jwt, this.#issuers, this.#options.clock, mayWait)
         .then((signed) => this.#remember(key, { ...signed, bytes: 2 * jwt.length + bytesBesideClaims }))
-        .catch((error: unknown) => (error instanceof BitacoraError ? error : this.#internal(error)))
-        .finally(() => this.#verifying.delete(key)),
-    );
-    return verifying.then((outcome) => void this.#outcomes.set(token, outcome));
+        .catch((error: unknown) => (error instanceof BitacoraError ? error : this.#internal(error)));
+    const shared = () => start().finally(() => this.#verifying.delete(key));
+    this.#waiting += 1;
+    return (mayWait ? getOrAdd(this.#verifying, key, shared) : start()).then((outcome) => {
+      this.#waiting -= 1;
+      this.#outcomes.set(token, outcome);
+    });
   }
 
   /** Looks up the current rights, so call it for each request, even on a connection that stays open. */

@@ -2,6 +2,7 @@ import type { Login } from '../access.ts';
 import type { Claims } from '../claims.ts';
 import type { Clock } from '../clock.ts';
 import { BitacoraError } from '../errors.ts';
+import { onDemand } from '../on-demand.ts';
 import { withCommas } from '../with-commas.ts';
 import type { IssuerKeys } from './keys.ts';
 import type { IssuerSettings } from './settings.ts';
@@ -17,6 +18,8 @@ const algorithms = [
   'Ed25519',
 ];
 
+const loadJose = onDemand(() => import('jose'));
+
 export interface Issuer extends IssuerSettings {
   readonly keys: IssuerKeys;
 }
@@ -28,10 +31,15 @@ export interface Signed {
   readonly signer: string;
 }
 
-/** Rejects with `login_required` or `issuer_unavailable`. No error quotes the token. */
-export async function verifyJwt(jwt: string, issuers: readonly Issuer[], clock: Clock): Promise<Signed> {
+/** Rejects with `login_required` or `issuer_unavailable`. No error quotes the token. Without `mayWait`, it awaits no fetch of keys. */
+export async function verifyJwt(
+  jwt: string,
+  issuers: readonly Issuer[],
+  clock: Clock,
+  mayWait: boolean,
+): Promise<Signed> {
   if (jwt.length > jwtBytesMax) throw invalidToken(`A JWT may have up to ${withCommas(jwtBytesMax)} bytes.`);
-  const jose = await import('jose');
+  const jose = await loadJose();
   let header: { readonly alg?: string; readonly kid?: string };
   let claims: Claims;
   try {
@@ -57,12 +65,17 @@ export async function verifyJwt(jwt: string, issuers: readonly Issuer[], clock: 
     }
     return undefined;
   };
+  const isKnown = header.kid !== undefined && [...keys.all.values()].some(({ kid }) => kid === header.kid);
+  // The last fetch would have found the key of an older token, even if the issuer's clock is behind.
+  const mayBeNew = !isKnown && Number(claims.iat ?? Number.POSITIVE_INFINITY) * 1_000 > clock.nowMs() - 2 * skewMs;
+  let signer = await findSigner();
   // A fetch that is under way may have begun before the issuer had the key.
-  const signer =
-    (await findSigner()) ?? (await keys.fetched?.then(findSigner)) ?? (await keys.lookForNew().then(findSigner));
+  if (mayWait) signer ??= (await keys.fetched?.then(findSigner)) ?? (await keys.lookForNew(mayBeNew).then(findSigner));
   if (signer !== undefined) return { login, keys, signer };
-  if (tried.size > 0 || !keys.hasFailed) throw invalidToken('No key of its issuer has signed it.');
-  const detail = `The node cannot read the keys of issuer "${issuer.name}", and its log says why. Try again.`;
+  if (isKnown || (mayWait && !keys.hasFailed)) throw invalidToken('No key of its issuer has signed it.');
+  const detail = mayWait
+    ? `The node cannot read the keys of issuer "${issuer.name}", and its log says why. Try again.`
+    : `Too many requests wait for the keys of issuer "${issuer.name}". Try again.`;
   throw new BitacoraError('issuer_unavailable', detail);
 }
 
@@ -75,8 +88,8 @@ function loginOf(claims: Claims, { name, audience }: IssuerSettings, nowMs: numb
     throw invalidToken('It needs the claim "exp". That claim, "nbf" and "iat" must be numbers.');
   }
   // The subject becomes a part of log lines, errors and the headers of records.
-  if (typeof sub !== 'string' || !/^[^\p{Cc}\p{Cs}]{1,255}$/u.test(sub)) {
-    throw invalidToken('Its claim "sub" must be a text of 1 to 255 printable characters.');
+  if (typeof sub !== 'string' || !/^[^\p{Cc}\p{Cs}]+$/u.test(sub) || Buffer.byteLength(sub) > 255) {
+    throw invalidToken('Its claim "sub" must be a printable text of 1 to 255 bytes.');
   }
   const expiresAtMs = (exp as number) * 1_000;
   if (nowMs >= expiresAtMs) throw expiredToken();

@@ -16,7 +16,7 @@ import type { KeyWrite } from './operation.ts';
 const contentTypeHeader = 'content-type';
 const authorHeader = 'bitacora-author';
 /** No token has a longer name, but any producer may set the header. */
-const authorBytesMax = 256;
+const authorBytesMax = 1_024;
 
 /** The headers that nodes make from a value's expiry, content type and place. */
 const ownHeaders: ReadonlySet<string> = new Set([

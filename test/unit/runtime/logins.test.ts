@@ -7,6 +7,7 @@ import { entryOfLogin } from '../../../src/runtime/logins/entry.ts';
 import { Logins, type LoginsOptions, tokenOf } from '../../../src/runtime/logins/logins.ts';
 import { readIssuers } from '../../../src/runtime/logins/settings.ts';
 import { parseYaml } from '../../../src/runtime/options/yaml-file.ts';
+import { headersOf } from '../../../src/table/protocol/records.ts';
 import { AccessFile } from '../../support/access-file.ts';
 import { FakeClock } from '../../support/fake-clock.ts';
 import { signingKey, TestIssuer, unsignedJwt } from '../../support/issuer.ts';
@@ -80,6 +81,7 @@ describe('logins by JWT', () => {
     'an expiry of another type': [() => issuer.token({ exp: '9999999999' }), '"exp"'],
     'a later beginning': [() => issuer.token({ nbf: nowSeconds() + 61 }), 'has not come'],
     'a subject of another type': [() => issuer.token({ sub: 7 }), '"sub"'],
+    'a long subject': [() => issuer.token({ sub: 'é'.repeat(128) }), '"sub"'],
     'a line break in its subject': [() => issuer.token({ sub: 'a\r\nb' }), '"sub"'],
     'the id of a key that has not signed it': [() => issuer.token({}, signingKey('key-1')), 'No key'],
     'a key of its own in its header': [
@@ -111,6 +113,25 @@ describe('logins by JWT', () => {
     const ahead = { iat: nowSeconds() + 30, nbf: nowSeconds() + 30, aud: ['account', 'bitacora'] };
     expect(await outcomeOf(issuer.token(ahead))).to.equal('acme/ana');
     expect(await outcomeOf(issuer.token({}, undefined, { kid: undefined }))).to.equal('acme/ana');
+  });
+
+  it('take a signature by Ed25519, under both names of the algorithm', async () => {
+    issuer.keys = [{ kid: 'edwards', ...generateKeyPairSync('ed25519') }];
+    await start();
+    for (const alg of ['EdDSA', 'Ed25519']) {
+      expect(await outcomeOf(issuer.token({}, undefined, { alg }))).to.equal('acme/ana');
+    }
+  });
+
+  it('give no two users the same author', async () => {
+    await start();
+    const authorOf = async (sub: string) =>
+      headersOf({ author: await outcomeOf(issuer.token({ sub })) }, undefined)![0]![1]!.toString();
+    expect(await Promise.all(['šna', '%C5%A1na', 'auth0|a@b'].map(authorOf))).to.deep.equal([
+      'acme/%C5%A1na',
+      'acme/%25C5%25A1na',
+      'acme/auth0|a@b',
+    ]);
   });
 
   it('keep issuers apart', async () => {
@@ -169,20 +190,52 @@ describe('logins by JWT', () => {
     expect(fresh.ends).to.deep.equal([]);
   });
 
-  it('fetch keys once in five seconds, however many unknown ones come', async () => {
+  it('drop a withdrawn key also if the issuer has no other that the node can use', async () => {
     await start();
-    await stream();
+    const { token } = await stream();
+    Object.defineProperty(issuer, 'jwks', { value: { keys: [{ kty: 'AKP' }, { kty: 'RSA', use: 'enc' }] } });
+    await clock.leap(5 * 60_000);
+    await until(() => logins.find(token) === undefined, { timeoutMs: 10_000 });
+  });
+
+  describe('just after a token with an unknown key', () => {
     const stranger = signingKey('');
-    const flood = (from: number) =>
-      Promise.all(
-        Array.from({ length: 20 }, (_, i) => outcomeOf(issuer.token({}, { ...stranger, kid: `${from + i}` }))),
-      );
-    for (const from of [0, 20, 40]) for (const outcome of await flood(from)) expect(outcome).to.include('No key');
-    expect(issuer.fetches).to.equal(2);
-    issuer.rotate();
-    await clock.leap(5_000);
-    expect(await outcomeOf(issuer.token())).to.equal('acme/ana');
-    expect(issuer.fetches).to.equal(3);
+    const unknown = (kid: number, claims = {}): string => issuer.token(claims, { ...stranger, kid: `${kid}` });
+
+    beforeEach(async () => {
+      await start();
+      await stream();
+      expect(await outcomeOf(unknown(0))).to.include('No key');
+    });
+
+    it('let a new key wait for the next fetch, which all unknown keys share', async () => {
+      issuer.rotate();
+      const outcomes = [issuer.token(), ...Array.from({ length: 20 }, (_, i) => unknown(i))].map(outcomeOf);
+      await clock.pass(4_999);
+      expect(issuer.fetches).to.equal(2);
+      await clock.pass(1);
+      const [rotated, ...others] = await Promise.all(outcomes);
+      expect(rotated).to.equal('acme/ana');
+      for (const outcome of others) expect(outcome).to.include('No key');
+      expect(issuer.fetches).to.equal(3);
+    });
+
+    it('refuse an old token, and a wrong signature of a known key, without waiting', async () => {
+      expect(await outcomeOf(unknown(1, { iat: nowSeconds() - 121 }))).to.include('No key');
+      expect(await outcomeOf(issuer.token({}, signingKey('key-1')))).to.include('No key');
+      expect(issuer.fetches).to.equal(2);
+    });
+
+    it('let only 1,000 requests wait, and take known keys meanwhile', async () => {
+      const jwt = unknown(1);
+      const waiting = Array.from({ length: 1_000 }, () => outcomeOf(jwt));
+      for (const late of [jwt, unknown(2)]) expect(await outcomeOf(late)).to.match(/^issuer_unavailable/);
+      expect(await outcomeOf(issuer.token({ sub: 'bob' }))).to.equal('acme/bob');
+      await clock.pass(5_000);
+      await Promise.all(waiting);
+      await clock.pass(5_000);
+      expect(await outcomeOf(jwt)).to.include('No key');
+    });
   });
 
   it('keep known keys while the issuer is down, call no token wrong meanwhile, and recover', async () => {
