@@ -32,6 +32,7 @@ export class View {
   /** With SHARD, another node may ask for the rows of some partitions only. */
   readonly #partitions: readonly number[] | undefined;
   #name: string | undefined;
+  #hasRow: ((key: Buffer) => boolean) | undefined;
 
   /** `known`: the prefixes of further rows that the client knows of, such as those that a writer may only read. */
   static ofKeys(granted: Prefixes, known: Prefixes = []): View {
@@ -91,6 +92,13 @@ export class View {
     return new View(this.prefixes, this.granted, this.recordKeys, partitions, this.named);
   }
 
+  /** Returns a view for finding the row that a text names. Its `has` also asks `hasRow`, so that a hidden row does not shadow another. */
+  keeping(hasRow: (key: Buffer) => boolean): View {
+    const view = this.through(this.named!);
+    view.#hasRow = hasRow;
+    return view;
+  }
+
   through(named: BoundView): View {
     return new View(this.prefixes, this.granted, this.recordKeys, this.#partitions, named);
   }
@@ -121,7 +129,7 @@ export class View {
 
   /** Whether a row with this key exists for the client. In a table of records, `seesRecord` has to agree. */
   has(key: Buffer): boolean {
-    return this.hasAllKeys || this.prefixes.some((prefix) => beginsWith(key, prefix));
+    return (this.hasAllKeys || this.prefixes.some((prefix) => beginsWith(key, prefix))) && this.#hasRow?.(key) !== false;
   }
 
   /** Whether the client has the right to all rows whose keys begin with these bytes. */

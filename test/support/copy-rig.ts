@@ -97,7 +97,10 @@ export class CopyRig {
 
   readonly ask: Ask = async (request) => {
     const reply = await this.feeds.answer(request, {
-      table: async (name) => new TableApi(this.topics.get(name)!.table, this.client),
+      table: async (name) => {
+        const { table } = this.topics.get(name)!;
+        return new TableApi(table, this.client, undefined, undefined, table.views.get(name));
+      },
       consistency: () => this.consistency,
     });
     await this.onReply?.(reply, request);

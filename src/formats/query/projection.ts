@@ -1,8 +1,9 @@
-import { documentInText, documentOf } from '../json/bytes.ts';
-import { JsonReader } from '../json/text.ts';
+import { documentInText, documentOf, openBrace } from '../json/bytes.ts';
+import { JsonReader, valueEnd } from '../json/text.ts';
 import { invalid, Path } from './path.ts';
 
 const fieldsMax = 200;
+const noNames: readonly string[] = [];
 
 /** Cuts JSON down to some fields. */
 export class Projection {
@@ -11,6 +12,8 @@ export class Projection {
   readonly #kept = new Map<string, boolean>();
   readonly #isQueried: boolean;
   readonly #within: Projection | undefined;
+  /** Has the names by their length, if none of them is a path. */
+  readonly #byLength: string[][] | undefined;
 
   /**
    * With `isQueried`, queries on the fields find in the result what they find in the whole JSON. With `within`, the result has nothing that
@@ -27,14 +30,42 @@ export class Projection {
     for (const { parts } of names.map((name) => Path.of(name)))
       for (let end = 1; end < parts.length; end += 1) this.#kept.set(parts.slice(0, end).join('.'), false);
     for (const name of names) this.#kept.set(name, true);
+    if (names.some((name) => name.includes('.'))) return;
+    this.#byLength = [];
+    for (const name of names) this.#byLength[name.length] = [...(this.#byLength[name.length] ?? []), name];
   }
 
   /** `whole` must be valid JSON. The result is an object with the members in their order. `isTyped`: as in `Document`. */
   of(whole: string, isTyped = false): string {
     const json = this.#within?.of(whole, isTyped) ?? whole;
+    if (this.#byLength !== undefined && json.charCodeAt(0) === openBrace && !json.includes('\\')) return this.#members(json);
     const inner = isTyped ? jsonInText(json) : undefined;
     const reader = new JsonReader(inner ?? json);
     return reader.first === '{' ? this.#cut(reader, '', isTyped && inner === undefined)! : '{}';
+  }
+
+  /** Cuts an object without escapes, as most rows are, several times faster than `#cut` does. It copies neighboring members in one piece. */
+  #members(json: string): string {
+    let result = '';
+    let from = 0;
+    let to = 0;
+    for (let at = json.indexOf('"'); at >= 0; ) {
+      const nameEnd = json.indexOf('"', at + 1);
+      let start = nameEnd + 2;
+      while (json.charCodeAt(start) <= 0x20 || json.charCodeAt(start) === 0x3a) start += 1;
+      const end = json.charCodeAt(start) === 0x22 ? json.indexOf('"', start + 1) + 1 : valueEnd(json, start);
+      if (end <= at) break;
+      let isKept = false;
+      for (const name of this.#byLength![nameEnd - at - 1] ?? noNames) isKept ||= json.startsWith(name, at + 1);
+      if (isKept && (at !== to + 1 || to === 0 || start !== nameEnd + 2)) {
+        result += `${json.slice(from, to)}${to === 0 ? '' : ','}`;
+        if (start !== nameEnd + 2) result += `${json.slice(at, nameEnd + 1)}:`;
+        from = start === nameEnd + 2 ? at : start;
+      }
+      if (isKept) to = end;
+      at = json.charCodeAt(end + 1) === 0x22 ? end + 1 : json.indexOf('"', end);
+    }
+    return `{${result}${json.slice(from, to)}}`;
   }
 
   /** Reads the next value, and returns what is left of it. `kept` is true to keep it whole, or else the path that leads into it. */

@@ -164,7 +164,7 @@ function showValue(
   const tagged = representation === 'json' && source === 'peer' ? `${form}-peer` : form;
   const json = representation === 'json' && (!format.isPlain || more !== undefined) ? entryOf() : undefined;
   // A schema may turn up later, other nodes may have other formats, and included rows have versions of their own.
-  const varying = json ?? (format.keep && found.latin1);
+  const varying = json ?? ((format.keep ?? format.isOfView) && found.latin1);
   const checksum = varying === undefined ? '' : `-${crc32(varying).toString(36)}`;
   const etag = `"${version.join('-')}-${tagged}${checksum}${topicSuffix(topic)}"`;
   return {

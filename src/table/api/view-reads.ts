@@ -76,9 +76,13 @@ export class ViewReadApi extends ReadApi {
     this.#checkWhole();
     if (consistency.level !== 'local') await table.keys.whole(consistency.deadline);
     const here = { ...consistency, level: 'local' } as const;
+    const own = view.keeping((key) => {
+      const stored = table.view(key)?.copy();
+      return stored !== undefined && view.named!.has(table.format, key, stored) !== false;
+    });
     return inSlices(keys, async (key) => {
       checkKey(bytesOf(key));
-      const found = await errorAsAnswer(() => table.keys.rowsToRead([key], view, here));
+      const found = await errorAsAnswer(() => table.keys.rowsToRead([key], own, here));
       // With several spellings, a text is only encoded if no row has it. A fault in that step would tell that the table lacks the row.
       const { haveSpellings, isWhole } = table.keys.finder ?? {};
       const isUnspelled = hasCode(found, 'parameter_invalid') || (isWhole && hasCode(found, 'schema_unavailable'));

@@ -129,6 +129,12 @@ describe('a view', () => {
     expect(await both()).to.deep.equal(hidden);
   });
 
+  it('finds its own row by a text that also names a hidden one', async () => {
+    await start({ '{"id":7}': some.a1, 7: some.b1 }, {}, { key: 'json' });
+    expect((await send('GET', '/rpc?table=mine&key=7')).json.value).to.deep.equal({ id: 1, status: 'open' });
+    expect((await send('GET', '/rpc?table=mine&key=7', undefined, { company: 'b' })).json.value.id).to.equal(3);
+  });
+
   it('refuses claims that are missing or of another type, and never reads one as an operator', async () => {
     await start(some);
     for (const company of [undefined, null, { $ne: 'x' }, ['a'], 2 ** 60, '\ud800']) {

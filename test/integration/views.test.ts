@@ -1,0 +1,53 @@
+import { mkdtempSync, renameSync, rmSync, writeFileSync } from 'node:fs';
+import { tmpdir } from 'node:os';
+import { join } from 'node:path';
+import { expect } from 'chai';
+import { InProcessNode } from '../support/in-process-node.ts';
+import { sharedKafka } from '../support/kafka/kafka.ts';
+import { createTopic, freshTopicName, produceRaw } from '../support/kafka/topics.ts';
+import { LiveStream } from '../support/live-stream.ts';
+import { until } from '../support/until.ts';
+
+describe('the views of a node', function () {
+  this.timeout(120_000);
+  let folder: string;
+  let node: InProcessNode | undefined;
+
+  beforeEach(() => {
+    folder = mkdtempSync(join(tmpdir(), 'bitacora-views-'));
+  });
+  afterEach(async () => {
+    await node?.end();
+    rmSync(folder, { recursive: true });
+  });
+
+  it('follow the file and a swap, on change events', async function () {
+    const kafka = await sharedKafka(this);
+    const topics = [freshTopicName('staff'), freshTopicName('staff')];
+    for (const [id, topic] of topics.entries()) {
+      await createTopic(kafka, topic, { partitions: 1, config: { 'cleanup.policy': 'compact' } });
+      const event = { before: null, after: { id, name: 'Ada', pay: 5 }, source: { connector: 'postgresql' }, op: 'c' };
+      await produceRaw(kafka, topic, [{ key: 'k', value: JSON.stringify(event) }]);
+    }
+    const path = join(folder, 'bitacora.json');
+    const clusterName = freshTopicName('cluster');
+    const configure = (topic: string, fields?: string[]): void => {
+      const views = fields && { people: { table: 'staff', fields } };
+      const tables = { staff: { topic, valueFormat: 'debezium' } };
+      writeFileSync(`${path}.new`, `${JSON.stringify({ clusterName, tables, views })}\n`);
+      renameSync(`${path}.new`, path);
+    };
+    const shows = (text: string) =>
+      node!.until(async () => (await (await node!.fetch('/rpc?table=people&key=k')).text()).includes(text));
+    configure(topics[0]!, ['id', 'name']);
+    node = await InProcessNode.start({ BROKER_LIST: kafka.brokerList, CONFIG_FILE: path, DATA_DIR: folder });
+    await shows('"value":{"id":0,"name":"Ada"}');
+    const stream = await LiveStream.open(Number(new URL(node.url).port), { all: { table: 'people' } });
+    await stream.until('all');
+    configure(topics[1]!, ['id']);
+    await shows('"value":{"id":1}');
+    await until(() => stream.hasEnded);
+    configure(topics[1]!);
+    await shows('table_unknown');
+  });
+});
