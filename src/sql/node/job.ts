@@ -32,6 +32,8 @@ export interface RunOptions {
 /** Tells how current a table was when a statement read it. */
 export interface ReadTable {
   readonly name: string;
+  /** It is set for a view, whose positions are those of this table. */
+  readonly tableName?: string;
   readonly topic: string;
   /** Holds the position of each partition. */
   readonly positions: readonly number[];
@@ -153,7 +155,7 @@ export class Job implements JobEvents {
       this.#topics ??= Promise.all(tables.map(async (each) => (await find(each)).topic));
       const topics = await this.#topics;
       const found = await find(name);
-      this.tables.set(name, { name, topic: found.topic, staleMs: found.facts.staleMs });
+      this.tables.set(name, { name, topic: found.topic, staleMs: found.facts.staleMs, ...(found.view && { tableName: found.tableName }) });
       if (topics.length > 0 && consistency !== undefined) asked = consistency(found, topics);
       return found;
     };

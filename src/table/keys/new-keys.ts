@@ -28,7 +28,7 @@ export class NewKeys {
     const { index, values, store, clock } = this.#options;
     // With SHARD, only other nodes may have keys.
     if (!view.isPrivate) return index.example ?? (store.size.values === 0 ? values.example : undefined);
-    for (const prefix of store.isOrdered ? view.granted! : []) {
+    for (const prefix of store.isOrdered ? (view.granted ?? []) : []) {
       const [key] = store.scan({ prefix, limit: 1, keysOnly: true }, clock.nowMs()).entries[0] ?? [];
       if (key !== undefined && values.mayHaveValue(key) && !index.isSuperseded(key)) return key;
     }
@@ -52,7 +52,7 @@ export class NewKeys {
     }
     const own = [like, encoded].find((key) => Buffer.isBuffer(key) && view.grants(key));
     if (own !== undefined) return own as Buffer;
-    for (const prefix of isFramed ? [] : view.granted!) {
+    for (const prefix of isFramed ? [] : (view.granted ?? [])) {
       if (prefix[0]! < 2) await values.prepare(prefix);
       const key = values.spellWith(text, prefix);
       if (key !== undefined) return key;

@@ -133,6 +133,8 @@ describe('a view', () => {
     await start({ '{"id":7}': some.a1, 7: some.b1 }, {}, { key: 'json' });
     expect((await send('GET', '/rpc?table=mine&key=7')).json.value).to.deep.equal({ id: 1, status: 'open' });
     expect((await send('GET', '/rpc?table=mine&key=7', undefined, { company: 'b' })).json.value.id).to.equal(3);
+    for (const key of ['7', '8', 'no%20JSON'])
+      expect((await send('GET', `/rpc?table=mine&key=${key}`, undefined, { company: 'c' })).status).to.equal(404);
   });
 
   it('refuses claims that are missing or of another type, and never reads one as an operator', async () => {
