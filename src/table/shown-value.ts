@@ -32,5 +32,13 @@ const shownValues: Format = { members: (latin1) => `"value":${utf8Of(latin1)}`, 
 
 /** Returns the format by which doors show the keys of a table, and its `ShownValue`s. */
 export function formatOfViews({ names, key, deletions, hasRecords = false }: TableFormat): TableFormat {
-  return { names: { key: names.key, value: 'json' }, key, value: shownValues, deletions, hasRecords, isPlain: false, isOfView: true };
+  return {
+    names: { key: names.key, value: 'json' },
+    key,
+    value: shownValues,
+    deletions,
+    hasRecords,
+    isPlain: false,
+    isOfView: true,
+  };
 }

@@ -129,7 +129,9 @@ export class View {
 
   /** Whether a row with this key exists for the client. In a table of records, `seesRecord` has to agree. */
   has(key: Buffer): boolean {
-    return (this.hasAllKeys || this.prefixes.some((prefix) => beginsWith(key, prefix))) && this.#hasRow?.(key) !== false;
+    return (
+      (this.hasAllKeys || this.prefixes.some((prefix) => beginsWith(key, prefix))) && this.#hasRow?.(key) !== false
+    );
   }
 
   /** Whether the client has the right to all rows whose keys begin with these bytes. */

@@ -43,7 +43,7 @@ describe('the views of a node', function () {
     node = await InProcessNode.start({ BROKER_LIST: kafka.brokerList, CONFIG_FILE: path, DATA_DIR: folder });
     await shows('"value":{"id":0,"name":"Ada"}');
     const stream = await LiveStream.open(Number(new URL(node.url).port), { all: { table: 'people' } });
-    await stream.until('all');
+    expect((await stream.until('all')).entries[0]!.value).to.deep.equal({ id: 0, name: 'Ada' });
     configure(topics[1]!, ['id']);
     await shows('"value":{"id":1}');
     await until(() => stream.hasEnded);

@@ -38,7 +38,8 @@ export class Projection {
   /** `whole` must be valid JSON. The result is an object with the members in their order. `isTyped`: as in `Document`. */
   of(whole: string, isTyped = false): string {
     const json = this.#within?.of(whole, isTyped) ?? whole;
-    if (this.#byLength !== undefined && json.charCodeAt(0) === openBrace && !json.includes('\\')) return this.#members(json);
+    if (this.#byLength !== undefined && json.charCodeAt(0) === openBrace && !json.includes('\\'))
+      return this.#members(json);
     const inner = isTyped ? jsonInText(json) : undefined;
     const reader = new JsonReader(inner ?? json);
     return reader.first === '{' ? this.#cut(reader, '', isTyped && inner === undefined)! : '{}';

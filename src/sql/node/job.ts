@@ -155,7 +155,12 @@ export class Job implements JobEvents {
       this.#topics ??= Promise.all(tables.map(async (each) => (await find(each)).topic));
       const topics = await this.#topics;
       const found = await find(name);
-      this.tables.set(name, { name, topic: found.topic, staleMs: found.facts.staleMs, ...(found.view && { tableName: found.tableName }) });
+      this.tables.set(name, {
+        name,
+        topic: found.topic,
+        staleMs: found.facts.staleMs,
+        ...(found.view && { tableName: found.tableName }),
+      });
       if (topics.length > 0 && consistency !== undefined) asked = consistency(found, topics);
       return found;
     };
