@@ -33,6 +33,7 @@ import { store } from './store.ts';
 import { comparisons, writeSummary } from './summary.ts';
 import { threads } from './threads.ts';
 import { times } from './times.ts';
+import { views } from './views.ts';
 import { watch } from './watch.ts';
 import { write } from './write.ts';
 
@@ -60,6 +61,7 @@ const benches: readonly Bench[] = [
   watch,
   query,
   live,
+  views,
   explore,
   sql,
   nodes,

@@ -5,7 +5,7 @@ import { join } from 'node:path';
 import { Postgres } from '../support/debezium/postgres.ts';
 import { type BenchContext, type Measure, median } from './bench.ts';
 import { answerTo, byteLoop, httpAnswerEnd, type Server } from './byte-loop.ts';
-import { execution, firstRow, withStatements } from './postgres-wire.ts';
+import { execution, rowsOf, withStatements } from './postgres-wire.ts';
 import { alternate, ratio } from './rounds.ts';
 import { withNode } from './rows-node.ts';
 import { intoKafka, intoPostgres, type Shop, scattered, shopOf, wholeOrder } from './rows-shop.ts';
@@ -110,7 +110,7 @@ async function fillPostgres(postgres: Postgres, shop: Shop): Promise<Record<stri
       {
         ...withStatements(postgres, { order: sql }),
         request: (id) => execution('order', String(id)),
-        read: (answer) => firstRow(answer).map((json) => JSON.parse(json, asNodeShows)),
+        read: (answer) => rowsOf(answer)[0]!.map((json) => JSON.parse(json, asNodeShows)),
       },
     ]),
   );

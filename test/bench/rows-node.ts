@@ -13,6 +13,7 @@ export interface RowsNode extends RowsTask {
 }
 
 export interface ReadyNode extends RowsReady {
+  readonly pid: number;
   memory(): Promise<RowsMemory>;
 }
 
@@ -27,7 +28,7 @@ export async function withNode<T>(
   try {
     const ready = await node.next<RowsReady>(startWithinMs);
     if (ready.rows !== rows) throw new Error(`the node ${name} has ${ready.rows} rows instead of ${rows}`);
-    return await work({ ...ready, memory: () => node.ask({}, startWithinMs) });
+    return await work({ ...ready, pid: node.pid, memory: () => node.ask({}, startWithinMs) });
   } finally {
     await node.end();
   }

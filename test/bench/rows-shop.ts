@@ -91,6 +91,23 @@ export function shopOf(orders: number): Shop {
   };
 }
 
+/** The companies are numbered from 1, and take turns in placing orders. */
+export function ordersOfCompanies(count: number, companies: number): ShopTable {
+  return {
+    name: 'orders',
+    columns: { id: integer, company_id: integer, status: text, total: money, margin: money, buyer: text },
+    count,
+    rowAt: (id) => ({
+      id,
+      company_id: 1 + ((id - 1) % companies),
+      status: scattered(id) % 10 === 0 ? 'open' : 'shipped',
+      total: moneyAt(id),
+      margin: moneyAt(id + 1),
+      buyer: `buyer-${scattered(id) % 1_000}@example.com`,
+    }),
+  };
+}
+
 export type WholeOrder = readonly [order: Row, customer: Row, lines: readonly Row[]];
 
 export function wholeOrder({ orders, customers, lines }: Shop, id: number): WholeOrder {
@@ -106,19 +123,36 @@ function* batchesOf({ count, rowAt }: ShopTable): Generator<Row[]> {
 }
 
 /** Writes the table to a new topic as Debezium does with its defaults, and returns the topic's name. */
-export async function intoKafka(kafka: Kafka, table: ShopTable): Promise<string> {
+export function intoKafka(kafka: Kafka, table: ShopTable): Promise<string> {
+  const columns = Object.entries(table.columns);
+  const textsOf = recordsOf(table.name, Object.fromEntries(columns.map(([name, { like }]) => [name, like])));
+  const headers = new Map(recordedHeaders.map(([name, value]) => [name, [Buffer.from(value)]]));
+  return intoTopic(kafka, table, headers, (row) =>
+    textsOf(
+      Object.fromEntries(columns.map(([name, { written }]) => [name, written?.(row[name] as string) ?? row[name]])),
+    ),
+  );
+}
+
+/** Writes the table to a new topic as plain JSON, and returns the topic's name. */
+export function intoKafkaAsJson(kafka: Kafka, table: ShopTable): Promise<string> {
+  return intoTopic(kafka, table, new Map(), (row) => [String(row.id), JSON.stringify(row)]);
+}
+
+async function intoTopic(
+  kafka: Kafka,
+  table: ShopTable,
+  headers: Map<string, Buffer[]>,
+  textsOf: (row: Row) => readonly [key: string, value: string],
+): Promise<string> {
   const { RecordWriter } =
     await built<typeof import('../../src/cli/kafka/record-writer.ts')>('cli/kafka/record-writer.js');
   const topic = freshTopicName(`bench-${table.name}`);
   await createTopic(kafka, topic, { config: { 'cleanup.policy': 'compact', 'min.compaction.lag.ms': '86400000' } });
   const connection = { brokers: kafka.brokerList.split(','), clientId: 'bench', tls: undefined, sasl: undefined };
   const writer = await RecordWriter.open({ connection, topic, partitioner: 'murmur2' });
-  const columns = Object.entries(table.columns);
-  const textsOf = recordsOf(table.name, Object.fromEntries(columns.map(([name, { like }]) => [name, like])));
-  const headers = new Map(recordedHeaders.map(([name, value]) => [name, [Buffer.from(value)]]));
   const recordOf = (row: Row) => {
-    const values = columns.map(([name, { written }]) => [name, written?.(row[name] as string) ?? row[name]]);
-    const [key, value] = textsOf(Object.fromEntries(values));
+    const [key, value] = textsOf(row);
     return { key: Buffer.from(key), value: Buffer.from(value), headers, partition: 0, timestampMs: undefined };
   };
   try {
