@@ -52,11 +52,11 @@ export function javaKafka(): Promise<JavaProgram> {
 }
 
 /** A program's jars, downloaded on first use, and a Java to run them with; `Unavailable` where there can be none. */
-export async function javaProgram(jars: Jars): Promise<JavaProgram> {
+export async function javaProgram(jars: Jars): Promise<JavaProgram & { folder: string }> {
   const java = await findJava();
   const folder = await jarsFolder(jars);
   const folders = jars.packed ? [folder, join(folder, 'lib')] : [folder];
-  return { java, classPath: folders.map((each) => join(each, '*')).join(delimiter) };
+  return { java, folder, classPath: folders.map((each) => join(each, '*')).join(delimiter) };
 }
 
 export interface ServerPlace {
@@ -64,6 +64,8 @@ export interface ServerPlace {
   folder: string;
   /** Where its output goes, after what is there already. */
   logPath: string;
+  /** The server gets these variables beside those of this process. */
+  environment?: Readonly<Record<string, string>>;
 }
 
 /** Runs `args` with a program's jars, for no longer than this process lives. */
@@ -72,6 +74,7 @@ export async function spawnServer(program: JavaProgram, args: string[], place: S
   // Detached: Ctrl-C in a terminal must not end the server before the tests that use it.
   const server = spawn(program.java, ['-cp', program.classPath, ...args], {
     stdio: ['ignore', log.fd, log.fd],
+    env: { ...process.env, ...place.environment },
     detached: true,
   });
   await once(server, 'spawn');
