@@ -39,6 +39,12 @@ options: {}
 #   customers: {}
 tables: {}
 
+# Views (docs/VIEWS.md) and the issuers of JWTs (docs/ACCESS.md). Nodes get them from the same ConfigMap. For example:
+#   my_orders: { table: orders, where: { company_id: { $claim: company } }, fields: [id, total] }
+views: {}
+#   acme: { url: "https://login.example.com/realms/acme", audience: bitacora }
+issuers: {}
+
 # Set KAFKA_RACK to the zone of each pod, so that nodes read from a replica in their own zone. The brokers' racks must have the
 # names of the zones. Pods get the label topology.kubernetes.io/zone from Kubernetes 1.35 on; without it, nodes read from the leaders.
 rackFromZone: false

@@ -150,6 +150,18 @@ describe('the Helm chart', function () {
     expect(Object.fromEntries(read.map(({ name, own }) => [name, own]))).to.deep.equal(tables);
   });
 
+  it('gives nodes their views and issuers, also without tables', async () => {
+    const where = { company: { $claim: 'company' }, deleted: null, total: { $lt: 20_000_000 } };
+    const views = { mine: { table: 'orders', where, fields: ['id'] } };
+    const issuers = { acme: { url: 'https://login.example.com', audience: 'shop' } };
+    const { objects } = await render({ brokers: 'kafka:9092', options: { KAFKA_TOPIC: 'orders' }, views, issuers });
+    expect(JSON.stringify(objects)).to.include('"value":"/config/bitacora.yaml"').and.include('"mountPath":"/config"');
+    const { data } = objects.find(({ kind }) => kind === 'ConfigMap') as { data?: Record<string, string> };
+    const read = parseConfigFile('bitacora.yaml', data!['bitacora.yaml']!);
+    expect(JSON.parse(read.views[0]!.settings.where)).to.deep.equal(where);
+    expect(read.issuers[0]).to.include({ name: 'acme', ...issuers.acme });
+  });
+
   it('is refused with a misspelled field, or a pod that runs as root', async () => {
     const mistakes = [
       ['statefulset.yaml', 'podManagementPolicy', 'podManagmentPolicy'],
@@ -188,6 +200,9 @@ describe('the Helm chart', function () {
     expect(await refusal({ brokers, tables })).to.include('set options.DEFAULT_TABLE');
     const options = { DEFAULT_TABLE: 'prices', KAFKA_TOPIC: 'prices' };
     expect(await refusal({ brokers, tables, options })).to.include('either tables or options.KAFKA_TOPIC');
+    const views = { v: { table: 'prices', fields: ['id'] } };
+    expect(await refusal({ brokers, views, copies: 2 })).to.include('either views or copies');
+    expect(await refusal({ brokers, views, options: { CONFIG_FILE: '/secrets/a' } })).to.include('into that file');
     for (const name of ['MEMORY_MAX', 'KAFKA_SASL_PASSWORD', 'KAFKA_TOPICS']) {
       expect(await refusal({ brokers: 'kafka:9092', options: { [name]: 'x' } })).to.include(`'${name}'`);
     }

@@ -6,6 +6,7 @@ import { commandHelp, optionLines, overview } from '../../src/cli/help.ts';
 import { nodeFlags } from '../../src/cli/node-request.ts';
 import { kafkaOptions } from '../../src/kafka/settings/kafka-options.ts';
 import { errorTable } from '../../src/runtime/errors.ts';
+import { issuersSchema } from '../../src/runtime/logins/settings.ts';
 import type { Option } from '../../src/runtime/options/option-types.ts';
 import { flagOf, type Options, takesValue } from '../../src/runtime/options/read-options.ts';
 import { prefixed } from '../../src/runtime/options/variable-names.ts';
@@ -14,6 +15,7 @@ import { options } from '../../src/server/options.ts';
 import { commandGroups } from '../../src/server/redis/commands.ts';
 import { registryOptions } from '../../src/server/registry-options.ts';
 import { type TableOption, tableOptions } from '../../src/server/table-settings.ts';
+import { viewsSchema } from '../../src/server/view-settings.ts';
 import { accessTables } from './access-table.ts';
 import { configSchema, tablesSchema } from './config-schema.ts';
 import { metricsTable } from './metrics-table.ts';
@@ -47,7 +49,7 @@ const notInChart: ReadonlySet<string> = new Set([
   ...['CLUSTER_SECRET_FILE', 'SHARD', 'REPLICAS'],
 ]);
 
-/** The schema is written by hand, but for the tables and the names of options. Secrets have to be in files. */
+/** The schema is written by hand, but for the tables, views, issuers and the names of options. Secrets have to be in files. */
 function chartSchema(): string {
   const schema = JSON.parse(readFileSync(pageUrl('docker/helm/values.schema.json'), 'utf8'));
   const names = Object.values<Option>(options).map(({ env, secret }) => (secret ? `${env}_FILE` : env));
@@ -58,6 +60,8 @@ function chartSchema(): string {
   schema.properties.options.propertyNames.enum = [...new Set([...plain, ...withPrefix])];
   // Helm turns 007 into 7, and may drop an entry without a value.
   schema.properties.tables = tablesSchema(['object'], ['string']);
+  schema.properties.views = viewsSchema;
+  schema.properties.issuers = issuersSchema;
   return `${JSON.stringify(schema, null, 2)}\n`;
 }
 

@@ -7,6 +7,14 @@
 {{- if not (hasKey .Values.tables (toString .Values.options.DEFAULT_TABLE)) }}
 {{- fail "set options.DEFAULT_TABLE to one of the tables: Helm sorts them, so a new table could otherwise become the default" }}
 {{- end }}
+{{- end }}
+{{- if and .Values.views .Values.copies }}
+{{- fail "set either views or copies, not both: a view needs a node that keeps its whole table" }}
+{{- end }}
+{{- if or .Values.tables .Values.views .Values.issuers }}
+{{- if hasKey .Values.options "CONFIG_FILE" }}
+{{- fail "with options.CONFIG_FILE, put views and issuers into that file" }}
+{{- end }}
 # The pods have no checksum of this: nodes follow its changes without a restart.
 apiVersion: v1
 kind: ConfigMap
@@ -15,5 +23,9 @@ metadata:
   labels: {{- include "labels" . | nindent 4 }}
 data:
   bitacora.yaml: |
-    tables: {{- toYaml .Values.tables | nindent 6 }}
+    {{- range $name := list "tables" "views" "issuers" }}
+    {{- with index $.Values $name }}
+    {{ $name }}: {{- toYaml . | nindent 6 }}
+    {{- end }}
+    {{- end }}
 {{- end }}

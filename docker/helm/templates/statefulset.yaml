@@ -85,7 +85,7 @@ spec:
               value: /secrets/access.txt
             - name: CLUSTER_SECRET_FILE
               value: /secrets/cluster-secret
-            {{- if .Values.tables }}
+            {{- if or .Values.tables .Values.views .Values.issuers }}
             - name: CONFIG_FILE
               value: /config/bitacora.yaml
             {{- end }}
@@ -188,7 +188,7 @@ spec:
             - name: secrets
               mountPath: /secrets
               readOnly: true
-            {{- if .Values.tables }}
+            {{- if or .Values.tables .Values.views .Values.issuers }}
             # The whole folder, because Kubernetes never updates a file that is mounted by subPath.
             - name: config
               mountPath: /config
@@ -209,7 +209,7 @@ spec:
           secret:
             secretName: {{ include "secret" . }}
             defaultMode: 0440
-        {{- if .Values.tables }}
+        {{- if or .Values.tables .Values.views .Values.issuers }}
         - name: config
           configMap:
             name: {{ .Release.Name }}-config
