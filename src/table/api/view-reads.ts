@@ -6,7 +6,7 @@ import { type Consistency, timed } from '../consistency.ts';
 import { Includes } from '../include/includes.ts';
 import { Inclusion } from '../include/inclusion.ts';
 import { checkKey } from '../key-limits.ts';
-import { countingKey, isWithin, type Key } from '../keys/row.ts';
+import { countingKey, isWithin, type Key, type Row } from '../keys/row.ts';
 import { notCaughtUp, readingOf } from '../read/lookup.ts';
 import { ValueRoom } from '../read/value-room.ts';
 import { ShownValue } from '../shown-value.ts';
@@ -80,14 +80,19 @@ export class ViewReadApi extends ReadApi {
       const stored = table.view(key)?.copy();
       return stored !== undefined && view.named!.has(table.format, key, stored) !== false;
     });
+    // The store also has the former spellings of a key, whose values may still match after the row has left the view.
+    const rowsOf = async (key: Key): Promise<readonly Row[]> =>
+      Buffer.isBuffer(key) && table.keys.finder?.haveSpellings
+        ? table.keys.finder.find([key], { purpose: 'read', consistency: here, view: own })
+        : (await table.keys.rowsToRead([key], own, here)).rows;
     return inSlices(keys, async (key) => {
       checkKey(bytesOf(key));
-      const found = await errorAsAnswer(() => table.keys.rowsToRead([key], own, here));
+      const found = await errorAsAnswer(() => rowsOf(key));
       // With several spellings, a text is only encoded if no row has it. A fault in that step would tell that the table lacks the row.
       const { haveSpellings, isWhole } = table.keys.finder ?? {};
       const isUnspelled = hasCode(found, 'parameter_invalid') || (isWhole && hasCode(found, 'schema_unavailable'));
       if (haveSpellings && isUnspelled) return undefined;
-      const [row] = orThrow(found).rows;
+      const [row] = orThrow(found);
       if (isWithin(view, row!)) return countingKey(view, row!);
       return haveSpellings ? undefined : rights.refusal('read');
     });
