@@ -60,6 +60,8 @@ export class Filter implements Clause {
   readonly nowMs: number;
   /** Whether it has a relative constant. Such a filter means nothing until `at` has told it the time. */
   isRelative = false;
+  /** If `both` has made this filter, this is its second part, with the same time and types. */
+  second: Filter | undefined;
   readonly #parse: (filter: Filter) => Expr;
   readonly #types: FieldTypes | undefined;
   #operators = 0;
@@ -91,6 +93,7 @@ export class Filter implements Clause {
       `{"$and":[${first.json},${second.json}]}`,
       (filter) => {
         const parts = [first, second].map((part) => part.typed(filter.#types).at(filter.nowMs));
+        filter.second = parts[1];
         filter.isRelative = first.isRelative || second.isRelative;
         filter.fields.push(...parts.flatMap(({ fields }) => fields));
         filter.#operators = first.#operators + second.#operators;

@@ -34,8 +34,6 @@ export class NamedView {
   readonly tested: readonly string[];
   /** Cuts a row to the fields that clients see. */
   readonly shown: Projection;
-  /** Cuts a row to the shown and the tested fields. */
-  readonly compared: Projection;
   readonly #declared = new WeakMap<DeclaredFields, DeclaredFields>();
 
   /** Throws `parameter_invalid`. */
@@ -52,7 +50,6 @@ export class NamedView {
     this.hasClaims = hasClaims;
     this.tested = filter.fields.map(({ path }) => path.name);
     this.shown = new Projection(settings.fields, { isQueried: true });
-    this.compared = new Projection([...new Set([...settings.fields, ...this.tested])], { isQueried: true });
   }
 
   /** Returns the view for a client with these claims, or the error `access_denied` if they do not fit. */
@@ -129,7 +126,7 @@ export class BoundView {
 
   /**
    * Returns the filter and the fields with which the table answers a client's query. `inner` lists the query's paths that lead into a
-   * shown field. Throws `parameter_invalid` if the query names any other field.
+   * shown field. With any, the filter's `second` is that of the client. Throws `parameter_invalid` if the query names any other field.
    */
   narrow({ filter, grouping, order, fields }: Query): Pick<Query, 'filter' | 'fields'> & { inner: readonly Path[] } {
     const { definition } = this;
@@ -149,7 +146,8 @@ export class BoundView {
       throw invalid(`The view "${definition.name}" has no field ${shown(hidden.name)}. It has ${listed}.`);
     }
     return {
-      filter: filter.fields.length === 0 && !filter.hasSearch ? this.filter : Filter.both(this.filter, filter),
+      filter:
+        filter.fields.length + inner.length === 0 && !filter.hasSearch ? this.filter : Filter.both(this.filter, filter),
       fields: fields === undefined ? definition.shown : new Projection(fields.names, { within: definition.shown }),
       inner,
     };
@@ -164,13 +162,13 @@ export class BoundView {
 
   /**
    * Returns the document in which a query's `inner` paths may search. In the whole row, the path `address.zip` would also find a hidden
-   * member with that very name.
+   * member with that very name. The result may lack the fields that the view's own filter tests.
    */
   withoutDotted(document: Document, inner: readonly Path[]): Document {
     const bytes = document.bytes.subarray(document.start, document.end);
     const mayFind = ({ parts }: Path): boolean => parts.slice(0, -1).some((part) => bytes.includes(`${part}.`));
     const needsCut = (bytes.includes(backslash) || inner.some(mayFind)) && isJson(document);
-    return needsCut ? cutDocument(document, this.definition.compared) : document;
+    return needsCut ? cutDocument(document, this.definition.shown) : document;
   }
 }
 

@@ -6,8 +6,8 @@ import type { Sought } from './sought.ts';
 
 /** The formats by which a row is shown. */
 export interface RowFormat extends Pick<TableFormat, 'names' | 'key' | 'value'> {
-  /** In a named view, a search reads only the `shown` fields, and other conditions only the `compared` ones. */
-  readonly view?: { readonly shown: Projection; readonly compared: Projection } | undefined;
+  /** In a named view, a search reads only the `shown` fields. With `cutsDocument`, so do other conditions. */
+  readonly view?: { readonly shown: Projection; readonly cutsDocument: boolean } | undefined;
 }
 
 /** Where the key and the value of a row are in one buffer. */
@@ -53,8 +53,14 @@ export class ShownRow {
 
   /** The value of the row. */
   get document(): Document {
-    this.#document ??= this.#value(this.#format.view?.compared).read();
+    const { view } = this.#format;
+    this.#document ??= this.#value(view?.cutsDocument ? view.shown : undefined).read();
     return this.#document ?? noFields;
+  }
+
+  /** The same row with the fields that a named view hides. */
+  get whole(): ShownRow {
+    return new ShownRow({ ...this.#format, view: undefined }, this.#at, this.#contentType);
   }
 
   /** How many bytes a search reads. */

@@ -3,7 +3,7 @@ import { plain } from '../../formats/format.ts';
 import type { Document } from '../../formats/json/bytes.ts';
 import { awaitSchema, DocumentReader, type NoDocument } from '../../formats/query/documents.ts';
 import { holdsInSteps, soughtByAll } from '../../formats/query/expr.ts';
-import { searchBytesPerTurn } from '../../formats/query/filter.ts';
+import { type Filter, searchBytesPerTurn } from '../../formats/query/filter.ts';
 import { type RowFormat, ShownRow } from '../../formats/query/shown-row.ts';
 import { Sieve } from '../../formats/query/sieve.ts';
 import type { Sought } from '../../formats/query/sought.ts';
@@ -97,6 +97,8 @@ class Run<Result> implements Search {
   readonly #moment: Moment;
   readonly #reader: DocumentReader;
   readonly #rowFormat: RowFormat;
+  /** With `inner` paths, it is only the client's filter. That reads cut rows, and the view's filter reads whole ones. */
+  readonly #filter: Filter;
   readonly #sought: readonly Sought[];
   /** How often a row may be searched. */
   readonly #passes: number;
@@ -135,7 +137,10 @@ class Run<Result> implements Search {
     this.#sink = sink;
     this.#reader = new DocumentReader(parts.format);
     const { names, key } = parts.keyFormat ?? plain;
-    this.#rowFormat = { names, key, value: parts.format, view: query.view.named?.definition };
+    const [{ named }, cutsDocument] = [query.view, query.inner.length > 0];
+    const view = named && { shown: named.definition.shown, cutsDocument };
+    this.#rowFormat = { names, key, value: parts.format, view };
+    this.#filter = cutsDocument ? query.filter.second! : query.filter;
     this.#sought = soughtByAll(query.filter.expr);
     this.#passes = query.filter.passes + (query.grouping === undefined ? 0 : groupPasses);
     this.#moment =
@@ -154,7 +159,7 @@ class Run<Result> implements Search {
   async inSlices(path: AccessPath, deadline: Deadline, fits: Fits): Promise<Awaited<Result> | undefined> {
     const { clearings } = this.parts.indexes;
     const offer = path(this, Number.POSITIVE_INFINITY)!;
-    if (offer.index === undefined) this.#sieve = Sieve.of(this.query.filter);
+    if (offer.index === undefined) this.#sieve = Sieve.of(this.#filter);
     let stopListening: (() => void) | undefined;
     const pause = async (): Promise<void> => {
       if (deadline.signal?.aborted) throw new BitacoraError('request_timeout', 'The client has left.');
@@ -334,11 +339,12 @@ class Run<Result> implements Search {
 
   /** Applies the filter, and keeps a match. */
   #judge(id: number, whole: Document | NoDocument, entry: Pick<EntryCursor, 'keyText' | 'copy'>, row?: ShownRow): void {
-    const { filter, view, inner } = this.query;
+    const { view, inner } = this.query;
     const { format } = this.parts;
+    const filter = this.#filter;
     let read = whole;
     if (inner.length > 0 && typeof whole === 'object') {
-      if (!view.named!.filter.matches(whole, row)) return;
+      if (!view.named!.filter.matches(whole, row?.whole)) return;
       read = view.named!.withoutDotted(whole, inner);
     }
     const searchedBytes = filter.hasSearch && typeof read === 'object' ? row!.bytes : 0;
@@ -370,7 +376,7 @@ class Run<Result> implements Search {
       this.#largeBytes += bytes;
       if (!this.#budget.spend(bytes) || this.#largeBytes > searchBytesPerTurn) await pause();
     };
-    const matches = await holdsInSteps(this.query.filter.expr, document, step, row);
+    const matches = await holdsInSteps(this.#filter.expr, document, step, row);
     if (!matches) this.#hasUnsearched ||= row?.hasUnread ?? false;
     else if (!this.#sink.add(id, document, { keyText: key })) this.#notJson += 1;
     // The filter may have needed no condition.

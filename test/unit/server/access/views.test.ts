@@ -137,6 +137,24 @@ describe('a view', () => {
       expect((await send('GET', `/rpc?table=mine&key=${key}`, undefined, { company: 'c' })).status).to.equal(404);
   });
 
+  it('does not find a row that has left by the bytes of its former spelling', async () => {
+    await start({ '{"id":1}': some.a1, '{"id":2}': some.a2, '{"id":3}': some.a1 }, {}, { key: 'json' });
+    await write({ '{"id": 1}': { ...some.a1, company: 'b' }, '{"id": 2}': null });
+    const keys = [1, 2, 3].map((id) => btoa(`{"id":${id}}`));
+    const { values } = (await send('POST', '/rpc/batch?table=mine', { keys, keyEncoding: 'base64' })).json;
+    expect(values.map(({ status = 200 }) => status)).to.deep.equal([404, 404, 200]);
+  });
+
+  it('quotes a key that looks like a number once the table has other kinds of keys, even hidden ones', async () => {
+    const keyOf = (type: string, payload: unknown): string => JSON.stringify({ schema: { type }, payload });
+    await start({ [keyOf('string', '42')]: some.a1 }, {}, { key: 'connect' });
+    expect(await keysOf({})).to.deep.equal(['42']);
+    await write({ [keyOf('int32', 42)]: some.b1 });
+    expect(await keysOf({})).to.deep.equal(['"42"']);
+    for (const key of ['42', '%2242%22'])
+      expect((await send('GET', `/rpc?table=mine&key=${key}`)).json.value).to.deep.equal({ id: 1, status: 'open' });
+  });
+
   it('refuses claims that are missing or of another type, and never reads one as an operator', async () => {
     await start(some);
     for (const company of [undefined, null, { $ne: 'x' }, ['a'], 2 ** 60, '\ud800']) {
@@ -187,6 +205,29 @@ describe('a view', () => {
       .and.not.include('"9"');
     expect(await keysOf({ where: { $search: 'secret' } })).to.deep.equal(['a2']);
     expect(await keysOf({ where: { $search: 'a3' } })).to.deep.equal(['a3']);
+  });
+
+  it('lets no path find a hidden member that its own filter tests', async () => {
+    const rows = {
+      a1: { company: 'a', n: '12', 'address.owner': 'secret', user: { 'name.full': 'secret', 'name.pin': 77 } },
+      a2: { company: 'a', n: '13', address: { owner: 'ana' }, user: {} },
+      a3: { company: 'a', n: '23', address: { owner: 'ana' }, user: {} },
+    };
+    const where = '{"company":"a","n":{"$prefix":"1"},"address.owner":{"$ne":null},"user":{"$exists":true}}';
+    await start(
+      rows,
+      { where, fields: ['address', 'user.name'] },
+      { types: { n: 'number', 'user.name.pin': 'number' } },
+    );
+    for (const field of ['address.owner', 'user.name.full']) {
+      expect(await keysOf({ where: { [field]: 'secret' } }), field).to.deep.equal([]);
+      expect((await query({ group: { by: [field] } })).text)
+        .to.include('null}')
+        .and.not.include('secret');
+    }
+    expect(await keysOf({ where: { 'user.name.pin': { $prefix: '7' } } })).to.deep.equal([]);
+    expect(await keysOf({ where: { 'address.owner': { $prefix: 'a' } } })).to.deep.equal(['a2']);
+    expect(await keysOf({ sort: ['address.owner'] })).to.deep.equal(['a1', 'a2']);
   });
 
   it('chooses the index that leads to its own rows, and follows the clock for a client', async () => {
