@@ -81,6 +81,8 @@ function problemOf(settings: ViewSettings, tableName: string, tables: TableList)
   if (rival !== undefined) return `Table "${rival.name}" or its topic has that name. Rename the view.`;
   const table = tables.find(({ name }) => name === tableName);
   if (table === undefined) return `There is no table ${JSON.stringify(tableName)}. Name one that this node serves.`;
+  if (table.rows === 'records' && settings.fields.includes('$record'))
+    return '"$record" has the whole value of some records, with all hidden fields. Name its parts, such as "$record.time".';
   const { tested } = new NamedView(settings);
   const read = [...new Set([...settings.fields, ...tested])];
   const item = read.find((name) => Path.of(name).indexes.some((index, depth) => depth > 0 && index >= 0));

@@ -60,6 +60,8 @@ describe('the setting "views"', () => {
         .to.throw(reason)
         .with.property('message')
         .that.includes('line 9');
+    const records = { KAFKA_TOPIC: 'events', ROWS: 'records' };
+    expect(() => configOf('v: { table: events, fields: [id, $record] }', records, '')).to.throw('Name its parts');
     const environment = { SHARD: '1/2', KAFKA_TOPIC: 'orders' };
     expect(() => configOf('v: { table: orders, fields: [id] }', environment, '')).to.throw('without SHARD');
   });
