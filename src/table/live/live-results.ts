@@ -2,6 +2,7 @@ import { createHash } from 'node:crypto';
 import { BitacoraError } from '../../runtime/errors.ts';
 import type { Logger } from '../../runtime/logger.ts';
 import { paced } from '../../runtime/turns.ts';
+import { limitOf } from '../../runtime/user-limits.ts';
 import { local, timed } from '../consistency.ts';
 import type { Includes } from '../include/includes.ts';
 import type { Basics } from '../parts.ts';
@@ -11,6 +12,7 @@ import { Concerns } from './concerns.ts';
 import { LiveIncludes } from './live-includes.ts';
 import { Scheduler } from './scheduler.ts';
 import { type LiveRequest, SharedQuery, type Subscription } from './shared-query.ts';
+import { type Charge, type User, UserShares } from './user-shares.ts';
 
 const mebibyte = 1024 * 1024;
 
@@ -39,7 +41,8 @@ export class LiveResults {
   readonly #scheduler: Scheduler;
   readonly #tables = new Map<Table, LiveTable>();
   /** By `nameOf`. */
-  readonly #queries = new Map<string, SharedQuery>();
+  readonly #queries = new Map<string, { readonly shared: SharedQuery; readonly charge: Charge }>();
+  readonly #shares: UserShares;
   #tableIds = 0;
   readonly #used = { queries: 0, textBytes: 0, resultBytes: 0 };
 
@@ -48,6 +51,7 @@ export class LiveResults {
     this.#scheduler = scheduler;
     this.#logger = logger;
     this.#limits = { ...defaultLimits, ...limits };
+    this.#shares = new UserShares(this.#limits);
     metrics?.gauge('bitacora_live_queries', 'Different queries whose results are kept live.', () => this.#used.queries);
     metrics?.counter('bitacora_live_runs_total', 'Runs of live queries.', () => scheduler.runs);
     metrics?.counter(
@@ -58,7 +62,7 @@ export class LiveResults {
   }
 
   /**
-   * Rejects with `too_many_live_queries` or `scan_disabled`, or as a scan does if the
+   * Rejects with `too_many_live_queries`, `too_many_requests` or `scan_disabled`, or as a scan does if the
    * consistency cannot be had. All other errors are outcomes. The caller must close the subscription.
    */
   async subscribe(rights: Rights, request: LiveRequest, includes?: Includes): Promise<Subscription> {
@@ -74,46 +78,50 @@ export class LiveResults {
     const consistency = isWhole ? local : request.consistency;
     const lives = [...new Set([table, ...(includes?.tables ?? [])])].map((each) => this.#liveTable(each));
     const name = nameOf(lives, { ...request, consistency }, includes);
+    const entry = rights.client?.entry;
+    const user = entry && limitOf(entry, 'live') !== undefined ? entry.name : undefined;
     if (!this.#queries.has(name)) {
-      this.#admit(lives, name);
+      this.#admit(lives, name, user);
+      const charge: Charge = { textBytes: name.length, resultBytes: 0, subscriptions: new Map() };
       const added = new SharedQuery({
         ...{ table, query, consistency, options, scheduler: this.#scheduler, logger: this.#logger },
         concerns: lives[0]!.concerns,
         includes:
           includes && new LiveIncludes(includes, (of) => lives.find((each) => each.table === of)!.concerns.included),
-        resize: this.#resize,
+        resize: this.#resize.bind(this, charge),
       });
-      this.#queries.set(name, added);
+      this.#queries.set(name, { shared: added, charge });
       for (const { queries } of lives) queries.add(added);
     }
-    const shared = this.#queries.get(name)!;
+    const { shared, charge } = this.#queries.get(name)!;
     const haveIncludesChanged = includes?.watch();
     const isOver = (): boolean =>
       lives.some(({ isWithdrawn }) => isWithdrawn) || haveRightsChanged() || haveIncludesChanged?.() === true;
-    return shared.join(onNews, needsRun, isOver, () => this.#release(lives, name));
+    this.#shares.count(charge, user, 1);
+    return shared.join(onNews, needsRun, isOver, () => this.#release(lives, name, user));
   }
 
-  #admit(lives: readonly LiveTable[], name: string): void {
+  #admit(lives: readonly LiveTable[], name: string, user: User): void {
     const [used, limits] = [this.#used, this.#limits];
-    const areTooMany = used.queries >= limits.queries;
-    if (areTooMany || used.textBytes + name.length > limits.textBytes) {
+    let refusal = this.#shares.refusalOfText(user, name.length);
+    if (used.queries >= limits.queries) refusal ??= tooMany(`It has ${limits.queries} different ones`);
+    if (used.textBytes + name.length > limits.textBytes)
+      refusal ??= tooMany(`Their texts would take more than ${limits.textBytes} bytes`);
+    if (refusal !== undefined) {
       for (const live of lives) this.#closeIfIdle(live);
-      throw tooMany(
-        areTooMany
-          ? `It has ${limits.queries} different ones`
-          : `Their texts would take more than ${limits.textBytes} bytes`,
-      );
+      throw refusal;
     }
     used.queries += 1;
     used.textBytes += name.length;
   }
 
-  readonly #resize = (moreBytes: number): void => {
+  #resize(charge: Charge, moreBytes: number): void {
     const { resultBytes } = this.#limits;
     if (moreBytes > 0 && this.#used.resultBytes + moreBytes > resultBytes)
       throw tooMany(`Their results would take more than ${resultBytes} bytes`);
+    this.#shares.resize(charge, moreBytes);
     this.#used.resultBytes += moreBytes;
-  };
+  }
 
   #liveTable(table: Table): LiveTable {
     const known = this.#tables.get(table);
@@ -136,8 +144,9 @@ export class LiveResults {
     return opened;
   }
 
-  #release(lives: readonly LiveTable[], name: string): void {
-    const shared = this.#queries.get(name)!;
+  #release(lives: readonly LiveTable[], name: string, user: User): void {
+    const { shared, charge } = this.#queries.get(name)!;
+    this.#shares.count(charge, user, -1);
     if (shared.listeners.size > 0) return;
     shared.stop();
     this.#queries.delete(name);

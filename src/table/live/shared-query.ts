@@ -46,7 +46,7 @@ export interface SharedQueryParts extends Omit<LiveRequest, 'onNews'> {
   readonly includes: LiveIncludes | undefined;
   readonly scheduler: Scheduler;
   readonly logger: Pick<Logger, 'error'>;
-  /** Notes that the kept result takes this many bytes more, or fewer. Throws `too_many_live_queries` if there is no room. */
+  /** Notes that the kept result takes this many bytes more, or fewer. Throws `too_many_live_queries` or `too_many_requests` if there is no room. */
   resize(moreBytes: number): void;
 }
 

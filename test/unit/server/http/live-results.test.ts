@@ -1,8 +1,10 @@
 import { expect } from 'chai';
 import { tableFormat } from '../../../../src/formats/formats.ts';
 import { parseQuery } from '../../../../src/formats/query/query.ts';
+import type { Entry } from '../../../../src/runtime/access.ts';
 import { BitacoraError } from '../../../../src/runtime/errors.ts';
 import { LiveResults, TableApi } from '../../../../src/table/api/table-api.ts';
+import type { LiveOutcome, Subscription } from '../../../../src/table/live/shared-query.ts';
 import { AccessFile, basic, linesOf } from '../../../support/access-file.ts';
 import { ask } from '../../../support/http-client.ts';
 import { HeldLog, type NodeOptions, startReadyNode, type TestNode } from '../../../support/http-node.ts';
@@ -387,5 +389,50 @@ describe('POST /rpc/live', () => {
     a.close();
     expect(await until(() => b.take(), { what: 'a result' })).to.have.property('page');
     await subscribe('c');
+  });
+
+  it('gives a user with a limit only a share of its room for texts and results', async () => {
+    await start();
+    for (const key of ['a', 'b']) await produce(key, { text: 'x'.repeat(1_000) });
+    const limits = { textBytes: 8 * 1_000, resultBytes: 8 * 5_000 };
+    const results = new LiveResults({ clock: node.clock, logger: silentLogger, limits });
+    const subscribe = async (user: string, prefix: string, live = 9) => {
+      const entry: Entry = {
+        name: user,
+        key: '',
+        grants: [{ right: 'read', table: undefined, prefix: '' }],
+        limits: { live },
+      };
+      const client = { entry, latestEntry: () => entry, audit: () => {} };
+      const subscription = await new TableApi(node.table, client).queries.live(results, {
+        query: parseQuery({ prefix: Buffer.from(prefix) }),
+        consistency: { level: 'local' },
+        options: { lengthMax: 1e6, showsKeys: true },
+        onNews: () => {},
+      });
+      ends.unshift(() => subscription.close());
+      return subscription;
+    };
+    const outcomeOf = async (subscription: Subscription) =>
+      ((await until(() => subscription.take())) as LiveOutcome).error?.code ?? 'result';
+
+    const [p, q, r] = ['p', 'q', 'r'].map((letter) => letter.repeat(300)) as [string, string, string];
+    const tabs = [await subscribe('ana', p), await subscribe('ana', p)];
+    for (const tab of tabs) {
+      expect(await subscribe('ana', q).catch(String)).to.match(/too_many_requests: .*texts/);
+      tab.close();
+    }
+    (await subscribe('ana', q)).close();
+    for (const prefix of [p, q, r]) await subscribe('unlimited', prefix, Number.POSITIVE_INFINITY);
+
+    const a = await subscribe('bob', 'a');
+    expect(await outcomeOf(a)).to.equal('result');
+    const b = await subscribe('bob', 'b');
+    expect(await outcomeOf(b)).to.equal('too_many_requests');
+    // A user at the limit must not spoil a query for others.
+    const others = await subscribe('eva', 'b');
+    expect([await outcomeOf(others), await outcomeOf(b)]).to.deep.equal(['result', 'result']);
+    for (const each of [a, b, others]) each.close();
+    expect(await outcomeOf(await subscribe('bob', 'a'))).to.equal('result');
   });
 });
