@@ -3,6 +3,7 @@ import { createServer, type Server } from 'node:http';
 import type { AddressInfo } from 'node:net';
 import { expect } from 'chai';
 import { askNode, type NodeError, type NodeRequest } from '../../../src/cli/node-request.ts';
+import { NodeStream } from '../../../src/cli/node-stream.ts';
 
 describe('a request of the command line', () => {
   let server: Server;
@@ -57,6 +58,23 @@ describe('a request of the command line', () => {
     const error = await failure({ method: 'PUT' }, `http://127.0.0.1:${port}`);
     expect(error.message).to.match(/^no response from .*ECONNREFUSED.*start a node with "bitacora start"/);
     expect(error).to.include({ exitCode: 3, isPassing: true });
+  });
+
+  it('continues a stream after a refusal for a limit of its user', async () => {
+    response = { status: 200, body: '{"n":1}\n' };
+    const later = [
+      { status: 429, body: '{"code":"too_many_requests","detail":"Try again."}' },
+      { status: 200, body: '{"n":2}\n' },
+    ];
+    const flags = { node, table: undefined, token: undefined, json: false };
+    const lines: string[] = [];
+    const request = (): NodeRequest => {
+      if (lines.length > 0) response = later.shift();
+      return { query: {} };
+    };
+    for await (const line of new NodeStream(flags, new AbortController().signal, { lost: () => {} }).lines(request))
+      if (lines.push(line) === 2) break;
+    expect(lines).to.deep.equal(['{"n":1}', '{"n":2}']);
   });
 
   it('names the variable for the token', async () => {

@@ -117,6 +117,7 @@ describe('a client that watches', () => {
     node.onCall = (call) => {
       refusals += 1;
       if (refusals < 4) call.fail('not_caught_up', 503);
+      else if (refusals === 4) call.fail('too_many_requests', 429);
       else holding({ start: ['1', 'a=1'] })(call);
     };
     expect(await take(client.watch(), 2)).to.deep.equal(['a=1', 'synced']);

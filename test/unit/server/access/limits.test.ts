@@ -2,6 +2,8 @@ import { once } from 'node:events';
 import { Agent } from 'node:http';
 import { expect } from 'chai';
 import { WebSocket } from 'ws';
+import { NodeTarget } from '../../../../src/cli/load/node-target.ts';
+import { EntryWriter } from '../../../../src/cli/load/write-rows.ts';
 import { Relations } from '../../../../src/formats/query/include-plan.ts';
 import { NamedView } from '../../../../src/formats/query/named-view.ts';
 import { deferred } from '../../../../src/runtime/promises.ts';
@@ -28,7 +30,9 @@ describe('limits for each user', () => {
     before(async () => {
       issuer = await TestIssuer.start();
       file = new AccessFile({});
-      const plans = ['requests=4', 'queries=1', 'live=2'].map((limit) => `a jwt:acme/plan=${limit} limit:${limit}`);
+      const plans = ['requests=1', 'requests=4', 'queries=1', 'live=2'].map(
+        (limit) => `a jwt:acme/plan=${limit} limit:${limit}`,
+      );
       file.write(['all jwt:acme/sub read write history', ...plans].join('\n'));
       other = await startReadyNode({ name: 'rows' });
       other.table.relations = new Relations('{"same":{"table":"test","key":"n","fields":["n"]}}');
@@ -84,6 +88,32 @@ describe('limits for each user', () => {
       expect((await write('bob', 0)).status).to.equal(200);
       pass(1_000);
       expect((await write('ana', 5)).status).to.equal(200);
+    });
+
+    it('slow a load down, which goes on after each refusal', async () => {
+      const pass = stopClock();
+      const { fetch } = globalThis;
+      const refused = new Set<string>();
+      globalThis.fetch = async (url, init) => {
+        const response = await fetch(url, init);
+        if (response.status !== 429) return response;
+        refused.add(new URL(String(url)).pathname);
+        pass(1_000);
+        return response;
+      };
+      const token = issuer.token({ sub: 'loader', plan: 'requests=1' });
+      const flags = { node: `http://127.0.0.1:${node.port}`, table: 'test', token, json: false };
+      try {
+        const target = await NodeTarget.open(flags);
+        const writer = new EntryWriter(target, new AbortController().signal);
+        const { appends } = node.log;
+        await writer.writeAll([[{ key: 'loaded', json: '{}' }]], () => {});
+        await target.finish();
+        expect([writer.written, writer.unknown, node.log.appends - appends]).to.deep.equal([1, 0, 1]);
+        expect([...refused]).to.deep.equal(['/rpc/batch', '/tables']);
+      } finally {
+        globalThis.fetch = fetch;
+      }
     });
 
     it('count each call of a tool of MCP once', async () => {
