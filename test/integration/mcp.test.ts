@@ -6,12 +6,14 @@ import { AccessFile, tokenOf } from '../support/access-file.ts';
 import { CliProcess, program, runCli } from '../support/cli-process.ts';
 import { runWell } from '../support/conformance/program.ts';
 import { pythonWith } from '../support/conformance/python.ts';
+import { Explored } from '../support/explored.ts';
 import { ask } from '../support/http-client.ts';
 import { InProcessNode } from '../support/in-process-node.ts';
 import { TestIssuer } from '../support/issuer.ts';
 import { kafkaName, type OwnKafka, orSkip, ownKafka } from '../support/kafka/kafka.ts';
 import { createTopic, produceRaw, withAdmin } from '../support/kafka/topics.ts';
 import { callMessage, McpClient, mcpHeaders, type ToolResult, toolResult } from '../support/mcp.ts';
+import { NodeProcess } from '../support/node-process.ts';
 import { until } from '../support/until.ts';
 
 const allTools = ['list_tables', 'describe_table', 'get', 'query', 'history', 'sql'];
@@ -23,7 +25,12 @@ const orders = [
   { key: 'a:1', value: `{"id":${bigId},"company":"acme","margin":3,"note":"${planted}","${planted}S":{"x":[1]}}` },
   { key: 'b:1', value: '{"id":9007199254740992,"company":"bolt","margin":4,"note":{"only_bolt":true}}' },
 ];
-const pages = Array.from({ length: 30 }, (_, i) => ({ key: `p${10 + i}`, value: `{"text":"${'é'.repeat(2_000)}"}` }));
+const timestamp = String(Date.now() - 60_000);
+const pages = Array.from({ length: 30 }, (_, i) => ({
+  timestamp,
+  key: `p${10 + i}`,
+  value: `{"text":"${'é'.repeat(2_000)}"}`,
+}));
 const huge = { key: 'p20+', value: JSON.stringify({ text: '😀"\\'.repeat(20_000) }) };
 
 const endless = `select count(*) from ${Array.from({ length: 50 }, (_, i) => `ids t${i}`)}`;
@@ -37,17 +44,24 @@ describe(`MCP, on ${kafkaName}`, function () {
   let node: InProcessNode;
   let issuer: TestIssuer;
   const as = (name: string): McpClient => new McpClient(node, tokenOf(name));
+  const untilStatements = (count: number) =>
+    until(async () => (await node.metric('bitacora_sql_open_statements')) === count);
 
   before(async function () {
     kafka = await ownKafka(this);
     const lines = [{ key: 'l1', value: '{"company":"acme","sku":"pump","cost":1}' }];
-    const topics = { orders, lines, pages: [...pages, huge], notes: [{ key: 'n1', value: 'plain text' }] };
+    for (const key of ['l2', 'l3']) lines.push({ key, value: '{"company":"bolt","sku":"nut"}' });
+    const notes = [
+      { key: 'n1', value: 'plain text' },
+      { key: Buffer.from([0xff, 0]), value: 'binary' },
+    ];
+    const topics = { orders, lines, pages: [...pages, huge], notes };
     for (const [topic, records] of Object.entries(topics)) {
       await createTopic(kafka, topic, { config: { 'cleanup.policy': 'compact' } });
       await produceRaw(kafka, topic, records);
     }
     access = new AccessFile({ admin: ['admin'], reader: ['read:orders/a:'], writer: ['write'] });
-    const relations = { lines: { table: 'lines', on: { company: 'company' }, fields: ['sku'] } };
+    const relations = { lines: { table: 'lines', on: { company: 'company' }, fields: ['sku'], limit: 1 } };
     const tables = {
       orders: { valueFormat: 'json', relations },
       lines: { indexes: [['company']] },
@@ -171,8 +185,17 @@ describe(`MCP, on ${kafkaName}`, function () {
       .to.include(bigId)
       .and.not.match(/margin|acme|note/);
     expect((await analyst.call('sql', { sql: 'select * from mine' })).isError).to.equal(true);
-    const brief = new McpClient(node, issuer.token({ role: 'analyst', exp: Math.ceil(Date.now() / 1_000) + 1 }));
-    expect((await brief.post(callMessage('sql', { sql: endless }))).status).to.equal(401);
+    await untilStatements(0);
+    const running = analyst.post(callMessage('sql', { sql: endless }));
+    await untilStatements(1);
+    const { nowMs } = node.clock;
+    node.clock.nowMs = () => nowMs() + 3_600_000;
+    try {
+      expect((await running).status).to.equal(401);
+    } finally {
+      node.clock.nowMs = nowMs;
+    }
+    await untilStatements(0);
   });
 
   it('keeps all digits of numbers, in arguments and in results', async () => {
@@ -214,6 +237,35 @@ describe(`MCP, on ${kafkaName}`, function () {
     } while (after !== undefined);
     expect(seen).to.deep.equal([...pages, huge].map(({ key }) => key).sort());
     expect((await as('admin').call('query', { table: 'pages', count: true })).data.count).to.equal(31);
+  });
+
+  it('says when included lists are cut, and when a query has left out values that are not JSON', async () => {
+    for (const [key, isCut] of [
+      ['a:1', false],
+      ['b:1', true],
+    ] as const) {
+      const row = await as('admin').call('get', { table: 'orders', key, include: ['lines'] });
+      const found = await as('admin').call('query', { table: 'orders', prefix: key, include: ['lines'] });
+      for (const { words } of [row, found]) expect(words.includes('"cut"'), key).to.equal(isCut);
+    }
+    expect((await as('admin').call('query', { table: 'notes', count: true })).words).to.include('not JSON');
+  });
+
+  it('takes a binary key as results show it, and keeps to the rights of the token', async () => {
+    const { key, keyEncoding } = (await as('admin').call('describe_table', { table: 'notes' })).data.sample[1];
+    const named = { table: 'notes', key, keyEncoding };
+    expect((await as('admin').call('get', named)).data).to.include({ key: '/wA=', value: 'binary' });
+    expect((await as('admin').call('history', named)).data.versions[0]).to.include({ value: 'binary' });
+    for (const wrong of [{ key: '?' }, { keyEncoding: 'hex' }, { include: ['lines'] }])
+      expect((await as('admin').call('get', { ...named, ...wrong })).data.code).to.equal('parameter_invalid');
+    const bytesOf = (text: string) => ({ key: btoa(text), keyEncoding });
+    expect((await as('reader').call('get', { table: 'orders', ...bytesOf('b:1') })).data.code).to.equal(
+      'access_denied',
+    );
+    const agent = new McpClient(node, issuer.token({ company: 'acme' }));
+    const rowOf = (text: string) => agent.call('get', { table: 'mine', ...bytesOf(text) });
+    expect((await rowOf('a:1')).data.value).to.have.keys('id', 'note');
+    expect(await rowOf('b:1')).to.deep.equal(await rowOf('none'));
   });
 
   it('reads a huge row in parts', async () => {
@@ -276,14 +328,13 @@ describe(`MCP, on ${kafkaName}`, function () {
     ]);
     expect((await sql('delete from orders')).data.code).to.equal('sql_unsupported');
 
-    const isOpen = async (count: number) => (await node.metric('bitacora_sql_open_statements')) === count;
     const leaving = new AbortController();
     const body = callMessage('sql', { sql: endless });
     const asked = node.fetch('/mcp', { method: 'POST', headers: mcpHeaders, body, signal: leaving.signal });
-    await until(() => isOpen(1));
+    await untilStatements(1);
     leaving.abort();
     expect(await asked.catch(() => 'left')).to.equal('left');
-    await until(() => isOpen(0));
+    await untilStatements(0);
     expect(node.output).not.to.include('a tool of MCP failed');
   });
 
@@ -297,7 +348,9 @@ describe(`MCP, on ${kafkaName}`, function () {
       '--log-level',
       'debug',
       '--rows',
-      'lines:records',
+      'lines:records,pages:records',
+      '--since',
+      'pages:1s',
     ]);
     const params = { protocolVersion: '2025-11-25', capabilities: {}, clientInfo: { name: 'test', version: '1' } };
     const messages = [
@@ -307,22 +360,66 @@ describe(`MCP, on ${kafkaName}`, function () {
       callMessage('query', `{"table":"orders","where":{"id":${bigId},"note":{"$ne":"\u2028"}}}`, 2),
       callMessage('describe_table', { table: 'lines' }, 3),
       callMessage('get', { table: 'absent', key: 'k' }, 4),
+      callMessage('query', { table: 'pages', count: true }, 5),
     ];
     cli.child.stdin!.write(`${messages.join('\n')}\n`);
-    await until(() => cli.stdout.split('\n').length > 5).finally(() => cli.child.stdin!.end());
+    await until(() => cli.stdout.split('\n').length > 6).finally(() => cli.child.stdin!.end());
     const { code, stderr } = await cli.result();
     const lines = cli.stdout
       .trim()
       .split('\n')
       .sort((a, b) => JSON.parse(a).id - JSON.parse(b).id);
-    const [listed, found, described, absent] = lines.slice(1).map(toolResult);
-    expect([code, lines.length], stderr).to.deep.equal([0, 5]);
+    const [listed, found, described, absent, recent] = lines.slice(1).map(toolResult);
+    expect([code, lines.length], stderr).to.deep.equal([0, 6]);
     expect(listed!.data.tables).to.deep.equal(['lines', 'notes', 'orders', 'pages']);
     expect(keysOf(found!)).to.deep.equal(['a:1']);
-    expect(described!.data).to.include({ rows: 'records', rowCount: 1 });
+    expect(described!.data).to.include({ rows: 'records', rowCount: 3 });
+    expect([described, recent].map((each) => each!.words.includes('lacks older'))).to.deep.equal([false, true]);
     expect(absent!.data.code).to.equal('table_unknown');
     expect(await stateOfKafka()).to.deep.equal(before);
     expect((await runCli(kafka, ['mcp', '--rows', 'line:keys'])).stderr).to.include('did you mean lines?');
+  });
+
+  it('[nightly] works in explore, with READ_THREADS and with SHARD', async () => {
+    const ends: (() => Promise<unknown>)[] = [];
+    const start = async (environment: Record<string, string>) => {
+      const started = await NodeProcess.start({ BROKER_LIST: kafka.brokerList, KAFKA_TOPIC: 'spread', ...environment });
+      ends.push(() => started.kill());
+      return started;
+    };
+    await createTopic(kafka, 'spread', { partitions: 3, config: { 'cleanup.policy': 'compact' } });
+    await produceRaw(
+      kafka,
+      'spread',
+      pages.map(({ key }) => ({ key, value: '{"n":1}' })),
+    );
+    try {
+      const explored = await Explored.start([kafka.brokerList, '--port', '0']);
+      ends.push(() => explored.stop());
+      const threaded = await start({ READ_THREADS: '1', PEERS: '127.0.0.1:1' });
+      const shards = [await start({ SHARD: '0/3' }), await start({ SHARD: '1/3' }), await start({ SHARD: '2/3' })];
+      for (const each of [threaded, ...shards]) await each.ready();
+      const clients = [new McpClient(explored, explored.token), new McpClient(threaded), new McpClient(shards[0]!)];
+      for (const [i, client] of clients.entries()) {
+        // Shards may need a moment to find each other.
+        const call = (name: string, given = {}) =>
+          until(async () => {
+            const { isError, data } = await client.call(name, { table: 'spread', ...given });
+            return !(isError && data.code === 'partition_unavailable') && data;
+          });
+        expect((await client.call('list_tables')).data.tables).to.include('spread');
+        expect((await call('describe_table')).rowCount).to.equal([30, 30, undefined][i]);
+        expect(await call('query', { count: true })).to.include({ count: 30 });
+        for (const { key } of pages.slice(0, 6)) {
+          expect(await call('get', { key })).to.include({ key });
+          expect(await call('get', { key: btoa(key), keyEncoding: 'base64' })).to.include({ key });
+          expect((await call('history', { key })).versions, key).to.have.length(1);
+        }
+      }
+      expect((await new McpClient(explored).post(callMessage('list_tables', {}))).status).to.equal(401);
+    } finally {
+      await Promise.all(ends.map((end) => end()));
+    }
   });
 
   for (const door of ['HTTP', 'standard input and output']) {

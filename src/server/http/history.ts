@@ -1,6 +1,6 @@
 import type { TableFormat } from '../../formats/format.ts';
 import { shownType } from '../../formats/kept/row-note.ts';
-import type { KeyVersion, TableApi } from '../../table/api/table-api.ts';
+import type { Key, KeyVersion, TableApi } from '../../table/api/table-api.ts';
 import { namedTopic } from '../other-topic.ts';
 import { topicMember } from './json.ts';
 import { LongResponse } from './long-response.ts';
@@ -19,17 +19,16 @@ const compactedNote =
 
 /** `GET /rpc/history`. */
 export async function showHistory(call: Call<HistoryValues>): Promise<void> {
-  const { versions, jsonOf, closing } = await historyOf(call.table, call.values);
+  const { versions, jsonOf, closing } = await historyOf(call.table, { text: call.values.key }, call.values);
   const json = new LongResponse(call, '', '{"versions":[');
   await json.add(versions, jsonOf);
   json.send(closing);
 }
 
 /** Reads a page of versions. `closing` is the JSON that follows the last of them. */
-export async function historyOf(table: TableApi, values: HistoryValues) {
+export async function historyOf(table: TableApi, asked: Key, values: Omit<HistoryValues, 'key'>) {
   const { format } = table;
-  const { key, versions, ...rest } = await table.reads.history({
-    text: values.key,
+  const { key, versions, ...rest } = await table.reads.history(asked, {
     limit: values.limit,
     after: values.after,
   });

@@ -11,6 +11,7 @@ const strings = (description: string) => ({ type: 'array', items: { type: 'strin
 
 const table = string('A name from list_tables.');
 const key = string('The key as results show it. In a table of records it is partition:offset.');
+const keyEncoding = { ...string('Give it only if results show it beside the key.'), enum: ['base64'] };
 const after = string('The "after" of the previous result, to get the next page.');
 const include = strings('Relations from describe_table, whose rows come with each row, such as ["lines"].');
 const limit = { type: 'integer', minimum: 1, maximum: limits.rowsMax, description: `${limits.rows} by default.` };
@@ -20,12 +21,13 @@ const where = `A filter as in MongoDB. All of its members must hold. Without it,
 {"size":{"$in":["S","M"]}} and $nin take lists. {"note":{"$exists":true}}. null also matches a missing field.
 {"name":{"$prefix":"Mo"}}. {"title":{"$contains":"knight"}} ignores case and accents. {"$search":"10643"} looks in all values and the key.
 {"$or":[{"a":1},{"b":2}]}, $and, and {"price":{"$not":{"$gt":5}}} combine. There are no other operators, and no $regex.
-A dot leads into objects and arrays: "address.city", "items.price".
+A dot leads into objects and arrays: "address.city", "items.price". Two conditions on an array may hold for different items.
 Time fields compare with ISO text, or with the present: {"ts":{"$gte":{"$now":"-1h"}}}, in s, m, h, d, w, mo or y.
 A table of records also has the fields "$record.key", "$record.time" and "$record.headers.NAME".`;
 
 const group = `Returns groups in place of rows: {"by":["category"],"values":{"n":{"$count":{}},"total":{"$sum":"price"}}}.
-There are also $avg, $min and $max. {"field":"ts","every":"1h"} in "by" groups by time. "sort" then names members of the groups.`;
+There are also $avg, $min and $max. {"field":"ts","every":"1h"} in "by" groups by time. "sort" then names members of the groups.
+Without "by", all matches are one group. $sum and $avg leave out arrays, so "items.price" needs SQL.`;
 
 export const descriptions = {
   list_tables: {
@@ -43,7 +45,7 @@ export const descriptions = {
     description: 'Reads one row by its key.',
     required: ['table', 'key'],
     properties: {
-      ...{ table, key, include },
+      ...{ table, key, keyEncoding, include },
       skip: { type: 'integer', minimum: 0, description: 'The "next" of the previous result, for a row that was cut.' },
     },
   },
@@ -68,7 +70,7 @@ export const descriptions = {
     description:
       'Lists the versions of a key that Kafka still has, the newest first. A page may be empty and still have "after". Views and tables of records have no history.',
     required: ['table', 'key'],
-    properties: { table, key, limit, after },
+    properties: { table, key, keyEncoding, limit, after },
   },
   sql: {
     description: `Runs one SELECT in PostgreSQL's dialect, with joins, groups and window functions, and returns up to ${limits.rowsMax} rows. Each top-level field is a column, nested values are json (address->>'city'), and _key and _timestamp are those of the row. A name with capitals, dots or hyphens needs double quotes.`,

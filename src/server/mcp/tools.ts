@@ -4,15 +4,15 @@ import { parseQuery } from '../../formats/query/query.ts';
 import { visitLeaves } from '../../formats/query/types/leaves.ts';
 import { prefixesOf, type Right, sqlRightsOf } from '../../runtime/access.ts';
 import { type Clock, withDeadline } from '../../runtime/clock.ts';
-import { BitacoraError, orError } from '../../runtime/errors.ts';
+import { BitacoraError, orError, orThrow } from '../../runtime/errors.ts';
 import { getOrAdd } from '../../runtime/maps.ts';
 import { paced } from '../../runtime/turns.ts';
 import { type SqlService, sqlIsOff } from '../../sql/service.ts';
-import type { QueryPage, TableApi } from '../../table/api/table-api.ts';
+import type { FoundIncluding, Key, QueryPage, TableApi } from '../../table/api/table-api.ts';
 import { local } from '../../table/consistency.ts';
 import { historyOf } from '../http/history.ts';
 import { jsonEntry, prepareEntries } from '../http/json.ts';
-import { invalid, text } from '../http/json-members.ts';
+import { base64, invalid, text } from '../http/json-members.ts';
 import { pageOptions, responseOf, textsOf } from '../http/query.ts';
 import { moreOf } from '../http/read.ts';
 import { columnJson, jsonLines, jsonWriterOf } from '../http/sql-text.ts';
@@ -48,6 +48,8 @@ const sample = { rows: 100, shownRows: 3, bytes: 24 * 1024, fieldsBytes: 16 * 10
 const smallPages = { ...pageOptions, lengthMax: 1024 * 1024 };
 const kinds: Readonly<Record<string, string>> = { '"': 'text', t: 'boolean', f: 'boolean', n: 'null' };
 const readInParts = 'The tool "get" reads a large row in parts.';
+const cutIncludes = 'The included lists that "cut" names have more rows. Query their tables for the rest.';
+const notJsonWords = 'Some values are not JSON. No query finds or counts them, but "get" and "sql" read them.';
 
 const mayRead = (agent: Agent): boolean => agent.tables.unopened !== undefined || readable(agent).length > 0;
 
@@ -98,9 +100,12 @@ function onTable(right: Right, work: (table: TableApi, call: ToolCall) => Promis
     await openTopic(call, name);
     const table = call.login.named(name, right);
     const { words, json } = await work(table, call);
-    const { staleMs } = table.facts;
+    const { staleMs, completeSince = 'beginning' } = table.facts;
     const age = staleMs !== undefined && `The table is behind Kafka, and may lack the last ${staleMs} ms of changes.`;
-    return { words: [...words, age], json };
+    const coverage =
+      completeSince !== 'beginning' &&
+      'The table lacks older records of its topic. It has all from the "completeSince" of describe_table on.';
+    return { words: [...words, age, coverage], json };
   };
 }
 
@@ -123,12 +128,16 @@ async function describeTable(table: TableApi, { tables, signal }: ToolCall): Pro
   const fields = await fieldsOf(page);
   const rows = await sampleOf(table, page);
   const [shownFields, shownRows] = [fitting(fields, sample.fieldsBytes).shown, fitting(rows, sample.bytes)];
+  // With SHARD, a node counts only the rows that it keeps.
   const facts = JSON.stringify({
     table: name,
     ...(format.hasRecords ? { rows: 'records', completeSince: table.facts.completeSince } : { rows: 'keys' }),
     format: format.names,
     ...(view === undefined
-      ? { rowCount: await table.scans.rowCount(), ...table.queries.timeFields }
+      ? {
+          rowCount: table.facts.shard === undefined ? await table.scans.rowCount() : undefined,
+          ...table.queries.timeFields,
+        }
       : { viewFields: view.shown.names, ...(await table.queries.timeFieldsOfView()) }),
     notices: tables.unopened?.doubtsOf(name),
   });
@@ -139,7 +148,7 @@ async function describeTable(table: TableApi, { tables, signal }: ToolCall): Pro
       view !== undefined && 'This is a view. Queries can name only its "viewFields", and what is inside of them.',
       shownFields.length < fields.length && `The list is cut after ${shownFields.length} fields. A query shows all.`,
       shownRows.hasParts && `Some rows are too large, so "part" has only the start of their JSON. ${readInParts}`,
-      page.notJson > 0 && 'Some values are not JSON. No query finds them, but "get" and "sql" read them.',
+      page.notJson > 0 && notJsonWords,
     ],
     json: `${facts.slice(0, -1)},"relations":${relations},"fields":[${shownFields}],"sample":[${shownRows.shown}]}`,
   };
@@ -172,8 +181,8 @@ async function fieldsOf({ entries }: QueryPage): Promise<string[]> {
 async function get(table: TableApi, call: ToolCall): Promise<Answer> {
   const [asked, skip] = [keyIn(call), integerIn(call, 'skip', 0, 2 ** 31, 0)];
   const { include } = textsOf(call.given, undefined);
-  const { reads, format } = table;
-  const row = await (include === undefined ? reads.get(asked, local) : reads.getIncluding(asked, include, local));
+  const { format } = table;
+  const row = await rowOf(table, asked, include);
   const { found } = row.reading;
   if (found === undefined) return { words: ['No row has this key. A query shows how keys are written.'], json: 'null' };
   await prepareEntries(format, [[row.key, found]]);
@@ -181,25 +190,37 @@ async function get(table: TableApi, call: ToolCall): Promise<Answer> {
   const json = partOf(whole, limits.bytes, skip, { version: `${found.partition}-${found.offset}` });
   const inParts =
     'The row is cut, so "part" has a part of its JSON. While the data has "next", repeat the call with that as "skip". If "version" changes, begin again.';
-  return { words: [json !== whole && inParts], json };
+  return { words: [json !== whole && inParts, !!row.included?.cut.length && cutIncludes], json };
 }
 
-function query(table: TableApi, call: ToolCall): Promise<Answer> {
+async function rowOf({ reads }: TableApi, asked: Key, include: string | undefined): Promise<FoundIncluding> {
+  if (!Buffer.isBuffer(asked))
+    return include === undefined ? reads.get(asked.text, local) : reads.getIncluding(asked.text, include, local);
+  if (include !== undefined) throw invalid('A key in base64 takes no "include". Find the row with a query.');
+  const [row] = await reads.getMany([asked], local, limits.bytes);
+  return { key: row!.key ?? asked, reading: orThrow(row!.reading) };
+}
+
+async function query(table: TableApi, call: ToolCall): Promise<Answer> {
   const texts = textsOf(call.given, undefined);
+  let page!: QueryPage;
   const read = async (limit: number): Promise<string> => {
     const asked = parseQuery(texts.count ? texts : { ...texts, limit });
-    return responseOf(table, await table.queries.page(asked, { ...local, signal: call.signal }, smallPages)).body;
+    page = await table.queries.page(asked, { ...local, signal: call.signal }, smallPages);
+    return responseOf(table, page).body;
   };
   const [list, cure] = texts.group
     ? ['groups', 'Group by other fields.']
     : ['entries', `Name "fields". ${readInParts}`];
-  return fittingPage(list, limitIn(call), read, cure);
+  const { words, json } = await fittingPage(list, limitIn(call), read, cure);
+  const hasCutIncludes = page.entries.some(({ included }) => included?.cut.length);
+  return { words: [...words, hasCutIncludes && cutIncludes, page.notJson > 0 && notJsonWords], json };
 }
 
 function history(table: TableApi, call: ToolCall): Promise<Answer> {
   const [key, { after }] = [keyIn(call), textsOf(call.given, undefined)];
   const read = async (limit: number): Promise<string> => {
-    const { versions, jsonOf, closing } = await historyOf(table, { key, limit, after, bytes: false });
+    const { versions, jsonOf, closing } = await historyOf(table, key, { limit, after, bytes: false });
     return `{"versions":[${versions.map(jsonOf)}${closing}`;
   };
   return fittingPage('versions', limitIn(call), read, 'A "limit" of 1 shows more of each.');
@@ -248,9 +269,13 @@ function textIn({ given }: ToolCall, name: string, absent?: string): string {
 }
 
 /** Agents often send a key such as 42 or {"id":42} without quotes around it. */
-function keyIn(call: ToolCall): Buffer {
+function keyIn(call: ToolCall): Key {
+  if (call.given.has('keyEncoding')) {
+    if (textIn(call, 'keyEncoding') === 'base64') return base64(textIn(call, 'key'), '"key"');
+    throw invalid('"keyEncoding" must be "base64". Leave it out for a key that is text.');
+  }
   const json = call.given.get('key') ?? '"';
-  return Buffer.from(json.startsWith('"') ? textIn(call, 'key') : withoutSpace(json));
+  return { text: Buffer.from(json.startsWith('"') ? textIn(call, 'key') : withoutSpace(json)) };
 }
 
 function limitIn(call: ToolCall): number {

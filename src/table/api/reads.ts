@@ -131,18 +131,22 @@ export class ReadApi extends ApiGroup {
   }
 
   /** A page of the key's records in Kafka, the newest first. A client with prefixes gets only those whose own bytes have one of them. */
-  async history(request: Omit<HistoryRequest, 'consistency'>): Promise<HistoryPage & { readonly mayWrite: boolean }> {
+  async history(
+    key: Key,
+    request: Omit<HistoryRequest, 'text' | 'consistency'>,
+  ): Promise<HistoryPage & { readonly mayWrite: boolean }> {
     const { rights, table } = this;
     rights.checkAny('history');
     table.kind.refuse?.('history', table.name);
     const view = rights.view('history');
     const consistency = timed(linearizable, table);
     const find = async (): Promise<Row> => {
-      const [row] = (await table.keys.rowsToRead([{ text: request.text }], view, consistency)).rows;
+      const [row] = (await table.keys.rowsToRead([key], view, consistency)).rows;
       if (!isWithin(view, row!)) throw rights.refusal('history');
       return row!;
     };
-    const page = await this.running(() => table.history.page({ ...request, consistency }, find, view));
+    const text = Buffer.isBuffer(key) ? key : key.text;
+    const page = await this.running(() => table.history.page({ ...request, text, consistency }, find, view));
     return { ...page, mayWrite: !table.writes.isReadOnly && rights.allow('write', page.key) };
   }
 
