@@ -340,7 +340,11 @@ describe(`MCP, on ${kafkaName}`, function () {
 
   it('serves any topic over standard input and output, prints only messages, and writes nothing', async () => {
     const stateOfKafka = () =>
-      withAdmin(kafka, async (admin) => [(await admin.listTopics()).sort(), (await admin.listGroups()).groups]);
+      withAdmin(kafka, async (admin) => [
+        (await admin.listTopics()).sort(),
+        // The node of the other tests makes its own groups at any time.
+        (await admin.listGroups()).groups.filter(({ groupId }) => !groupId.endsWith(`-${node.port}`)),
+      ]);
     const before = await stateOfKafka();
     const cli = new CliProcess({ brokerList: '' }, [
       'mcp',
