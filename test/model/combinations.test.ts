@@ -1,8 +1,8 @@
 import { expect } from 'chai';
 import { complaintOf } from '../support/arguments.ts';
 import { pairsIn } from '../support/model/covering.ts';
-import { runScenario } from '../support/model/run.ts';
-import { dimensions, refusedPairs, scenarios, suitsShortForm } from '../support/model/scenarios.ts';
+import { runScenario, runViewScenario } from '../support/model/run.ts';
+import { dimensions, refusedPairs, scenarios, suitsShortForm, viewScenarios } from '../support/model/scenarios.ts';
 import { forEachSeed } from '../support/model/seeds.ts';
 
 // A map is the model. Seeded writes go through every door and a foreign producer, and every way of reading must agree with the map.
@@ -24,4 +24,9 @@ describe('the scenarios of the model test', () => {
 
 describe('every reader agrees with the acknowledged writes', () => {
   forEachSeed({ scenarios, suitsShortForm, run: runScenario });
+});
+
+// The runs above read views too. These are shorter, so that many seeds take little time.
+describe('[nightly] each view agrees with the acknowledged writes', () => {
+  forEachSeed({ scenarios: viewScenarios, run: runViewScenario });
 });

@@ -1,6 +1,8 @@
 import { rightsCases } from '../support/model/rights-cases.ts';
 import { runRightsCase } from '../support/model/rights-run.ts';
 import { forEachSeed } from '../support/model/seeds.ts';
+import { suitsShortForm, viewCases } from '../support/model/view-cases.ts';
+import { runViewCase } from '../support/model/view-run.ts';
 
 // A row belongs to the prefix that its counting spelling has. For a token, any other row is like one that does not exist.
 // That holds in included tables too. A field outside `keepFields` is in no response and in no snapshot, whatever the token.
@@ -9,4 +11,11 @@ import { forEachSeed } from '../support/model/seeds.ts';
 
 describe("two tables that differ only outside a token's prefixes give that token the same responses", () => {
   forEachSeed({ scenarios: rightsCases, suitsShortForm: ({ values }) => values === undefined, run: runRightsCase });
+});
+
+// A row outside a view is like one that does not exist, and a hidden field like one that no row has. Each response must also be what a
+// plain model says. A new request joins test/support/model/view-probes.ts, and a new kind of query `view-questions.ts`.
+
+describe('two tables that differ only outside a view give its client the same responses', () => {
+  forEachSeed({ scenarios: viewCases, suitsShortForm, run: runViewCase });
 });

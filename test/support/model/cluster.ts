@@ -8,12 +8,19 @@ import { createNode, type Node } from '../../../src/server/node.ts';
 import { options } from '../../../src/server/options.ts';
 import { linesOf, tokenOf } from '../access-file.ts';
 import { countingClock } from '../counted-work.ts';
+import type { TestIssuer } from '../issuer.ts';
 import { freePort } from '../kafka/ports.ts';
 import { silentLogger } from '../kafka-log.ts';
 import { until } from '../until.ts';
 import { Doors, type Ports } from './doors.ts';
 
 export type Environment = Readonly<Record<string, string>>;
+
+/** A user whose token is a JWT with these claims. */
+export interface Login {
+  readonly claims: object;
+  readonly rights: readonly string[];
+}
 
 export interface ClusterOptions {
   readonly size: number;
@@ -22,6 +29,8 @@ export interface ClusterOptions {
   readonly environment: Environment;
   /** The rights of each token, by its name. The token `app` must be able to read. Without them, nobody logs in. */
   readonly rights?: Readonly<Record<string, readonly string[]>> | undefined;
+  /** Further users by their names. They need `rights`, and a file from `configFile`. */
+  readonly logins?: { readonly issuer: TestIssuer; readonly users: Readonly<Record<string, Login>> } | undefined;
 }
 
 /** A node writes no tombstones for expired values in its first 10 s. */
@@ -62,7 +71,12 @@ export class Cluster {
     this.#options = options;
     this.#environment = { ...patience, DATA_DIR: join(this.folder, 'data'), ...options.environment };
     if (options.rights === undefined) return;
-    const ACCESS_FILE = this.write('access.txt', linesOf(options.rights));
+    const users = Object.entries(options.logins?.users ?? {});
+    // A run asks faster than the default limit of a user allows.
+    const lines = users.map(
+      ([name, { rights }]) => `${name} jwt:acme/sub=${name} ${rights.join(' ')} limit:requests=none\n`,
+    );
+    const ACCESS_FILE = this.write('access.txt', linesOf(options.rights) + lines.join(''));
     this.set({ ACCESS_FILE, CLUSTER_SECRET: 'the secret of the model tests' });
   }
 
@@ -74,6 +88,13 @@ export class Cluster {
   /** Changes settings for the nodes that start from now on. */
   set(environment: Environment): void {
     this.#environment = { ...this.#environment, ...environment };
+  }
+
+  /** Writes a configuration file that also names the issuer, and returns the setting for it. */
+  configFile(content: object, name = 'config.json'): Environment {
+    const issuer = this.#options.logins?.issuer;
+    const issuers = issuer && { acme: { url: issuer.url, audience: issuer.audience } };
+    return { CONFIG_FILE: this.write(name, JSON.stringify({ ...content, issuers })) };
   }
 
   /** Replaces the settings in which the second cluster differs, for the nodes that start from now on. */
@@ -109,8 +130,7 @@ export class Cluster {
 
   doors(number: number, name = 'app'): Doors {
     const { doors } = this.#running.get(number)!;
-    const token = this.#options.rights && tokenOf(name);
-    if (!doors.has(name)) doors.set(name, new Doors(this.#ports[number]!, token));
+    if (!doors.has(name)) doors.set(name, new Doors(this.#ports[number]!, this.#tokenOf(name)));
     return doors.get(name)!;
   }
 
@@ -150,6 +170,12 @@ export class Cluster {
   async remove(): Promise<void> {
     await this.stop();
     rmSync(this.folder, { recursive: true, force: true });
+  }
+
+  #tokenOf(name: string): string | undefined {
+    const { rights, logins } = this.#options;
+    const user = logins?.users[name];
+    return user === undefined ? rights && tokenOf(name) : logins!.issuer.token({ ...user.claims, sub: name });
   }
 
   async #start(number: number): Promise<void> {

@@ -2,6 +2,7 @@ import { Agent, type ClientRequest, get } from 'node:http';
 import { createInterface } from 'node:readline';
 import { Redis } from 'ioredis';
 import { type Client, connect } from '../../../src/client/client.ts';
+import { getOrAdd } from '../../../src/runtime/maps.ts';
 import { type Answer, ask, encodeBytes } from '../http-client.ts';
 import { until } from '../until.ts';
 import { noteProgress } from './stalls.ts';
@@ -37,7 +38,7 @@ export class Doors {
   readonly #agent = new Agent({ keepAlive: true });
   readonly #login: Readonly<Record<string, string>>;
   readonly #watches = new Set<ClientRequest>();
-  #avro: Promise<Client> | undefined;
+  readonly #avro = new Map<string | undefined, Promise<Client>>();
   #redis: Redis | undefined;
 
   constructor(ports: Ports, token: string | undefined) {
@@ -87,10 +88,10 @@ export class Doors {
     this.#watches.add(request.on('error', () => {}));
   }
 
-  avro(): Promise<Client> {
+  avro(table?: string): Promise<Client> {
     const { ports, token } = this;
-    this.#avro ??= connect({ nodes: [`127.0.0.1:${ports.avro}`], timeoutMs: 30_000, ...(token && { token }) });
-    return this.#avro;
+    const options = { timeoutMs: 30_000, ...(token && { token }), ...(table && { table }) };
+    return getOrAdd(this.#avro, table, () => connect({ nodes: [`127.0.0.1:${ports.avro}`], ...options }));
   }
 
   get redis(): Redis {
@@ -104,6 +105,6 @@ export class Doors {
     for (const watch of this.#watches) watch.destroy();
     this.#agent.destroy();
     this.#redis?.disconnect();
-    await this.#avro?.then((client) => client.close()).catch(() => {});
+    await Promise.allSettled([...this.#avro.values()].map(async (client) => (await client).close()));
   }
 }

@@ -5,6 +5,7 @@ import type { Doors } from './doors.ts';
 import { rangeGroups } from './groups.ts';
 import { includingQueries } from './links.ts';
 import { collected } from './readers.ts';
+import { hasViews, liveViewQueries } from './view-readers.ts';
 import type { Library, World } from './world.ts';
 
 /** A client of live results. It ends when its node or its library does. */
@@ -26,8 +27,11 @@ export class HttpLiveClient implements LiveClient {
   stream!: LiveStream;
   readonly #doors: Doors;
   readonly #queries: Readonly<Record<string, object>>;
+  readonly #contentOf: (result: LiveResult) => object;
 
-  constructor(name: string, doors: Doors, queries: Readonly<Record<string, object>>) {
+  /** `content` returns the part of a result whose change must cause an event. */
+  constructor(name: string, doors: Doors, queries: Readonly<Record<string, object>>, content = contentOf) {
+    this.#contentOf = content;
     this.name = name;
     this.#doors = doors;
     this.#queries = queries;
@@ -49,8 +53,8 @@ export class HttpLiveClient implements LiveClient {
       const { table, ...body } = asked as { table?: string };
       const fresh = await this.#doors.ok<LiveResult>('POST', '/rpc/query', { query: { table }, body });
       const live = this.stream.latest(name);
-      all.push(...differenceOf(name, live && contentOf(live), contentOf(fresh)));
-      const sent = this.stream.eventsOf(name).map(({ result }) => result && contentOf(result));
+      all.push(...differenceOf(name, live && this.#contentOf(live), this.#contentOf(fresh)));
+      const sent = this.stream.eventsOf(name).map(({ result }) => result && this.#contentOf(result));
       if (sent.some((each, i) => each !== undefined && isDeepStrictEqual(each, sent[i - 1])))
         all.push(`"${name}" was sent again although it did not differ`);
     }
@@ -72,6 +76,12 @@ const queries = {
   ranges: { where: rangeGroups.where, group: { by: rangeGroups.by, values: rangeGroups.values } },
 };
 
+/** A change of a hidden field gives a row a new version, but causes no event. */
+function shownContentOf(result: LiveResult): object {
+  const entries = result.entries.map((entry) => ({ ...entry, partition: 0, offset: 0, timestamp: 0 }));
+  return contentOf({ ...result, entries });
+}
+
 export function liveAtNode({ cluster, scenario, keys }: World, number: number): Promise<LiveClient[]> {
   const tokens = [undefined, ...(scenario.tokens ? (['part'] as const) : [])];
   const open = (token: 'part' | undefined) =>
@@ -81,7 +91,14 @@ export function liveAtNode({ cluster, scenario, keys }: World, number: number): 
       // The links never change, so only the included table can cause their results.
       { ...queries, ...(scenario.include && includingQueries(keys)) },
     ).open();
-  return Promise.all(tokens.map(open));
+  const openViews = () =>
+    new HttpLiveClient(
+      `live views at ${number}`,
+      cluster.doors(number, 'viewer'),
+      liveViewQueries,
+      shownContentOf,
+    ).open();
+  return Promise.all([...(scenario.viewsOnly ? [] : tokens.map(open)), ...(hasViews(scenario) ? [openViews()] : [])]);
 }
 
 export function liveInLibrary(library: Library | undefined): LiveClient[] {

@@ -7,6 +7,7 @@ import { includeReaders } from './includes.ts';
 import type { Row } from './key-kinds.ts';
 import { rowNodeReaders } from './row-nodes.ts';
 import type { Value } from './value-kinds.ts';
+import { readViews } from './view-readers.ts';
 import { colors, type Library, type World } from './world.ts';
 
 interface Reading {
@@ -186,6 +187,7 @@ const nodeReaders: Readonly<Record<string, NodeReader>> = {
     await queryInEachWay(compare, doors, anySearch(world), { prefix });
     compare.rangeGroups(await rangeGroupsAt(doors), { prefix });
   },
+  views: readViews,
   'Avro get': byBytes(async (doors, keys) => {
     const client = await doors.avro();
     return Promise.all(keys.map(async (key) => (await client.get(key))?.value));
@@ -251,11 +253,8 @@ export async function readEverything(world: World, numbers: readonly number[]): 
     );
   for (const number of numbers) {
     const doors = cluster.doors(number);
-    const readers = {
-      ...nodeReaders,
-      ...includeReaders,
-      ...(world.rowNodes.includes(number) && rowNodeReaders),
-    };
+    const all = { ...nodeReaders, ...includeReaders, ...(world.rowNodes.includes(number) && rowNodeReaders) };
+    const readers = world.scenario.viewsOnly ? { views: readViews } : all;
     for (const [name, read] of Object.entries(readers)) {
       await attempt(`${name} at ${number}`, (reading) => read({ ...reading, doors, number }), number);
     }

@@ -83,6 +83,8 @@ export interface RightsCase {
   readonly crowd: number;
   /** Whether the table has `keep: rows` and `keepFields`, and so is read-only. */
   readonly keep?: boolean;
+  /** Whether the token with the prefixes is a JWT, whose claims give them. The keys must be `plain`. */
+  readonly claims?: boolean;
 }
 
 export const rightsCases: readonly RightsCase[] = [
@@ -94,4 +96,6 @@ export const rightsCases: readonly RightsCase[] = [
   { keys: 'json', shard: true, crowd: 0, keep: true },
   { keys: 'msgpack', values: 'gzip', shard: false, crowd: 0 },
   { keys: 'msgpack', values: 'cbor', shard: true, crowd: 0, keep: true },
+  { keys: 'plain', shard: false, crowd: 0, claims: true },
+  { keys: 'plain', shard: true, crowd: 0, claims: true },
 ];

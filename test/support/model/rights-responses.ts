@@ -63,9 +63,9 @@ export async function redisPages({ redis }: Doors, ...options: (string | Buffer)
 }
 
 /** Shows where two texts begin to differ. */
-export function difference(one: string, other: string): string {
+export function difference(one: string, other: string, names = ['few foreign rows', 'many foreign rows']): string {
   let at = 0;
   while (one[at] === other[at]) at += 1;
   const around = (text: string): string => `${at > 80 ? '…' : ''}${text.slice(Math.max(0, at - 80), at + 160)}`;
-  return `  few foreign rows:  ${around(one)}\n  many foreign rows: ${around(other)}`;
+  return `  ${names[0]}: ${around(one)}\n  ${names[1]}: ${around(other)}`;
 }

@@ -28,6 +28,10 @@ export const cities = ['Cadiz', 'Jerez', 'Sevilla'];
 export const unkept = 'unkept';
 const keptFields = ['email', 'city', 'age', 'seen', 'salary', 'bonus', 'tags'];
 
+/** Only the first claim grants something. Each of the others would give the token foreign rows if it counted. */
+const prefixClaims = { org: { shop: 'north' }, list: ['south'], empty: '', escaped: '%73outh' };
+const claimedPrefixes = ['{org.shop}/', '4', '{list}/', 'south{empty}/', '{escaped}/', 'east{missing}/'];
+
 /** The token's prefix in the table `links`. */
 const ownLinks = 'own/';
 /** More rows than the includes of one entry may have. */
@@ -131,12 +135,11 @@ export class Twin {
     stage: Stage,
     name: string,
     keys: KeySpace,
-    { values, shard, crowd, keep }: RightsCase,
+    { values, shard, crowd, keep, claims }: RightsCase,
   ): Promise<Twin> {
     stage.register(`${name}-key`, keys.subject);
-    const part = keys.prefixes.flatMap((prefix) =>
-      ['read', 'write', 'history'].map((may) => `${may}:*/${encodeBytes(prefix)}`),
-    );
+    const prefixes = claims ? claimedPrefixes : keys.prefixes.map(encodeBytes);
+    const part = prefixes.flatMap((prefix) => ['read', 'write', 'history'].map((may) => `${may}:*/${prefix}`));
     const topic = await Topic.create(stage, name, shard ? 4 : 1);
     const links = await Topic.create(stage, `${name}-links`, shard ? 2 : 1);
     const environment = {
@@ -147,12 +150,14 @@ export class Twin {
     const toLinks = `read:links/${ownLinks}`;
     const rights = {
       app: ['admin'],
-      part: [...part, toLinks, 'sql'],
+      ...(!claims && { part: [...part, toLinks, 'sql'] }),
       links: [toLinks, 'sql'],
       reader: ['read'],
       none: [],
     };
-    const cluster = new Cluster({ size: shard ? 2 : 1, shard, environment, rights });
+    const users = { part: { claims: prefixClaims, rights: [...part, toLinks, 'sql'] } };
+    const logins = claims ? { issuer: stage.issuer, users } : undefined;
+    const cluster = new Cluster({ size: shard ? 2 : 1, shard, environment, rights, logins });
     const people = {
       topic: name,
       keyFormat: keys.format,
@@ -163,7 +168,7 @@ export class Twin {
       ...(keep && { keep: 'rows', keepFields: keptFields }),
     };
     const tables = { people, links: { topic: links.name, indexes: ['city'] } };
-    cluster.set({ CONFIG_FILE: cluster.write('config.json', JSON.stringify({ tables })) });
+    cluster.set(cluster.configFile({ tables }));
     return new Twin(topic, links, cluster, values);
   }
 

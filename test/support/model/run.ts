@@ -19,6 +19,7 @@ import type { Step } from './step.ts';
 import { type Strain, strainedNodes } from './strain.ts';
 import { tightMemory } from './tight-memory.ts';
 import { note, shown, type Value } from './value-kinds.ts';
+import { lookUpInViews } from './view-readers.ts';
 import { compareWatchers, type Watcher, watchLibrary, watchNode } from './watchers.ts';
 import { World } from './world.ts';
 
@@ -26,13 +27,11 @@ const allSteps = [...nodeSteps, ...foreignSteps, ...loadSteps];
 const strains = { memory: tightMemory, queries: heavyQueries, changes: changesUnderQueries };
 /** Nodes look for expired values and for deleted records every two seconds. */
 const sweptWithinMs = 12_000;
+const viewSteps = 5;
 
 /** Runs one seed, and returns all faults that it shows. */
 export async function runScenario(stage: Stage, scenario: Scenario, seed: number): Promise<readonly string[]> {
-  const world = new World(stage, scenario, seed);
-  const run = new Run(world);
-  const failures: string[] = [];
-  try {
+  return inWorld(new World(stage, scenario, seed), async (run, world) => {
     const strain = scenario.strain && (await strains[scenario.strain](world));
     await run.start();
     const steps = shuffled(world.random, allSteps);
@@ -48,6 +47,28 @@ export async function runScenario(stage: Stage, scenario: Scenario, seed: number
     await run.restart();
     if (scenario.keep) await run.changeKeepFields();
     await run.compact();
+  });
+}
+
+/** Runs one seed of `viewScenarios`. */
+export async function runViewScenario(stage: Stage, scenario: Scenario, seed: number): Promise<readonly string[]> {
+  return inWorld(new World(stage, scenario, seed), async (run, { random }) => {
+    await run.start();
+    const steps = shuffled(
+      random,
+      allSteps.filter(({ usesLibrary }) => !usesLibrary),
+    );
+    await run.write(steps.slice(0, viewSteps));
+    await run.check('at running nodes');
+    if (scenario.swap) await run.swap();
+    else if (random.below(3) === 0) await run.restart();
+  });
+}
+
+async function inWorld(world: World, events: (run: Run, world: World) => Promise<void>): Promise<readonly string[]> {
+  const failures: string[] = [];
+  try {
+    await events(new Run(world), world);
   } catch (error) {
     failures.push(`FAULT the run has stopped: ${(error as Error).stack}`);
   } finally {
@@ -246,7 +267,7 @@ class Run {
     const keepsRows = (number: number): boolean => world.rowNodes.includes(number);
     const firsts = numbers.filter((number) => number === numbers.find((each) => keepsRows(each) === keepsRows(number)));
     // One node of each cluster tells of all changes, unless it keeps only a part.
-    for (const number of world.scenario.shard ? numbers : firsts)
+    for (const number of world.scenario.viewsOnly ? [] : world.scenario.shard ? numbers : firsts)
       this.#watchers.set(number, await watchNode(world, number));
     for (const number of firsts) this.#live.set(number, await liveAtNode(world, number));
   }
@@ -258,6 +279,7 @@ class Run {
   }
 
   async #openLibrary(): Promise<void> {
+    if (this.#world.scenario.viewsOnly) return;
     await this.#world.openLibrary();
     this.#watchers.set('library', watchLibrary(this.#world));
     this.#live.set('library', liveInLibrary(this.#world.library));
@@ -278,7 +300,7 @@ class Run {
     const changed = await step.run(world, row).catch((error) => model.disagree(row.name, step.name, `${error}`));
     const number = cluster.numbers[this.#steps++ % cluster.numbers.length]!;
     // This read comes first, because it must wait for the included table by itself.
-    if (world.scenario.include) {
+    if (world.scenario.include && !world.scenario.viewsOnly) {
       const reader = `include at ${number}`;
       await compareIncludedKeys(world, Comparison.of(world, reader, number), cluster.doors(number), [row]).catch(
         (error) => model.disagree(row.name, reader, `${error}`),
@@ -296,6 +318,7 @@ class Run {
     // So columns exist before each kind of write, and must follow it.
     Comparison.of(world, `groups at ${number}`).groups(await groupsAt(cluster.doors(number), {}));
     if (!isShortForm) await compareSql(world);
+    if (world.scenario.viewsOnly) await lookUpInViews(world, number, changed ?? [row]);
     world.report(`after ${step.name}`);
     if (model.faults.length > faults) await this.#adoptTable();
   }

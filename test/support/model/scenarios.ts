@@ -49,6 +49,8 @@ const moreFormats = [
 export type Scenario = Omit<Combination<typeof dimensions>, 'keys' | 'values'> & {
   /** Whether the field `color` has the type `time`, which only some colors fit. */
   readonly types: boolean;
+  /** Whether the run reads only through views. */
+  readonly viewsOnly?: boolean;
   readonly keys: (typeof dimensions.keys)[number] | (typeof moreFormats)[number]['keys'];
   readonly values: (typeof dimensions.values)[number] | (typeof moreFormats)[number]['values'];
 };
@@ -64,6 +66,16 @@ const gzipped = pairs
 const withMoreFormats = moreFormats.map((choices): Scenario => ({ ...pairs[0]!, tokens: true, ...choices }));
 
 export const scenarios: readonly Scenario[] = [...pairs, ...gzipped, ...withMoreFormats];
+
+/** These runs take fewer steps, and leave out what waits for timers or has no bearing on views. */
+export const viewScenarios: readonly Scenario[] = [...pairs, ...withMoreFormats].map((scenario, i) => ({
+  ...scenario,
+  ...{ viewsOnly: true, file: true, tokens: true },
+  ...({ shard: false, strain: false, retention: false, expiry: false } as const),
+  // Threads and swaps take longer than all the rest of a run.
+  threads: i % 3 === 0 ? scenario.threads : 0,
+  swap: i % 3 === 1 && scenario.swap,
+}));
 
 /** Of the runs with more formats, the short form has only the first. */
 export function suitsShortForm(scenario: Scenario): boolean {

@@ -29,6 +29,7 @@ async function rowsOf(doors: Doors, rest = '', ...parameters: string[]): Promise
  */
 export async function compareSql(world: World): Promise<void> {
   const { cluster, scenario, keys, model } = world;
+  if (scenario.viewsOnly) return;
   if (isShortForm && (!scenario.swap || !scenario.tokens || world.isCompacted)) return;
   const number = cluster.numbers.at(-1)!;
   const reader = `SQL at ${number}`;

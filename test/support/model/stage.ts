@@ -1,5 +1,6 @@
 import { systemClock } from '../../../src/runtime/clock.ts';
 import { countedWork } from '../counted-work.ts';
+import { TestIssuer } from '../issuer.ts';
 import { EmbeddedBroker } from '../kafka/embedded-broker.ts';
 import { registered, type ScriptedRegistry, scriptedRegistry } from '../scripted-registry.ts';
 import { avroSchemas, idOf, type SchemaName } from './schemas.ts';
@@ -8,10 +9,12 @@ import { avroSchemas, idOf, type SchemaName } from './schemas.ts';
 export class Stage {
   readonly broker: EmbeddedBroker;
   readonly registry: ScriptedRegistry;
+  readonly issuer: TestIssuer;
 
-  private constructor(broker: EmbeddedBroker, registry: ScriptedRegistry) {
+  private constructor(broker: EmbeddedBroker, registry: ScriptedRegistry, issuer: TestIssuer) {
     this.broker = broker;
     this.registry = registry;
+    this.issuer = issuer;
   }
 
   static async start(): Promise<Stage> {
@@ -22,7 +25,7 @@ export class Stage {
     // The library takes no clock, and must count its work as the nodes do.
     systemClock.workMs = countedWork();
     const broker = await EmbeddedBroker.launch({ flags: ['--flush', 'none'] });
-    return new Stage(broker, await scriptedRegistry(Object.fromEntries(schemas)));
+    return new Stage(broker, await scriptedRegistry(Object.fromEntries(schemas)), await TestIssuer.start());
   }
 
   /** Makes the schema the latest one of the subject. */
@@ -35,6 +38,7 @@ export class Stage {
   async stop(): Promise<void> {
     delete systemClock.workMs;
     await this.registry.stop();
+    await this.issuer.stop();
     await this.broker.stop();
   }
 }

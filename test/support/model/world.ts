@@ -13,6 +13,7 @@ import type { Scenario } from './scenarios.ts';
 import type { Stage } from './stage.ts';
 import { Topic } from './topic.ts';
 import { keptFields, shown, type Value, type ValueKind, valueKinds } from './value-kinds.ts';
+import { hasViews, viewer, viewRelations, viewsOf } from './view-readers.ts';
 
 export type Library = TopicTable<Value, unknown>;
 
@@ -102,6 +103,7 @@ export class World {
       shard: scenario.shard,
       environment: { ...this.environment, ...indexes, READ_THREADS: String(scenario.threads) },
       rights: scenario.tokens ? rights : undefined,
+      logins: hasViews(scenario) ? { issuer: stage.issuer, users: { viewer } } : undefined,
     });
   }
 
@@ -147,12 +149,14 @@ export class World {
       cluster.setSecond({ KEEP: 'rows', ...(dropsFields && { KEEP_FIELDS: keptFields.join() }) });
       return;
     }
+    const views = hasViews(scenario) ? viewsOf(scenario) : undefined;
+    const named = scenario.include && { ...relations, ...(views && viewRelations) };
     const fileWith = (name: string, settings: object, moreTables = {}): Environment => {
-      const rows = { topic, ...(scenario.include && { relations }), ...settings };
+      const rows = { topic, ...(named && { relations: named }), ...settings };
       const links = this.#links && { topic: this.#links.name, ...linkTable };
-      return { CONFIG_FILE: cluster.write(name, JSON.stringify({ tables: { rows, links, ...moreTables } })) };
+      return cluster.configFile({ tables: { rows, links, ...moreTables }, views }, name);
     };
-    const more = this.moreRelations && { relations: { ...(scenario.include && relations), ...this.moreRelations } };
+    const more = this.moreRelations && { relations: { ...named, ...this.moreRelations } };
     cluster.set(fileWith('config.json', { ...more }, this.moreTables));
     cluster.setSecond(fileWith('second.json', { keep: 'rows', ...(dropsFields && { keepFields: keptFields }) }));
   }
