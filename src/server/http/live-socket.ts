@@ -5,6 +5,7 @@ import { packageOnDemand } from '../../runtime/on-demand.ts';
 import { BodyTooLargeError, mayHaveBody } from './body.ts';
 import type { ApiContext } from './operation.ts';
 import type { Problem } from './problem.ts';
+import { originOf } from './protected-resource.ts';
 import { queryBodyLimit } from './query.ts';
 import type { Chunk } from './streams.ts';
 
@@ -12,10 +13,14 @@ const loadWs = packageOnDemand<typeof import('ws')>('ws');
 const firstMessageWithinMs = 10_000;
 /** The first message has this much room for its login, besides the body. */
 const loginBytesMax = 32 * 1024;
+/** A short fragment keeps all bytes in memory that have arrived with it, so the limit of a message is not enough. */
+const receivedBytesMax = 512 * 1024;
 const socketOptions = {
   noServer: true,
   clientTracking: false,
   maxPayload: loginBytesMax + queryBodyLimit.bytesMax,
+  maxFragments: 1_024,
+  maxBufferedChunks: 1_024,
   // A client that sends many frames at once must leave turns for others.
   allowSynchronousEvents: false,
   autoPong: false,
@@ -50,10 +55,16 @@ export class LiveSocket {
   private constructor(webSocket: WebSocket, response: ServerResponse) {
     this.#webSocket = webSocket;
     this.#response = response;
+    const { socket } = response.req;
+    let receivedBytes = 0;
+    socket.on('data', ({ length }: Buffer) => {
+      receivedBytes += length;
+      if (receivedBytes > receivedBytesMax) socket.destroy();
+    });
     // After an invalid frame, ws closes the socket by itself.
     webSocket.on('error', () => {});
     webSocket.on('ping', (data) => {
-      if (!response.req.socket.writableNeedDrain) webSocket.pong(data);
+      if (!socket.writableNeedDrain) webSocket.pong(data);
     });
   }
 
@@ -64,6 +75,10 @@ export class LiveSocket {
 
   /** Completes the handshake, waits for the first message, and turns `request` into the POST that the message stands for. */
   static async accept(request: IncomingMessage, response: ServerResponse, api: ApiContext): Promise<void> {
+    // Chromium sends no `Sec-Fetch-Site` with a handshake, and `WebGuard` then compares only the host.
+    const isInsecurePage = request.headers.origin?.startsWith('http:') && originOf(api, request).startsWith('https:');
+    if (isInsecurePage && !response.hasHeader('Access-Control-Allow-Origin'))
+      throw new BitacoraError('origin_not_allowed', 'Open the page with https, or name its origin in ALLOWED_ORIGINS.');
     const shutdown = new AbortController();
     api.watchers.add(shutdown);
     try {

@@ -27,7 +27,7 @@ export function bearerChallenge(api: ApiContext, request: IncomingMessage): stri
 }
 
 /** Clients compare the origin with the one that they have asked, which may be that of a proxy. */
-function originOf({ cluster }: ApiContext, { headers }: IncomingMessage): string {
+export function originOf({ cluster }: ApiContext, { headers }: IncomingMessage): string {
   const isSecure = cluster.ownUrl.startsWith('https:') || headers['x-forwarded-proto'] === 'https';
   return /^[\w.:[\]-]+$/.test(headers.host ?? '') ? `http${isSecure ? 's' : ''}://${headers.host}` : cluster.ownUrl;
 }

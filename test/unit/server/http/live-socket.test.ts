@@ -107,6 +107,27 @@ describe('live results over a WebSocket', () => {
     );
   });
 
+  it('refuses a page without TLS that has the host name of a node with TLS', async () => {
+    await start();
+    const from = (origin: string) => ({ origin, headers: { Host: 'localhost', 'X-Forwarded-Proto': 'https' } });
+    expect(await answerTo(`\n${all}`, from('https://localhost'))).to.equal('accepted');
+    expect(await answerTo(`\n${all}`, from('http://localhost')).catch(String)).to.include('403');
+  });
+
+  it('closes a socket that sends too many fragments, or too many bytes between them', async () => {
+    await start();
+    const [split, padded] = [await open(), await open()];
+    for (let n = 0; n < 2_000; n += 1) split.socket.send(' ', { fin: false });
+    padded.socket.send(' ', { fin: false });
+    for (let n = 0; n < 5_000; n += 1) padded.socket.pong(Buffer.alloc(125));
+    for (const { socket } of [split, padded]) socket.send(`\n${all}`);
+    const outcomes = [split, padded].map(({ socket, messages }) =>
+      until(() => messages[0] ?? (socket.readyState === socket.CLOSED && 'closed')),
+    );
+    expect(await Promise.all(outcomes)).to.deep.equal(['closed', 'closed']);
+    await until(async () => (await watchers()) === '0');
+  });
+
   it('refuses messages that are wrong, too large or too many', async () => {
     await start();
     expect(await answerTo(all)).to.equal('request_malformed');
