@@ -13,7 +13,7 @@ export function socketOrStream(silenceMs: number): Fetch {
   let prefersStream = false;
   return async (url, options) => {
     if ('location' in globalThis && !prefersStream) {
-      const response = await fetchBySocket(url, options, openWithinMs).catch(() => undefined);
+      const response = await fetchBySocket(url, options, openWithinMs, silenceMs / 2).catch(() => undefined);
       options.signal.throwIfAborted();
       openWithinMs = silenceMs / 4;
       hasSocketWorked ||= response?.ok === true;
@@ -27,8 +27,13 @@ export function socketOrStream(silenceMs: number): Fetch {
   };
 }
 
-/** Rejects if the socket does not open, or closes before the node's first message. That is an empty line, or else the refusal. */
-function fetchBySocket(url: string, { headers, body, signal }: FetchOptions, openWithinMs: number): Promise<Response> {
+/** Rejects unless the socket opens and the node's first message comes in time. That message is an empty line, or else the refusal. */
+function fetchBySocket(
+  url: string,
+  { headers, body, signal }: FetchOptions,
+  openWithinMs: number,
+  answerWithinMs: number,
+): Promise<Response> {
   return new Promise((resolve, reject) => {
     signal.throwIfAborted();
     const socket = new WebSocket(url.replace('http', 'ws'));
@@ -42,18 +47,21 @@ function fetchBySocket(url: string, { headers, body, signal }: FetchOptions, ope
       else lines?.error(error);
       reject(error);
     };
-    const timer = setTimeout(end, openWithinMs);
+    let timer = setTimeout(end, openWithinMs);
     signal.addEventListener('abort', () => end());
     socket.onerror = () => end();
     socket.onclose = ({ code }) => end(code === normalClosure);
     socket.onopen = () => {
       clearTimeout(timer);
+      // Some proxies accept a handshake and pass on no messages.
+      timer = setTimeout(end, answerWithinMs);
       socket.send(`${headers.get('Authorization') ?? ''}\n${new TextDecoder().decode(body!)}`);
     };
     socket.onmessage = ({ data }) => {
       if (lines) {
         lines.enqueue(new TextEncoder().encode(data));
       } else if (data === '\n') {
+        clearTimeout(timer);
         const start = (controller: typeof lines) => {
           lines = controller;
         };

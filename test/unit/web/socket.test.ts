@@ -124,6 +124,12 @@ describe('the web client in a page, with a scripted server', () => {
     expect(seen).to.include('stream');
   });
 
+  it('falls back to a stream if the socket opens and stays silent', async () => {
+    listen({ silenceMs: 1_000 });
+    await until(() => heard.some((each) => typeof each === 'number'));
+    expect(seen).to.include('stream');
+  });
+
   it('closes its socket while the page is left, and sends only what has changed after the return', async () => {
     scripts = [
       ['\n', line(1)],
