@@ -51,6 +51,8 @@ export class Connection {
   readonly #token: ConnectOptions['token'];
   #login: Promise<Login> | undefined;
   #refusedToken: string | undefined;
+  /** The last response had `Cache-Control: no-store`. Older nodes do not send that with rows. */
+  #isCachingForbidden: boolean | undefined;
 
   constructor({ url, token }: ConnectOptions) {
     const { href } = new URL(url, (globalThis as { location?: { href: string } }).location?.href);
@@ -88,12 +90,14 @@ export class Connection {
       }
       // Bytes get no Content-Type, so that a table of any format takes them.
       const bytes = body === undefined ? null : new TextEncoder().encode(body);
-      // Caches store only responses to GET. With `no-store`, Chromium would also repeat the preflight of every other request.
-      const cache = method === 'GET' ? 'no-store' : 'default';
+      // With `no-store`, Chromium repeats the preflight. So only a request whose response a cache might store gets that mode.
+      const cache = method === 'GET' && !this.#isCachingForbidden ? 'no-store' : 'default';
       const init = { method, headers, body: bytes, signal, cache, redirect: 'error' } as const;
       let error: DatabaseError;
       try {
         const response = await via(`${this.#url}/rpc${path}`, init);
+        // A test's stand-in for `fetch` may leave out the headers.
+        if (!request.via) this.#isCachingForbidden = response.headers?.get('Cache-Control')?.includes('no-store');
         if (response.ok) {
           login.newUntilMs = 0;
           return await read(response);

@@ -134,7 +134,7 @@ describe('examples/catalogue in Chromium, from another origin with a token', fun
     await shows('#likes', ['3']);
   });
 
-  it('lets the browser keep the preflights of queries and writes, but no response', async () => {
+  it('lets the browser keep the preflights of look-ups, queries and writes, but no response', async () => {
     const headers = { Authorization: `Bearer ${tokenOf('page')}` };
     const preflights = async () => {
       const metrics = await (await fetch(`${node.url}/metrics`, { headers })).text();
@@ -149,9 +149,11 @@ describe('examples/catalogue in Chromium, from another origin with a token', fun
       for (let n = 0; n < 5; n += 1) {
         await movies.put('kept', { n });
         await movies.query({ where: { n } });
+        if ((await movies.get('kept')).value.n !== n) throw new Error('The value is old.');
       }
     })()`);
-    expect((await preflights()) - before).to.equal(2);
+    // A browser keeps a preflight for one URL.
+    expect((await preflights()) - before).to.equal(3);
 
     const [request] = await Promise.all([page.waitForRequest(/key=kept/), page.evaluate("movies.get('kept')")]);
     await fetch(`${node.url}/rpc?key=kept`, { method: 'DELETE', headers });

@@ -18,10 +18,12 @@ export interface ResponseWriterOptions {
 export const keepAliveTimeoutMs = 65_000;
 
 /**
- * Every response has this field. Without it, a proxy may return an old value or an old 404 (RFC 9111, 4.2.2). Unlike `no-store`,
+ * Responses have this field by default. Without it, a proxy may return an old value or an old 404 (RFC 9111, 4.2.2). Unlike `no-store`,
  * it lets a client keep a value and ask again with its ETag.
  */
 export const noCache: FieldText = 'Cache-Control: no-cache\r\n';
+/** Pages of other origins get this field. The web client then need not bypass the browser's cache, which would repeat each preflight. */
+const noStore: FieldText = 'Cache-Control: no-store\r\n';
 
 /** node:http sends longer responses: its cost does not matter beside their bytes. */
 const lengthMax = 16 * 1024;
@@ -64,7 +66,8 @@ export class ResponseWriter {
   ): void {
     const isHead = request.method === 'HEAD';
     const length = body === undefined ? 0 : Buffer.byteLength(body);
-    const all = body === undefined ? fields + noCache : `${fields}${noCache}Content-Length: ${length}\r\n`;
+    const caching = cachingOf(response);
+    const all = body === undefined ? fields + caching : `${fields}${caching}Content-Length: ${length}\r\n`;
     const socket = freeSocket(request, response);
     if (socket === undefined || length > lengthMax) {
       response.writeHead(status, pairsOf(all));
@@ -79,7 +82,7 @@ export class ResponseWriter {
 
   /** Begins a response whose length is not known. The caller writes the body. */
   open(response: ServerResponse, status: number, fields: FieldText): void {
-    response.writeHead(status, pairsOf(fields + noCache));
+    response.writeHead(status, pairsOf(fields + cachingOf(response)));
   }
 
   /** Sends a response with a body to a request that node:http does not know of. */
@@ -104,6 +107,10 @@ export class ResponseWriter {
     }
     return this.#lastFields;
   }
+}
+
+function cachingOf(response: ServerResponse): FieldText {
+  return response.hasHeader('Access-Control-Allow-Origin') ? noStore : noCache;
 }
 
 /** The response's socket, unless node:http has to send the response. */

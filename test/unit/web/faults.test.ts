@@ -272,6 +272,17 @@ describe('the web client with a scripted server', () => {
     expect(pauses).to.deep.equal([75, 150, 300, 75]);
   });
 
+  it("bypasses the browser's cache for look-ups, unless the last response has forbidden caching", async () => {
+    const sent = mock.method(globalThis, 'fetch');
+    const table = connect({ url }).table();
+    for (const field of ['no-store', 'no-store', undefined, 'no-cache', 'no-store']) {
+      replies = [problem('key_not_found', field ? { 'Cache-Control': field } : {})];
+      await table.get('k');
+    }
+    const modes = sent.mock.calls.map((call) => (call.arguments[1] as { cache?: string }).cache);
+    expect(modes).to.deep.equal(['no-store', 'default', 'default', 'no-store', 'no-store']);
+  });
+
   const tokensSeen = () => seen.map(({ request }) => request.headers.authorization?.replace('Bearer ', ''));
 
   it('keeps a new token until the node knows it, also for calls that begin meanwhile', async () => {

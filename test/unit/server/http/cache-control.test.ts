@@ -6,7 +6,7 @@ describe('Cache-Control', () => {
   let node: TestNode;
   let socket: HttpSocket;
   before(async () => {
-    node = await startReadyNode();
+    node = await startReadyNode({ allowedOrigins: ['https://app.example.com'] });
   });
   after(() => node.stop());
   beforeEach(async () => {
@@ -37,6 +37,14 @@ describe('Cache-Control', () => {
     for (const [line, expected] of Object.entries(statuses)) {
       const { status, headers } = await send(line);
       expect([status, headers['cache-control']], line).to.deep.equal([expected, 'no-cache']);
+    }
+  });
+
+  it('keeps the responses to pages of other origins out of all caches', async () => {
+    await send('PUT /rpc?key=k&value=1');
+    for (const line of ['GET /rpc?key=k', 'GET /rpc?key=none', 'GET /rpc/scan']) {
+      const { headers } = await send(line, 'Origin: https://app.example.com\r\n');
+      expect(headers['cache-control'], line).to.equal('no-store');
     }
   });
 
