@@ -14,6 +14,8 @@ export interface Problem {
 
 /** Every error of the client, except for invalid arguments and a read that its caller has aborted. */
 export class DatabaseError extends Error implements Problem {
+  /** The minifier shortens the names of classes. */
+  static override readonly name = 'DatabaseError';
   override readonly name = 'DatabaseError';
   readonly code: ErrorCode;
   readonly status: number;

@@ -2,6 +2,8 @@
 
 /** A number that JavaScript would round. It keeps its digits when you print it, filter by it, or write it back. */
 export class ExactNumber {
+  /** The minifier shortens the names of classes. */
+  static readonly name = 'ExactNumber';
   readonly text: string;
 
   constructor(text: string) {

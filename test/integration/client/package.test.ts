@@ -106,14 +106,15 @@ describe('the package of the client', function () {
       expect(found, mistake).to.match(new RegExp(`^mistake-${index}.*error TS`, 'm'));
   });
 
-  it('has the web client as one module of less than 6 kB gzipped', async () => {
+  it('has the web client as one module of less than 5.5 kB gzipped', async () => {
     const code = await readFile(join(folder, 'node_modules/bitacora-db/dist/web/web.js'));
-    expect(gzipSync(code).length).to.be.below(6_000);
+    expect(gzipSync(code).length).to.be.below(5_500);
     // The copy has no other files or dependencies within its reach.
     await writeFile(join(folder, 'alone.mjs'), code);
     const alone = await import(join(folder, 'alone.mjs'));
     const required = createRequire(join(folder, 'main.mjs'))('bitacora-db/web');
     for (const web of [alone, required]) expect(Object.keys(web)).to.include.members(['DatabaseError', 'connect']);
+    expect([alone.DatabaseError.name, alone.ExactNumber.name]).to.deep.equal(['DatabaseError', 'ExactNumber']);
   });
 
   it('has types for the web client that reject misspelled names, and need none of Node.js', async () => {
