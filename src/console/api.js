@@ -207,6 +207,7 @@ export async function watch(query, { signal, onEvents, onProblem, onOpen }) {
     const hidden = new AbortController();
     const hide = () => document.hidden && hidden.abort();
     document.addEventListener('visibilitychange', hide);
+    hide();
     try {
       const headers = /** @type {Record<string, string>} */ (id === '' ? {} : { 'Last-Event-ID': id });
       const isLive = query.startsWith('{');

@@ -298,7 +298,7 @@ async function loadLoginPage() {
 async function logOut() {
   const grant = login()?.grant;
   begin();
-  if (grant) await (await loadLoginPage()).run(({ endLogin }) => endLogin(grant));
+  if (grant) await (await loadLoginPage()).logOut(grant);
 }
 
 /** Takes a provider's answer out of the address, and logs in with it. */

@@ -88,7 +88,11 @@ export function renew(old) {
   });
 }
 
-/** Revokes the refresh token and ends the session at the provider, as far as the provider offers that. @param {Grant} grant */
+/**
+ * Revokes the refresh token and ends the session at the provider, as far as the provider offers that.
+ * If the browser leaves for the provider, this resolves only when the back button shows the page again.
+ * @param {Grant} grant
+ */
 export async function endLogin({ client, idToken, refreshToken }) {
   localStorage.setItem(loggedOutName, '');
   const { server, options } = await discover(client);
@@ -100,6 +104,7 @@ export async function endLogin({ client, idToken, refreshToken }) {
   location.assign(
     withParameters(server.end_session_endpoint, { ...parameters, ...(idToken && { id_token_hint: idToken }) }),
   );
+  await new Promise((resolve) => addEventListener('pageshow', resolve, { once: true }));
 }
 
 /** Returns the provider's metadata, and the options for requests to it. @param {Client} client */

@@ -9,6 +9,8 @@ export class LoginPage {
   clients = [];
   /** Why the last step at a provider failed. @type {string | undefined} */
   problem;
+  /** The browser may be about to leave for the provider, so a click on a login button would be lost. */
+  isLoggingOut = false;
 
   /** @param {{ render: () => void, begin: (user?: import('./api.js').Login) => void }} host */
   constructor(host) {
@@ -31,8 +33,18 @@ export class LoginPage {
     }
   }
 
+  /** @param {import('./login-provider.js').Grant} grant */
+  async logOut(grant) {
+    this.isLoggingOut = true;
+    this.host.render();
+    await this.run(({ endLogin }) => endLogin(grant));
+    this.isLoggingOut = false;
+    this.host.render();
+  }
+
   /** @param {Error | undefined} refusal the node's response to the present login */
   view(refusal) {
+    if (this.isLoggingOut) return h('p.hint', { role: 'status' }, 'Logging out …');
     const { clients } = this;
     const user = login();
     const problem = this.problem ?? (user && refusalText(user, refusal));

@@ -3,6 +3,7 @@ import { createServer, request, type Server } from 'node:http';
 import type { AddressInfo } from 'node:net';
 import { expect } from 'chai';
 import type { Browser, Page } from 'playwright-core';
+import { deferred } from '../../src/runtime/promises.ts';
 import { AccessFile, linesOf, tokenOf } from '../support/access-file.ts';
 import { expectAccessible } from '../support/accessible.ts';
 import { startBrowser } from '../support/browser.ts';
@@ -116,7 +117,14 @@ describe('a login of the console at an identity provider', function () {
     expect(acme.grants).to.deep.equal(['authorization_code', 'refresh_token']);
 
     const { refreshToken } = (await stored()).grant;
+    const revocation = deferred<void>();
+    await page.route(/revocation/, (route) => revocation.promise.then(() => route.continue()));
     await click('Log out ana');
+    // A click on a login button would be lost, because the browser is about to leave for the provider.
+    await page.locator('#nav a').first().waitFor({ state: 'detached' });
+    await shows(/^Log(ging out| in)/);
+    expect(await page.locator('main').textContent()).to.equal('Logging out …');
+    revocation.resolve();
     await page.getByRole('button', { name: 'End the session' }).waitFor();
     const body = new URLSearchParams({
       grant_type: 'refresh_token',
@@ -153,6 +161,88 @@ describe('a login of the console at an identity provider', function () {
     expect(acme.grants).to.deep.equal(['authorization_code', 'refresh_token', 'refresh_token']);
   });
 
+  it('[nightly] keeps its token while the provider is down, and renews it afterwards', async () => {
+    await page.goto(`${url}#/keys/test?key=secret`);
+    await logIn('ana');
+    await showsValue('treasure');
+    const { token } = await stored();
+    await page.route(`${acme.url}/**`, (route) => route.abort());
+    await change('login.renewAtMs = 1');
+    await page.reload();
+    await until(async () => (await stored()).renewAtMs > 1);
+    await showsValue('treasure');
+    expect(await stored()).to.include({ token });
+    expect(await page.locator('.problem').count()).to.equal(0);
+    await page.unrouteAll();
+    await change('login.renewAtMs = 1');
+    await until(async () => (await stored()).token !== token);
+    expect(acme.grants).to.deep.equal(['authorization_code', 'refresh_token']);
+  });
+
+  it('[nightly] asks who logs in after a logout that cannot end the session at the provider', async () => {
+    await page.route(/openid-configuration/, async (route) => {
+      const response = await route.fetch();
+      await route.fulfill({ response, json: { ...(await response.json()), end_session_endpoint: undefined } });
+    });
+    await page.goto(url);
+    await logIn('ana');
+    await click('Log out ana');
+    await page.getByRole('button', { name: 'Log in with acme' }).waitFor();
+    expect(await page.evaluate('JSON.stringify([sessionStorage, localStorage])')).to.equal(
+      '[{},{"bitacora-logged-out":""}]',
+    );
+    // Without `prompt=login`, the provider would let Ana in again at once.
+    await logIn('ana');
+    await page.getByRole('button', { name: 'Log out ana' }).waitFor();
+    expect(await page.evaluate('localStorage.length')).to.equal(0);
+  });
+
+  it('[nightly] offers a login again if the user comes back from the logout page of the provider', async () => {
+    await page.goto(url);
+    await logIn('ana');
+    // After status 204 the page stays as it is, like one that the browser keeps for the back button.
+    await page.route(/session\/end/, (route) => route.fulfill({ status: 204 }));
+    await Promise.all([page.waitForRequest(/session\/end/), click('Log out ana')]);
+    // Playwright's locators would wait for the end of that navigation.
+    const has = (text: string) => until(() => page.evaluate<boolean>(`document.body.innerText.includes('${text}')`));
+    await has('Logging out');
+    await page.evaluate("dispatchEvent(new Event('pageshow'))");
+    await has('Log in with acme');
+  });
+
+  it('[nightly] asks again for keys and for changes after status 429', async () => {
+    const refuseOnce = (path: RegExp) =>
+      page.route(path, (route) => route.fulfill({ status: 429, json: { title: 'Too many requests' } }), { times: 1 });
+    await page.goto(`${url}#/keys/test`);
+    await refuseOnce(/rpc\/scan/);
+    await logIn('ana');
+    await page.getByRole('link', { name: 'secret' }).waitFor();
+    await refuseOnce(/rpc\/watch/);
+    await page.getByRole('link', { name: 'Changes' }).click();
+    await page.getByRole('heading', { name: /Changes/ }).waitFor({ state: 'attached' });
+    await until(() => page.getByText('treasure').first().isVisible(), { pause: () => put('treasure') });
+    const timesAsked = (path: string) => requests.filter((each) => each.includes(path)).length;
+    expect(Math.min(timesAsked('/rpc/scan'), timesAsked('/rpc/watch'))).to.be.above(1);
+  });
+
+  it('[nightly] opens no stream in a tab that was hidden while its page was loading', async () => {
+    await page.goto(`${url}#/changes/test`);
+    await page.addInitScript(`{
+      let isHidden = false;
+      Object.defineProperty(document, 'hidden', { get: () => isHidden });
+      const send = fetch;
+      streams = 0;
+      fetch = (address, options) => {
+        if (sessionStorage['bitacora-login'] && String(address).endsWith('/tables')) isHidden = true;
+        if (String(address).includes('/rpc/watch') && !options.signal.aborted) streams += 1;
+        return send(address, options);
+      };
+    }`);
+    await logIn('ana');
+    await page.getByRole('heading', { name: /Changes/ }).waitFor({ state: 'attached' });
+    expect(await page.evaluate('streams')).to.equal(0);
+  });
+
   it('[nightly] asks for a new login when a token without a refresh token expires, and keeps the page', async () => {
     acme.hasRefreshTokens = false;
     await page.goto(`${url}#/keys/test?key=secret`);
@@ -166,7 +256,7 @@ describe('a login of the console at an identity provider', function () {
     await showsValue('treasure');
   });
 
-  it('takes no code with another state or issuer, and shows the refusal of a provider as text', async () => {
+  it('[nightly] takes no code with another state or issuer, and shows the refusal of a provider as text', async () => {
     await page.goto(`${url}#/changes/test`);
     const begin = async () => {
       await click('Log in with acme');
