@@ -3,6 +3,8 @@ import { JsonReader, valueEnd } from '../json/text.ts';
 import { invalid, Path } from './path.ts';
 
 const fieldsMax = 200;
+/** A result that is cut out of a longer text than this gets its own copy. */
+const sharedLengthMax = 4_096;
 const noNames: readonly string[] = [];
 
 /** Cuts JSON down to some fields. */
@@ -37,7 +39,12 @@ export class Projection {
 
   /** `whole` must be valid JSON. The result is an object with the members in their order. `isTyped`: as in `Document`. */
   of(whole: string, isTyped = false): string {
-    const json = this.#within?.of(whole, isTyped) ?? whole;
+    const result = this.#project(this.#within?.of(whole, isTyped) ?? whole, isTyped);
+    // In V8, a slice keeps its whole text in memory, so a page of small results would hold all of its large rows.
+    return whole.length > Math.max(sharedLengthMax, 2 * result.length) ? structuredClone(result) : result;
+  }
+
+  #project(json: string, isTyped: boolean): string {
     if (this.#byLength !== undefined && json.charCodeAt(0) === openBrace && !json.includes('\\'))
       return this.#members(json);
     const inner = isTyped ? jsonInText(json) : undefined;

@@ -1,3 +1,5 @@
+import { setFlagsFromString } from 'node:v8';
+import { runInNewContext } from 'node:vm';
 import { expect } from 'chai';
 import { Projection } from '../../../../src/formats/query/projection.ts';
 
@@ -11,5 +13,20 @@ describe('a projection', () => {
       for (const some of subsetsOf(members))
         expect(projection.of(`{${some}}`)).to.equal(projection.of(`{${[...some, '"\\n":0']}}`));
     }
+  });
+
+  it('does not keep a large row in memory for its small result', () => {
+    setFlagsFromString('--expose-gc');
+    const collect = runInNewContext('gc') as () => void;
+    const heapBytes = (): number => {
+      collect();
+      return process.memoryUsage().heapUsed;
+    };
+    const [projection, large, before] = [new Projection(['status']), 'x'.repeat(500_000), heapBytes()];
+    const results = Array.from({ length: 100 }, (_, id) =>
+      projection.of(JSON.stringify({ id, status: 'open and waiting', large })),
+    );
+    expect(heapBytes() - before).to.be.below(25_000_000);
+    expect(new Set(results)).to.have.keys('{"status":"open and waiting"}');
   });
 });
