@@ -65,18 +65,21 @@ export function* cutPage(
   const entries: Match[] = [];
   const isNamed = query.view.named !== undefined;
   let [length, shownLength] = [0, 0];
-  let { entries: read, after } = result;
+  let { entries: read, after, positions } = result;
   let last: Place | undefined;
   let i = 0;
   for (; shownLength < pageBytesMax; i += 1) {
+    const mayEnd = entries.length > 0 && !isLive;
     // The size of hidden fields must not end a page, so a named view reads on where the stored bytes have cut its result.
     while (isNamed && i === read.length && after !== undefined && !query.grouping && entries.length < query.limit) {
-      ({ entries: read, after } = yield* readOn(table, query, after, entries, options.deadline));
+      const more: QueryResult | undefined = yield* readOn(table, query, after, entries, options.deadline, mayEnd);
+      if (more === undefined) break;
+      // A session must not go back behind any row that it has seen, so the page gets the latest positions.
+      ({ entries: read, after, positions } = more);
       i = 0;
     }
     if (i === read.length) break;
     const [key, stored, place] = read[i]!;
-    const mayEnd = entries.length > 0 && !isLive;
     if (length >= lengthMax || (mayEnd && inclusion?.isLate)) break;
     const waiting = (showsKeys ? format.key.prepare?.(key.toString('latin1')) : undefined) ?? pace();
     if (waiting !== undefined) yield waiting;
@@ -97,7 +100,7 @@ export function* cutPage(
     length += json.length + (included?.json.length ?? 0);
   }
   if (i < read.length) after = last;
-  const { count, groups, groupedRows, index, examined, notJson, positions } = result;
+  const { count, groups, groupedRows, index, examined, notJson } = result;
   const hints = yield* hintsOf(table, query, result, options, inclusion);
   const page = {
     entries,
@@ -117,18 +120,28 @@ export function* cutPage(
     : page;
 }
 
-/** Returns further entries for a page, without the rows that have moved behind `after` since the page took them. */
+/**
+ * Returns further entries for a page. It leaves out a row that the page has already, which happens if its sort fields have changed.
+ * With `mayEnd`, it returns undefined when the time is over.
+ */
 function* readOn(
   table: Table,
   query: ViewedQuery,
   after: Place,
   taken: readonly Match[],
   deadline: Deadline | undefined,
-): Steps<Pick<QueryResult, 'entries' | 'after'>> {
+  mayEnd: boolean,
+): Steps<QueryResult | undefined> {
+  if (mayEnd && deadline !== undefined && deadline.leftMs < 0) return undefined;
   const rest = { ...query, after, limit: query.limit - taken.length };
-  const result = yield* awaited(() => table.query(rest, deadline ? { level: 'local', deadline } : local));
-  const keys = new Set(taken.map(({ key }) => key.toString('latin1')));
-  return { entries: result.entries.filter(([key]) => !keys.has(key.toString('latin1'))), after: result.after };
+  try {
+    const result = yield* awaited(() => table.query(rest, { ...local, deadline }));
+    const keys = new Set(taken.map(({ key }) => key.toString('latin1')));
+    return { ...result, entries: result.entries.filter(([key]) => !keys.has(key.toString('latin1'))) };
+  } catch (error) {
+    if (mayEnd && hasCode(error, 'query_too_slow')) return undefined;
+    throw error;
+  }
 }
 
 /** Says why a result may be empty, incomplete, or not what was meant. */

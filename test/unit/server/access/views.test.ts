@@ -1,8 +1,9 @@
 import { expect } from 'chai';
 import { Relations } from '../../../../src/formats/query/include-plan.ts';
 import { NamedView, type ViewSettings } from '../../../../src/formats/query/named-view.ts';
+import { parseQuery } from '../../../../src/formats/query/query.ts';
 import { TableApi } from '../../../../src/table/api/table-api.ts';
-import { linearizable, local } from '../../../../src/table/consistency.ts';
+import { Deadline, linearizable, local } from '../../../../src/table/consistency.ts';
 import { AccessFile, linesOf, tokenOf } from '../../../support/access-file.ts';
 import { CopiedTopic, type TopicOptions } from '../../../support/copy-rig.ts';
 import { ask } from '../../../support/http-client.ts';
@@ -249,6 +250,28 @@ describe('a view', () => {
     const { entries, after } = (await query({})).json;
     expect(entries).to.have.length(2);
     expect(await keysOf({ after })).to.deep.equal(keys.slice(2, 4));
+  });
+
+  it('ends a page of large rows when its time is over, and reports the position of its newest row', async () => {
+    const keys = Array.from({ length: 10 }, (_, i) => `a${i}`);
+    await start(Object.fromEntries(keys.map((key) => [key, { id: 1, margin: 'x'.repeat(600_000) }])), { where: '{}' });
+    const { table } = orders;
+    const { queries } = new TableApi(table, undefined, undefined, undefined, table.views.get('mine'));
+    const run = table.query.bind(table);
+    const pageWith = (afterFirstRun: () => unknown) => {
+      const deadline = new Deadline(table.clock, 10_000);
+      table.query = (...given) => {
+        table.query = run;
+        return run(...given).finally(afterFirstRun);
+      };
+      return queries.page(parseQuery({}), { ...local, deadline }, { lengthMax: 1e6, showsKeys: false });
+    };
+    const late = await pageWith(() => table.clock.workMs!(1e10));
+    expect(late.entries).to.have.length(7);
+    expect(await keysOf({ after: late.after })).to.deep.equal(keys.slice(7));
+    const { entries, positions } = await pageWith(() => write({ a9: { id: 2 } }));
+    expect(entries.at(-1)!.json).to.equal('{"id":2}');
+    expect(positions[0]).to.be.above(entries.at(-1)!.stored.offset);
   });
 
   it('includes only the relations that it lists, by name, without a right to their table', async () => {
