@@ -5,10 +5,8 @@ import { typeListOf } from '../../formats/query/types/types.ts';
 import { retentionEffect } from '../../kafka/follow/retention.ts';
 import { knowsOf, seesStatus } from '../../runtime/access.ts';
 import { unlessAborted } from '../../runtime/clock.ts';
-import { BitacoraError } from '../../runtime/errors.ts';
 import { paced } from '../../runtime/turns.ts';
 import type { TableApi } from '../../table/api/table-api.ts';
-import { errorAsAnswer } from '../../table/slices.ts';
 import type { Ownership, Table } from '../../table/table.ts';
 import { namedTopic } from '../other-topic.ts';
 import type { ClientTables, Need } from '../tables.ts';
@@ -244,23 +242,26 @@ async function showTables({ tables, mode }: ApiContext, response: ServerResponse
     return relations ? `${json.slice(0, -1)},"relations":${relations}}` : json;
   });
   const views = tables.views.map((name) => client.named(name, 'login')).filter(({ rights }) => rights.mayRead);
-  shown.push(...views.map((view) => viewJson(view, tables.find(view.tableName))));
+  const viewed = views.map((view) => [view, tables.find(view.tableName)] as const);
+  const described = await Promise.all(shown);
+  // Each view runs a query, so they take turns.
+  for (const [view, table] of viewed) described.push(await viewJson(view, table));
   const head = (mode ? `"mode":"${mode}",` : '') + (seesStatus(entry) ? '' : '"status":false,');
-  sendJson(response, `{${head}"tables":[${await Promise.all(shown)}]}`);
+  sendJson(response, `{${head}"tables":[${described}]}`);
 }
 
 /** Describes a view like a read-only table, with nothing that other rows or hidden fields decide. */
 async function viewJson(own: TableApi, table: Table): Promise<string> {
   const { view, format, queries } = own;
   const { state, ready } = table.status();
-  const times = ready ? await errorAsAnswer(() => queries.timeFieldsOfView()) : undefined;
+  const times = ready ? await queries.timeFieldsOfView() : { timeFields: [] };
   const types = Object.entries(typeListOf(table.format.value.types) ?? {}).filter(([field]) => view!.shows(field));
   return JSON.stringify({
     ...{ table: own.name, view: true, fields: view!.shown.names, topic: namedTopic(own), format: format.names },
     ...(format.hasRecords && { rows: 'records', completeSince: table.completeSince }),
     ...(types.length > 0 && { types: Object.fromEntries(types) }),
     ...{ hasClaims: view!.hasClaims || undefined, readOnly: true, state, ready },
-    ...(times === undefined || times instanceof BitacoraError ? { timeFields: [] } : times),
+    ...times,
     rights: own.rights.summary,
     relations: queries.relations && JSON.parse(queries.relations),
   });

@@ -11,12 +11,15 @@ import type { SlowQuery } from '../query/query-log.ts';
 import type { QueryResult } from '../query/result.ts';
 import { type TimeFields, timeFieldsOf, timeFieldsOfView } from '../query/typed-fields.ts';
 import { cutPage, hintsOf, type PageOptions, type QueryPage } from '../query-page.ts';
+import { errorAsAnswer } from '../slices.ts';
 import { atOnce, inSteps } from '../steps.ts';
 import type { ViewedQuery } from '../view.ts';
 import { ApiGroup } from './api-group.ts';
 
 /** More would keep other requests waiting. */
 const atOnceBytesMax = 128 * 1024;
+/** Consoles ask for `/tables` every two seconds, and a view without an index may have to read its whole table for it. */
+const timeFieldsWithinMs = 250;
 
 /** Answers queries from the rows that the client may read. */
 export class QueryApi extends ApiGroup {
@@ -95,9 +98,12 @@ export class QueryApi extends ApiGroup {
     return timeFieldsOf(this.table, this.rights.view('read'));
   }
 
-  /** Returns the `timeFields` of a named view, as far as its first rows show. Rejects as a query does. */
+  /** Returns the `timeFields` of a named view's first rows. It counts as a running query, and goes without rows if it cannot get them soon. */
   async timeFieldsOfView(): Promise<TimeFields> {
-    return timeFieldsOfView(this.table, this.rights.readable, timed(local, this.table));
+    const [{ table }, view] = [this, this.rights.readable];
+    const consistency = timed(local, { clock: table.clock, readTimeoutMs: timeFieldsWithinMs });
+    const found = await errorAsAnswer(() => this.running(() => timeFieldsOfView(table, view, consistency)));
+    return found instanceof BitacoraError ? timeFieldsOf(table, view, []) : found;
   }
 
   /** The JSON of the relations of whose tables the client may read something. undefined: there is none. It logs no refusal. */

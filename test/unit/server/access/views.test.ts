@@ -334,6 +334,14 @@ describe('a view', () => {
     expect((await query({ where: { '$record.key': 'secret' } })).status).to.equal(400);
   });
 
+  it('is listed without its time fields if its rows take long to find', async () => {
+    const others = Array.from({ length: 3_000 }, (_, i) => [`b${i}`, { company: 'b' }]);
+    const rows = { ...Object.fromEntries(others), z: { company: 'a', at: '2026-01-01T10:00:00Z' } };
+    await start(rows, {}, { types: { at: 'time' }, isSlow: true });
+    const [listed] = (await send('GET', '/tables')).json.tables;
+    expect(listed).to.deep.include({ table: 'mine', timeFields: [], types: { at: 'time' } });
+  });
+
   it('is listed with its fields for those who may read it', async () => {
     const at = '2026-01-01T10:00:00Z';
     const types = { at: 'time', hidden: 'time', status: 'time' } as const;
