@@ -37,6 +37,8 @@ export interface Listener {
   cleared?(): void;
   /** Clients no longer use the table. */
   withdrawn?(): void;
+  /** The table has got its named views anew, so some may have changed. */
+  viewsChanged?(): void;
   /** Another table has become the first one of the node. */
   replaced?(by: Listeners, isSameName: boolean): void;
   /** The listener has lost the right to read its keys, and hears nothing more. */
@@ -97,7 +99,7 @@ export class Listeners {
     };
   }
 
-  tell(event: 'invalidated' | 'emptied' | 'keysChanged' | 'cleared' | 'withdrawn'): void {
+  tell(event: 'invalidated' | 'emptied' | 'keysChanged' | 'cleared' | 'withdrawn' | 'viewsChanged'): void {
     for (const listener of this.all) listener[event]?.();
   }
 

@@ -109,8 +109,7 @@ export class Table implements Service {
   readonly queryLog: QueryLog;
   readonly readTimeoutMs: number;
   relations = new Relations();
-  /** The views of the configuration file on this table, by their names. Tables must not share these objects. */
-  views: ReadonlyMap<string, NamedView> = new Map();
+  #views: ReadonlyMap<string, NamedView> = new Map();
   readonly #queryParts: QueryParts;
   readonly #parts: TableParts;
   readonly #lookups: Lookups | undefined;
@@ -174,6 +173,16 @@ export class Table implements Service {
       'Keys and values that were shown as bytes because they do not fit the format of the table.',
       () => format.counts?.undecodable ?? 0,
     );
+  }
+
+  /** Has the table's named views by their names. Tables must not share a view, because it caches filters with the table's types. */
+  get views(): ReadonlyMap<string, NamedView> {
+    return this.#views;
+  }
+
+  set views(views: ReadonlyMap<string, NamedView>) {
+    this.#views = views;
+    this.store.listeners.tell('viewsChanged');
   }
 
   /** Starts to read the topic. `status` says when the table is ready. */

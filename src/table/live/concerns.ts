@@ -5,6 +5,7 @@ import type { Place } from '../../formats/query/order.ts';
 import type { ShownRow } from '../../formats/query/shown-row.ts';
 import { isUndecoded, isValueField, mayBe } from '../../formats/records/undecoded.ts';
 import type { EntryCursor } from '../../store/entry-layout.ts';
+import type { Listener } from '../../store/listeners.ts';
 import { documentIn, shownRowIn } from '../index/field-indexes.ts';
 import type { Table } from '../table.ts';
 import type { ViewedQuery } from '../view.ts';
@@ -54,7 +55,7 @@ export class Concerns {
   #row: ShownRow | undefined;
   readonly stop: () => void;
 
-  constructor(table: Table, scheduler: Scheduler, withdrawn: () => void) {
+  constructor(table: Table, scheduler: Scheduler, onEnd: Pick<Listener, 'withdrawn' | 'viewsChanged'>) {
     this.#table = table;
     this.#scheduler = scheduler;
     this.#reader = new DocumentReader(table.format.value);
@@ -68,7 +69,7 @@ export class Concerns {
     const invalidated = (): void => this.#outdateAll();
     // Most changes to a table with SHARD happen at other nodes, so its queries run at an interval.
     const ofRows = isWhole && { rowChanging: hear, rowChanged: hear, invalidated, keysChanged: invalidated };
-    this.stop = table.store.listeners.add({ expired, withdrawn, ...ofRows });
+    this.stop = table.store.listeners.add({ expired, ...onEnd, ...ofRows });
   }
 
   add(kept: Kept): void {

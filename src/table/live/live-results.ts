@@ -128,8 +128,8 @@ export class LiveResults {
     // A swap may be undone while slow clients of the earlier time have not left.
     if (known !== undefined && !known.isWithdrawn) return known;
     const queries = new Set<SharedQuery>();
-    const withdrawn = async (): Promise<void> => {
-      opened.isWithdrawn = true;
+    // Each client then checks whether its subscription is over.
+    const wakeClients = async (): Promise<void> => {
       const pace = paced();
       for (const { listeners } of queries)
         for (const listener of listeners) {
@@ -137,7 +137,13 @@ export class LiveResults {
           await pace();
         }
     };
-    const concerns = new Concerns(table, this.#scheduler, () => void withdrawn());
+    const withdrawn = (): void => {
+      opened.isWithdrawn = true;
+      void wakeClients();
+    };
+    // The node changes all of its tables in one step, and clients must not look before its end.
+    const viewsChanged = (): void => queueMicrotask(() => void wakeClients());
+    const concerns = new Concerns(table, this.#scheduler, { withdrawn, viewsChanged });
     const isWithdrawn = table.replica.changes.positions.withdrawal !== undefined;
     const opened = { id: this.#tableIds++, table, concerns, queries, isWithdrawn };
     this.#tables.set(table, opened);

@@ -2,6 +2,7 @@ import { expect } from 'chai';
 import { Relations } from '../../../../src/formats/query/include-plan.ts';
 import { NamedView, type ViewSettings } from '../../../../src/formats/query/named-view.ts';
 import { parseQuery } from '../../../../src/formats/query/query.ts';
+import { systemClock } from '../../../../src/runtime/clock.ts';
 import { TableApi } from '../../../../src/table/api/table-api.ts';
 import { Deadline, linearizable, local } from '../../../../src/table/consistency.ts';
 import { AccessFile, linesOf, tokenOf } from '../../../support/access-file.ts';
@@ -297,6 +298,9 @@ describe('a view', () => {
 
   it('sends a live result only if what it shows has changed, and ends it when the view changes', async () => {
     await start(some);
+    // A heartbeat would end the streams too.
+    node.clock.after = (delayMs, callback) =>
+      delayMs === 10_000 ? () => {} : systemClock.after(delayMs, callback);
     const [ofA, ofB] = [
       await follow({ all: {}, lacking: { where: { 'address.zip': null } } }),
       await follow({ all: {} }, 'b'),
@@ -318,7 +322,8 @@ describe('a view', () => {
     ).to.have.length(1);
     define({ fields: ['id'] });
     await write({ a1: { ...some.a1, status: 'now hidden' } });
-    await until(() => ofA.hasEnded);
+    // No write concerns the stream of the other company.
+    await until(() => ofA.hasEnded && ofB.hasEnded);
     expect(ofA.lines.join()).to.not.include('now hidden');
   });
 
