@@ -27,6 +27,7 @@ import type { QueryResult } from './query/result.ts';
 import { runAtOnce, runQuery } from './query/run.ts';
 import type { QueryParts } from './query/search.ts';
 import type { GroupsEnd } from './query/sinks/groups.ts';
+import { ViewChecks } from './query/view-checks.ts';
 import { ConsistentReads, notYet } from './read/consistent-reads.ts';
 import { Lookups, type MissLookupPolicy, notCaughtUp, readingOf } from './read/lookup.ts';
 import { Scan } from './read/scan.ts';
@@ -107,6 +108,7 @@ export class Table implements Service {
   readonly recordsAuthors: boolean;
   readonly splitKeys: SplitKeys;
   readonly queryLog: QueryLog;
+  readonly viewChecks: ViewChecks;
   readonly readTimeoutMs: number;
   relations = new Relations();
   #views: ReadonlyMap<string, NamedView> = new Map();
@@ -161,6 +163,7 @@ export class Table implements Service {
     this.history = new History({ ...parts, reads, finder: keys, hasGzip: format.names.value === 'gzip' });
     this.recordsAuthors = parts.recordsAuthors ?? false;
     this.queryLog = new QueryLog({ ...parts, table: this.name, indexes, rowCount: () => this.rowCount });
+    this.viewChecks = new ViewChecks({ store, format, clock, logger: parts.logger });
     replica.onComplete = () => {
       keys?.begin();
       this.indexes?.begin();

@@ -15,6 +15,9 @@ import { Projection } from './projection.ts';
 import type { Query } from './query.ts';
 import type { FieldTypes } from './types/types.ts';
 
+/** This constant takes the place of each claim while a view's filter is checked. */
+const exampleClaim = '"$claim"';
+
 /** One entry of `views` in the configuration file. */
 export interface ViewSettings {
   readonly name: string;
@@ -32,6 +35,8 @@ export class NamedView {
   readonly hasClaims: boolean;
   /** The fields that the view's own filter names. */
   readonly tested: readonly string[];
+  /** Lists the tested fields that the filter compares with a claim. */
+  readonly claimed: readonly string[];
   /** Cuts a row to the fields that clients see. */
   readonly shown: Projection;
   readonly #declared = new WeakMap<DeclaredFields, DeclaredFields>();
@@ -41,7 +46,7 @@ export class NamedView {
     let hasClaims = false;
     const example = withClaims(settings.where, (_, operator) => {
       hasClaims = true;
-      return takesList(operator) ? '["?"]' : '"?"';
+      return takesList(operator) ? `[${exampleClaim}]` : exampleClaim;
     });
     const filter = Filter.parse(example).fixedFor('A view');
     if (filter.hasSearch) throw invalid('The filter of a view cannot have $search. Name a field, and use $contains.');
@@ -49,6 +54,7 @@ export class NamedView {
     this.name = settings.name;
     this.hasClaims = hasClaims;
     this.tested = filter.fields.map(({ path }) => path.name);
+    this.claimed = filter.fields.filter(({ json }) => hasClaims && json.includes(exampleClaim)).map(({ path }) => path.name);
     this.shown = new Projection(settings.fields, { isQueried: true });
   }
 

@@ -11,7 +11,8 @@ import type { View, ViewedQuery } from '../view.ts';
 import { rowOf } from './search.ts';
 
 /** docs/QUERIES.md states these. */
-const limits = { fields: 16, values: 1_000, keys: 10_000, bytes: 2 * 1024 * 1024, valueBytes: 256 * 1024 } as const;
+const limits = { values: 1_000, keys: 10_000, bytes: 2 * 1024 * 1024, valueBytes: 256 * 1024 } as const;
+export const fieldsPerSample = 16;
 /** A prime above all ids. Its multiples come to each id once, and are spread over the whole table from the start. */
 const idStep = 2_654_435_761;
 
@@ -21,7 +22,7 @@ const idStep = 2_654_435_761;
  */
 export function* hintsFor(
   table: Pick<Basics, 'store' | 'format' | 'shard' | 'clock'>,
-  query: ViewedQuery,
+  query: Pick<ViewedQuery, 'view' | 'texts'>,
   fields: readonly CheckedField[],
   deadline: Deadline | undefined,
 ): Generator<Promise<void>, Hint[]> {
@@ -35,7 +36,7 @@ export function* hintsFor(
   const pace = paced(clock);
   const turn = (): Promise<void>[] => (isLate() ? [] : [pace()].filter((waiting) => waiting !== undefined));
   const checks: FieldCheck[] = [];
-  for (const field of fields.slice(0, limits.fields)) {
+  for (const field of fields.slice(0, fieldsPerSample)) {
     checks.push(new FieldCheck(field));
     yield* turn();
   }

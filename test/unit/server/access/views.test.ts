@@ -10,6 +10,7 @@ import { CopiedTopic, type TopicOptions } from '../../../support/copy-rig.ts';
 import { ask } from '../../../support/http-client.ts';
 import { startReadyNode, type TestNode } from '../../../support/http-node.ts';
 import { bearer, TestIssuer } from '../../../support/issuer.ts';
+import { silentLogger } from '../../../support/kafka-log.ts';
 import { LiveStream } from '../../../support/live-stream.ts';
 import { until } from '../../../support/until.ts';
 
@@ -171,6 +172,31 @@ describe('a view', () => {
     expect(await keysOf({}, { company: 'b' })).to.deep.equal(['b1']);
     define({ where: '{"company":{"$prefix":{"$claim":"company"}}}' });
     expect((await query({}, { company: '' })).status).to.equal(403);
+  });
+
+  it('logs a claim of the wrong kind and misspelt fields once, and tells its client nothing', async () => {
+    const warnings: string[] = [];
+    const logger = { ...silentLogger, warn: (line: unknown) => /^view/.test(`${line}`) && warnings.push(`${line}`) };
+    const view = { where: '{"company":{"$claim":"company"},"delted":{"$ne":true}}', fields: ['id', 'statsu'] };
+    await start({ a1: { id: 1, company: 7, status: 'open', deleted: false } }, view, { table: { logger } });
+    const { json } = await query({}, { company: '7' });
+    expect(json).to.deep.include({ entries: [] }).and.not.have.property('hints');
+    await until(() => warnings.length >= 3);
+    await query({}, { company: '7' });
+    expect(warnings).to.have.length(3);
+    for (const part of [/"company" holds numbers.* the type number/, /Did you mean "status"/, /Did you mean "deleted"/])
+      expect(warnings.join('\n')).to.match(part);
+  });
+
+  it('matches a number with its text in a claim if the field has the type number', async () => {
+    const rows = { a1: { company: 7 }, a2: { company: '7' }, b1: { company: 70 } };
+    await start(rows, {}, { types: { company: 'number' }, table: { indexes: [['company']] } });
+    for (const company of ['7', 7]) expect(await keysOf({}, { company })).to.deep.equal(['a1', 'a2']);
+    expect((await send('GET', '/rpc?table=mine&key=a1', undefined, { company: '7' })).status).to.equal(200);
+    const stream = await follow({ all: { where: { id: null } } }, '7');
+    await stream.until('all');
+    await write({ b1: { company: 7 } });
+    await stream.until('all', ({ entries }) => entries.length === 3);
   });
 
   it('refuses queries that name hidden fields, and requests that it cannot honour', async () => {

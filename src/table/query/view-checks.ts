@@ -1,0 +1,48 @@
+import type { BoundView, NamedView } from '../../formats/query/named-view.ts';
+import type { Basics } from '../parts.ts';
+import { inSteps } from '../steps.ts';
+import { View } from '../view.ts';
+import { fieldsPerSample, hintsFor, needing } from './hints.ts';
+
+type Parts = Pick<Basics, 'store' | 'format' | 'clock' | 'logger'>;
+
+/** docs/VIEWS.md states this. */
+const checkEveryMs = 60_000;
+const allRows = { view: View.all, texts: {} };
+const claimAdvice = ' If a claim has a number as text, give the field the type number in the table\'s setting "types".';
+
+/** Logs the mistakes in a table's named views. Their clients get no hints, because a sample has the rows of others. */
+export class ViewChecks {
+  readonly #parts: Parts;
+  readonly #states = new WeakMap<NamedView, { nextMs: number; readonly logged: Set<string> }>();
+
+  constructor(parts: Parts) {
+    this.#parts = parts;
+  }
+
+  /** Compares the view with a sample of the table in the background, unless that was done within the last minute. */
+  consider(view: BoundView): void {
+    const { clock, logger } = this.#parts;
+    const nowMs = clock.monotonicMs();
+    const { nextMs = nowMs, logged = new Set<string>() } = this.#states.get(view.definition) ?? {};
+    if (nowMs < nextMs) return;
+    this.#states.set(view.definition, { nextMs: nowMs + checkEveryMs, logged });
+    this.#check(view, logged).catch((err: unknown) => logger.error({ err }, 'the check of a view failed'));
+  }
+
+  async #check({ definition, filter }: BoundView, logged: Set<string>): Promise<void> {
+    // A condition such as $ne holds for a missing field, so a misspelt name would hide no row.
+    const fields = [...filter.fields, ...[...definition.shown.names, ...definition.tested].map(needing)];
+    for (let at = 0; at < fields.length; at += fieldsPerSample) {
+      const hints = await inSteps(hintsFor(this.#parts, allRows, fields.slice(at, at + fieldsPerSample), undefined));
+      for (const { code, field, message } of hints) {
+        const mistake = `${code} ${field}`;
+        if (code === 'conditions_joined' || logged.has(mistake)) continue;
+        logged.add(mistake);
+        const isClaimed = definition.claimed.includes(field);
+        const text = isClaimed ? message.replace(/(?<=numbers.*) Leave the quotes out\.$/, claimAdvice) : message;
+        this.#parts.logger.warn(`view "${definition.name}" may show other rows or fields than you meant. ${text}`);
+      }
+    }
+  }
+}
