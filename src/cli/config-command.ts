@@ -1,3 +1,4 @@
+import { NamedView } from '../formats/query/named-view.ts';
 import { mayHaveSecret } from '../runtime/options/as-typed.ts';
 import { fileNameOf } from '../runtime/options/file-options.ts';
 import type { Option } from '../runtime/options/option-types.ts';
@@ -55,32 +56,50 @@ export const configCommand = command({
         return { name, value: mayHaveSecret(text) ? hidden : text, source };
       });
     };
+    const views = config.tables.flatMap((table) => (table.views ?? []).map((view) => ({ table, view: new NamedView(view) })));
     const report = {
       options: nodeRows.filter(isShown),
       tables: config.tables.map((table) => ({
         name: table.name,
         settings: rowsOf(table).filter((row) => row.name === 'topic' || isShown(row)),
       })),
+      views: views.map(({ table, view: { settings, claimed } }) => {
+        const { name, fields, relations } = settings;
+        return { name, table: table.name, fields, relations, claimed };
+      }),
       issuers: (config.issuers ?? []).map(({ name, url, audience, keysFile = 'discovery' }) => {
         const shown = (text: string): string => (mayHaveSecret(text) ? hidden : text);
         return { name, url: shown(url), audience: shown(audience), keys: shown(keysFile) };
       }),
       unused: unusedIn(file),
+      warnings: views.flatMap(({ table, view }) => indexWarning(table, view) ?? []),
     };
     if (flags.json) return output.json(report);
     const cells = ({ name, value, source }: Row): string[] => [name, value, source];
     const tableRows = report.tables.flatMap(({ name, settings }) => settings.map((row) => [name, ...cells(row)]));
     const issuerRows = report.issuers.map(({ name, url, audience, keys }) => [name, url, audience, keys]);
+    const viewRows = report.views.map(({ name, table, claimed, fields, relations }) => [name, table, ...[claimed, fields, relations].map((list) => list.join() || 'none')]);
     const parts = [
       ...(report.options.length > 0 ? [textTable(['OPTION', 'VALUE', 'FROM'], report.options.map(cells))] : []),
       textTable(['TABLE', 'SETTING', 'VALUE', 'FROM'], tableRows),
+      ...(viewRows.length > 0 ? [textTable(['VIEW', 'TABLE', 'CLAIMS TEST', 'FIELDS', 'RELATIONS'], viewRows)] : []),
       ...(issuerRows.length > 0 ? [textTable(['ISSUER', 'URL', 'AUDIENCE', 'KEYS'], issuerRows)] : []),
       ...report.unused.map(({ source, reason }) => `${source} is not used: ${reason}.`),
+      ...report.warnings,
       `The options are valid. Requests that name no table go to "${config.tables[0].name}".`,
     ];
     await output.line(parts.join('\n\n'));
   },
 });
+
+/** Returns a warning if no index leads to the rows that a claim selects. Other fields of the view's filter may come first in the index. */
+function indexWarning({ name, indexes }: TableSettings, view: NamedView): string | undefined {
+  const { claimed, tested } = view;
+  const leadsToClaim = (fields: readonly string[]): boolean =>
+    claimed.includes(fields.find((field) => claimed.includes(field) || !tested.includes(field))!);
+  if (claimed.length === 0 || indexes.some(leadsToClaim)) return undefined;
+  return `Queries of view "${view.name}" may read all rows of table "${name}". Give the table an index that begins with "${claimed[0]}".`;
+}
 
 /** A source in a file ends in the option's name, which the row has already. */
 function sourceText(source: string | undefined): string {

@@ -25,9 +25,9 @@ export const throughIndexes: AccessPath = (search) => {
 };
 
 /** A named view looks at no row. It prefers an index that leads to the client's own rows, then more fixed fields, and then the order of the sort. */
-function costsByRule({ hasClaims, tested }: NamedView): (choices: readonly Stretches[]) => number[] {
+function costsByRule({ claimed }: NamedView): (choices: readonly Stretches[]) => number[] {
   const meritOf = ({ index, fixed }: Stretch): number =>
-    2 * fixed + (hasClaims && index.fields.slice(0, fixed || 1).some((name) => tested.includes(name)) ? 100 : 0);
+    2 * fixed + (index.fields.slice(0, fixed || 1).some((name) => claimed.includes(name)) ? 100 : 0);
   return (choices) =>
     choices.map((each) => -each.reduce((least, one) => Math.min(least, meritOf(one)), 1_000) - Number(isSorted(each)));
 }

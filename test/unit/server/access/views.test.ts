@@ -264,6 +264,9 @@ describe('a view', () => {
     expect((await query({ where: { status: 'open' }, sort: ['id'] })).json.index).to.equal('company,id');
     expect(await keysOf({ where: { at: { $gt: { $now: '-1h' } } } })).to.deep.equal(['a3']);
     expect(await keysOf({ where: { at: { $gt: { $now: '-1m' } } } })).to.deep.equal([]);
+    define({ where: '{"status":"open","company":{"$claim":"company"}}' });
+    expect((await query({ where: { id: { $gt: 0 } }, sort: ['id'] })).json.index).to.equal('company,id');
+    expect((await query({ where: { id: 1 } })).json.index).to.equal('company,id');
   });
 
   it('cuts pages and batches by the shown bytes', async () => {
