@@ -72,7 +72,7 @@ export class Rights {
   /** Throws `parameter_invalid` for a named view. */
   checkIsTable(): void {
     if (this.named === undefined) return;
-    const detail = `"${this.name}" is a view, which serves only look-ups, queries and live results over HTTP. Use a query, or a table.`;
+    const detail = `"${this.name}" is a view, which serves only queries, and over HTTP also look-ups and live results. Use a query, or a table.`;
     throw new BitacoraError('parameter_invalid', detail);
   }
 

@@ -2,6 +2,7 @@ import { mkdtempSync, renameSync, rmSync, writeFileSync } from 'node:fs';
 import { tmpdir } from 'node:os';
 import { join } from 'node:path';
 import { expect } from 'chai';
+import { connect } from '../../src/client/client.ts';
 import { InProcessNode } from '../support/in-process-node.ts';
 import { sharedKafka } from '../support/kafka/kafka.ts';
 import { createTopic, freshTopicName, produceRaw } from '../support/kafka/topics.ts';
@@ -44,6 +45,18 @@ describe('the views of a node', function () {
     await shows('"value":{"id":0,"name":"Ada"}');
     const stream = await LiveStream.open(Number(new URL(node.url).port), { all: { table: 'people' } });
     expect((await stream.until('all')).entries[0]!.value).to.deep.equal({ id: 0, name: 'Ada' });
+    const client = await connect({ nodes: [`127.0.0.1:${node.avroPort}`], table: 'people' });
+    try {
+      const rows: unknown[] = [];
+      for await (const { value } of client.query({ where: { name: 'Ada' } })) rows.push(value);
+      for await (const group of client.groups({ by: ['name'], values: { n: { $count: {} } } })) rows.push(group);
+      expect(rows).to.deep.equal([{ id: 0, name: 'Ada' }, { name: 'Ada', n: 1 }]);
+      expect(await client.count({ where: { id: 0 } })).to.equal(1);
+      expect(await client.count({ where: { pay: 5 } }).catch(String)).to.include('has no field');
+      expect(await client.get('k').catch(String)).to.include('is a view');
+    } finally {
+      await client.close();
+    }
     configure(topics[1]!, ['id']);
     await shows('"value":{"id":1}');
     await until(() => stream.hasEnded);

@@ -331,7 +331,7 @@ export class Connection {
         throw new BitacoraError('shutting_down', 'The node is shutting down; send the call to another one.');
       }
       const table = tables.named(parameters.table, handler.needs);
-      table.checkHasBytes();
+      table.checkHasBytes(handler.takesViews);
       topic = namedTopic(table);
       const pendingOf = (result: unknown) => (result instanceof StartedCall ? result.response : result);
       value = tracedCall(`avro ${name}`, () => handler.run(parameters, table), pendingOf);

@@ -64,6 +64,7 @@ export function databaseMessages(clock: Clock, responseBytesMax: number): Served
     needs: 'read',
     isCostly: true,
     keepsPage: true,
+    takesViews: true,
     run: (parameters: QueryParameters, table) =>
       inSession(parameters, table, (consistency) => queryPage(parameters, table, consistency)),
   };
@@ -154,6 +155,7 @@ export function databaseMessages(clock: Clock, responseBytesMax: number): Served
         needs: 'read',
         isCostly: true,
         keepsPage: true,
+        takesViews: true,
         run: (parameters: CountParameters, table) =>
           inSession(parameters, table, (consistency) => counted(parameters, table, consistency)),
       },
@@ -161,6 +163,7 @@ export function databaseMessages(clock: Clock, responseBytesMax: number): Served
         needs: 'read',
         isCostly: true,
         keepsPage: true,
+        takesViews: true,
         run: (parameters: GroupParameters, table) =>
           inSession(parameters, table, (consistency) => groupPage(parameters, table, consistency)),
       },

@@ -23,6 +23,8 @@ export interface Handler {
   readonly mayWait?: boolean;
   /** The call keeps a page of entries, or a mark for each key, which counts as memory of its request. */
   readonly keepsPage?: boolean;
+  /** The response has values only as JSON, so a named view can give it. */
+  readonly takesViews?: boolean;
   /**
    * Takes the parameters, and the table that they name, as the client may use it. Returns the response or a promise of it. Throws or
    * rejects with an error.

@@ -61,7 +61,7 @@ export async function counted(
   table: TableApi,
   consistency: Consistency,
 ): Promise<CountedData> {
-  const result = await table.queries.result(parseQuery({ where, prefix, count: true }), consistency);
+  const result = await table.queries.page(parseQuery({ where, prefix, count: true }), consistency, pageOptions);
   return Object.assign(factsOf(result, table), { count: result.count! });
 }
 

@@ -102,9 +102,9 @@ export class TableApi {
     return new PeerApi(this.#rights);
   }
 
-  /** Doors that serve keys and values as they are stored call this first. Throws `parameter_invalid`. */
-  checkHasBytes(): void {
-    this.#rights.checkIsTable();
+  /** Doors that serve keys as they are stored call this first. Throws `parameter_invalid`, also for a named view unless `takesViews`. */
+  checkHasBytes(takesViews = false): void {
+    if (!takesViews) this.#rights.checkIsTable();
     this.#rights.table.kind.refuse?.('bytes', this.name);
   }
 

@@ -153,7 +153,16 @@ export function closedDoors(table: string, key: string): Probe[] {
     http('POST', '/rpc/batch', { query: { table }, body: { writes: [{ key, value: {} }] } }),
     http('GET', '/queries/slow'),
     rejected('Avro get', async (doors) => (await doors.avro(table)).get(key)),
-    rejected('Avro query', async (doors) => collected((await doors.avro(table)).query({}))),
+    rejected('Avro scan', async (doors) => collected((await doors.avro(table)).scan())),
+    rejected('Avro count of a hidden field', async (doors) => (await doors.avro(table)).count({ where: { note: 1 } })),
+    {
+      name: 'Avro query, count and groups, which only a table of records refuses',
+      async send(doors) {
+        const client = await doors.avro(table);
+        const calls = [collected(client.query()), client.count(), collected(client.groups({ by: ['status'] }))];
+        return Promise.all(calls.map((call) => call.catch((error: Error) => error.message)));
+      },
+    },
     rejected('Redis HGETALL', ({ redis }) => redis.hgetall(key)),
   ];
 }
