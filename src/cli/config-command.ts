@@ -56,7 +56,9 @@ export const configCommand = command({
         return { name, value: mayHaveSecret(text) ? hidden : text, source };
       });
     };
-    const views = config.tables.flatMap((table) => (table.views ?? []).map((view) => ({ table, view: new NamedView(view) })));
+    const views = config.tables.flatMap((table) =>
+      (table.views ?? []).map((view) => ({ table, view: new NamedView(view) })),
+    );
     const report = {
       options: nodeRows.filter(isShown),
       tables: config.tables.map((table) => ({
@@ -78,7 +80,11 @@ export const configCommand = command({
     const cells = ({ name, value, source }: Row): string[] => [name, value, source];
     const tableRows = report.tables.flatMap(({ name, settings }) => settings.map((row) => [name, ...cells(row)]));
     const issuerRows = report.issuers.map(({ name, url, audience, keys }) => [name, url, audience, keys]);
-    const viewRows = report.views.map(({ name, table, claimed, fields, relations }) => [name, table, ...[claimed, fields, relations].map((list) => list.join() || 'none')]);
+    const viewRows = report.views.map(({ name, table, claimed, fields, relations }) => [
+      name,
+      table,
+      ...[claimed, fields, relations].map((list) => list.join() || 'none'),
+    ]);
     const parts = [
       ...(report.options.length > 0 ? [textTable(['OPTION', 'VALUE', 'FROM'], report.options.map(cells))] : []),
       textTable(['TABLE', 'SETTING', 'VALUE', 'FROM'], tableRows),

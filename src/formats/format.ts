@@ -162,7 +162,7 @@ export interface TableFormat {
   readonly keyValues?: KeyValues | undefined;
   /** Whether the JSON follows from the stored bytes alone, whatever this node's options and the registry say. */
   readonly isPlain: boolean;
-  /** Values are the shown fields of a view's rows. */
+  /** This member is set if the values are the shown fields of a named view. */
   readonly isOfView?: true;
   /** Each record is a row, and is stored as records/record-row.ts says. */
   readonly hasRecords?: boolean;

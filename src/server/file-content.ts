@@ -15,7 +15,7 @@ export interface FileTable {
   readonly places: Partial<Record<keyof TableSettings, string>>;
 }
 
-/** An entry of `views`. */
+/** Holds an entry of `views`, with the name of its table and its place in the file. */
 export interface FileView {
   readonly table: string;
   readonly place: string;

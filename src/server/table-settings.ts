@@ -118,7 +118,7 @@ export function formatOf(formats: ReadonlyMap<string, FormatName>, table: string
 export type TableSettings = {
   /** What clients and the access file call it. */
   readonly name: string;
-  /** The entries of `views` in CONFIG_FILE that name this table. It is absent if there are none. */
+  /** Lists the entries of `views` in CONFIG_FILE that name this table. It is absent if there are none. */
   readonly views?: readonly ViewSettings[] | undefined;
 } & { readonly [Name in keyof typeof tableOptions]: ReturnType<(typeof tableOptions)[Name]['read']> };
 

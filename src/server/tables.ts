@@ -64,7 +64,7 @@ export class Tables implements ClientTables {
   #beside: readonly Table[] = [];
   #byName: ReadonlyMap<string, Table> = new Map();
   #byTopic: ReadonlyMap<string, Table> = new Map();
-  /** The table of each view, by the name of the view. */
+  /** Maps the name of each view to its table. */
   #byView: ReadonlyMap<string, Table> = new Map();
 
   constructor(tables: readonly Table[], changes = unchanging) {
@@ -98,7 +98,7 @@ export class Tables implements ClientTables {
     return [...this.all, ...this.#beside].filter((table) => !this.changes.isLate(table) || table.isReadyHere);
   }
 
-  /** The names of the views. `named` takes them, and `find` does not. */
+  /** Lists the names of the views. `named` accepts these names, but `find` knows only tables. */
   get views(): string[] {
     return [...this.#byView.keys()];
   }

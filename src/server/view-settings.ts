@@ -76,7 +76,7 @@ export function withViews(tables: TableList, views: readonly FileView[], isShard
 
 /** Returns or throws the reason why the table cannot have the view. Returns undefined if it can. */
 function problemOf(settings: ViewSettings, tableName: string, tables: TableList): string | undefined {
-  // A right names a table, a view or a topic of the embedded broker.
+  // Tables, views and the embedded broker's topics share the names in the access file, so a right to the view would also open its rival.
   const rival = tables.find(({ name, topic }) => settings.name === name || settings.name === topic);
   if (rival !== undefined) return `Table "${rival.name}" or its topic has that name. Rename the view.`;
   const table = tables.find(({ name }) => name === tableName);

@@ -34,7 +34,7 @@ export interface QueryPage extends Omit<QueryResult, 'entries' | 'after' | 'hori
   readonly hints: readonly Hint[];
   /** Only with `include`. */
   readonly included?: IncludedTables | undefined;
-  /** A named view reports its matches as `examined`. This is the true number, for metrics and the log. */
+  /** A named view reports its matches as `examined`. Metrics and the log use this member, which counts the rows that were really examined. */
   readonly walked?: number;
 }
 

@@ -25,7 +25,7 @@ export type RightsSummary = { readonly name: string } & Partial<Record<Right, re
 const everyKey = Buffer.alloc(0);
 /** An entry of the access file never changes, so its views are made once for each table. */
 const views = new WeakMap<Table, WeakMap<Entry, Partial<Record<Right, View>>>>();
-/** The claims of an entry are put into a named view once. Clients without an entry have `everyKey` in its place. */
+/** Caches each named view with the claims of an entry. For clients without an entry, `everyKey` is the key of the inner map. */
 const boundViews = new WeakMap<NamedView, WeakMap<object, View | BitacoraError | undefined>>();
 
 /** What one client may do with one table, for one request: it logs one refusal, however many keys it refuses. */
@@ -33,7 +33,7 @@ export class Rights {
   readonly table: Table;
   /** undefined: there is no access file, so the client has all rights. */
   readonly client: Client | undefined;
-  /** With a named view, the rights are those to its name, and only `readable` leads to rows. */
+  /** If this is set, the client needs rights to the view's name, and callers get rows only through `readable`. */
   readonly named: NamedView | undefined;
   #entry: Entry | undefined;
   #hasRefused: boolean;
@@ -58,12 +58,12 @@ export class Rights {
     return this;
   }
 
-  /** The name of the table or the view, as the access file has it. */
+  /** Returns the name of the table or the view, as the access file has it. */
   get name(): string {
     return this.named?.name ?? this.table.name;
   }
 
-  /** The rows that exist for a request with this right. It refuses a named view, and so does every request that was not made for one. */
+  /** Returns the rows that exist for a request with this right. It throws for a named view, so requests refuse views unless they use `readable`. */
   view(right: Right): View {
     this.checkIsTable();
     return viewOf(this.table, this.#entry, right);
@@ -76,17 +76,17 @@ export class Rights {
     throw new BitacoraError('parameter_invalid', detail);
   }
 
-  /** The rows that the client may read, for callers that apply `View.named`. Throws `access_denied` if it may not read the named view. */
+  /** Returns the rows that the client may read. The caller must apply `View.named`. Throws `access_denied` if it may not read the named view. */
   get readable(): View {
     if (this.named === undefined) return this.view('read');
     const view = boundViewOf(this.table, this.named, this.#entry);
     if (view instanceof View) return view;
-    // This logs the refusal.
+    // `refusal` also writes the audit log, so it is called even if the claims have their own error.
     const refusal = this.client && this.refusal('read');
     throw view ?? refusal;
   }
 
-  /** Whether the client may read any row. Logs nothing. */
+  /** Returns whether the client may read any row. It logs no refusal. */
   get mayRead(): boolean {
     if (this.named === undefined) return !this.view('read').isEmpty;
     return boundViewOf(this.table, this.named, this.#entry) instanceof View;

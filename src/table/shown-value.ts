@@ -2,7 +2,7 @@ import { asItIs, type Format, type TableFormat } from '../formats/format.ts';
 import { utf8Of } from '../formats/query/documents.ts';
 import type { StoredValue } from '../store/store.ts';
 
-/** Takes the place of a stored value in all that a named view returns, so that no door holds a hidden byte. */
+/** Replaces the stored value in every result of a named view, so that no door gets a hidden field. */
 export class ShownValue implements StoredValue {
   readonly partition: number;
   readonly offset: number;

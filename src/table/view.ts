@@ -8,7 +8,7 @@ import type { StoredValue } from '../store/store.ts';
 /** A query, and the rows that exist for it. Only `View.ask` makes one, so no query reaches a table without a view. */
 export interface ViewedQuery extends Query {
   readonly view: View;
-  /** In a named view, these paths lead into a shown field. Indexes and columns have them of whole rows, and so must not serve them. */
+  /** Lists the query's paths that lead into a shown field of a named view. Indexes and columns are made from whole rows, and must not serve these paths. */
   readonly inner: readonly Path[];
 }
 
@@ -27,7 +27,7 @@ export class View {
   /** In a table of records, the record's own key begins with one of these. */
   readonly recordKeys: Prefixes | undefined;
   readonly hasAllKeys: boolean;
-  /** It is set for a view of the configuration file. Only `ask` applies it: the other members of this class go by keys alone. */
+  /** This member is set for a view of the configuration file. Only `ask` applies it; the other methods judge rows by their keys alone. */
   readonly named: BoundView | undefined;
   /** With SHARD, another node may ask for the rows of some partitions only. */
   readonly #partitions: readonly number[] | undefined;
@@ -104,8 +104,8 @@ export class View {
   }
 
   /**
-   * Puts the query into this view, narrowed to the query's own `prefix`. Throws as `BoundView.narrow` does. It names each member, because
-   * a spread is slow.
+   * Puts the query into this view, narrowed to the query's own `prefix`. Throws `parameter_invalid` if the query names a field that
+   * a named view hides. The result lists each member, because a spread is slow.
    */
   ask(query: Query): ViewedQuery {
     const { texts, grouping, order, limit, after, isCount, index } = query;

@@ -50,7 +50,10 @@ describe('the views of a node', function () {
       const rows: unknown[] = [];
       for await (const { value } of client.query({ where: { name: 'Ada' } })) rows.push(value);
       for await (const group of client.groups({ by: ['name'], values: { n: { $count: {} } } })) rows.push(group);
-      expect(rows).to.deep.equal([{ id: 0, name: 'Ada' }, { name: 'Ada', n: 1 }]);
+      expect(rows).to.deep.equal([
+        { id: 0, name: 'Ada' },
+        { name: 'Ada', n: 1 },
+      ]);
       expect(await client.count({ where: { id: 0 } })).to.equal(1);
       expect(await client.count({ where: { pay: 5 } }).catch(String)).to.include('has no field');
       expect(await client.get('k').catch(String)).to.include('is a view');

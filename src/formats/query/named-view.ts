@@ -18,22 +18,22 @@ import type { FieldTypes } from './types/types.ts';
 /** This constant takes the place of each claim while a view's filter is checked. */
 const exampleClaim = '"$claim"';
 
-/** One entry of `views` in the configuration file. */
+/** Holds one entry of `views` in the configuration file. */
 export interface ViewSettings {
   readonly name: string;
-  /** The JSON of a filter, in which `{"$claim":NAME}` may stand for a constant. */
+  /** Holds the JSON of a filter, in which `{"$claim":NAME}` may stand for a constant. */
   readonly where: string;
   readonly fields: readonly string[];
   /** Lists the relations that clients may include, such as `lines` and `lines.product`. */
   readonly relations: readonly string[];
 }
 
-/** A view of the configuration file, before the claims of a client are put into it. See docs/adr/0046-views.md. */
+/** Defines a view of the configuration file. `bind` puts a client's claims into its filter. See docs/adr/0046-views.md. */
 export class NamedView {
   readonly settings: ViewSettings;
   readonly name: string;
   readonly hasClaims: boolean;
-  /** The fields that the view's own filter names. */
+  /** Lists the fields that the view's own filter names. */
   readonly tested: readonly string[];
   /** Lists the tested fields that the filter compares with a claim. */
   readonly claimed: readonly string[];
@@ -54,7 +54,9 @@ export class NamedView {
     this.name = settings.name;
     this.hasClaims = hasClaims;
     this.tested = filter.fields.map(({ path }) => path.name);
-    this.claimed = filter.fields.filter(({ json }) => hasClaims && json.includes(exampleClaim)).map(({ path }) => path.name);
+    this.claimed = filter.fields
+      .filter(({ json }) => hasClaims && json.includes(exampleClaim))
+      .map(({ path }) => path.name);
     this.shown = new Projection(settings.fields, { isQueried: true });
   }
 
@@ -67,7 +69,7 @@ export class NamedView {
         const claim = claimOf(claims, name);
         const items = takesList(operator) && Array.isArray(claim) ? claim : [claim];
         const isText = operator === '$prefix' || operator === '$contains';
-        // Every text begins with an empty one.
+        // An empty text would match every row.
         if (isText ? typeof claim === 'string' && folded(claim) !== '' : items.every(isClaimValue))
           return JSON.stringify(takesList(operator) ? items : claim);
         const kind = isText ? 'a text that is not empty' : 'a text, a number or a boolean';
@@ -76,7 +78,7 @@ export class NamedView {
     );
     if (where instanceof BitacoraError) return where;
     const filter = orError(() => Filter.parse(where).typed(types));
-    // The error of the filter may name hidden fields.
+    // The client must not get the filter's own error, which may name hidden fields.
     if (filter instanceof BitacoraError) return refusal('whose claims are valid text, within the limits of a filter');
     return new BoundView(this, filter);
   }
@@ -115,11 +117,11 @@ export class NamedView {
   }
 }
 
-/** A view with the claims of one client in its filter. */
+/** Applies a view for one client, whose claims are in its filter. */
 export class BoundView {
   readonly definition: NamedView;
   readonly filter: Filter;
-  /** It is equal only for views that show the same of a table under the same name. */
+  /** Two bound views have the same id only if their names, settings and filters are equal. */
   readonly id: string;
 
   constructor(definition: NamedView, filter: Filter) {
@@ -167,8 +169,13 @@ export class BoundView {
   }
 
   /**
+<<<<<<< HEAD
    * Returns the document in which a query's `inner` paths may search. In the whole row, the path `address.zip` would also find a hidden
    * member with that very name. The result may lack the fields that the view's own filter tests.
+=======
+   * Returns a document in which a query's `inner` paths cannot find a hidden member. If the view shows `address`, the path `address.zip`
+   * would also find a top-level member that is named "address.zip", so a row that may have one is cut first.
+>>>>>>> 03ab5797 (Rewrite the comments on views as whole sentences)
    */
   withoutDotted(document: Document, inner: readonly Path[]): Document {
     const bytes = document.bytes.subarray(document.start, document.end);
@@ -178,7 +185,7 @@ export class BoundView {
   }
 }
 
-/** The document must be valid. */
+/** Returns a document that has only these fields. The given document must be valid JSON. */
 export function cutDocument({ bytes, start, end, isTyped, types }: Document, fields: Projection): Document {
   return { ...documentOf(fields.of(bytes.toString('utf8', start, end), isTyped), isTyped), types };
 }

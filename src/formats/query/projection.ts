@@ -14,7 +14,7 @@ export class Projection {
   readonly #kept = new Map<string, boolean>();
   readonly #isQueried: boolean;
   readonly #within: Projection | undefined;
-  /** Has the names by their length, if none of them is a path. */
+  /** Groups the names by their length. It is undefined if a name has a dot. */
   readonly #byLength: string[][] | undefined;
 
   /**
@@ -37,7 +37,7 @@ export class Projection {
     for (const name of names) this.#byLength[name.length] = [...(this.#byLength[name.length] ?? []), name];
   }
 
-  /** `whole` must be valid JSON. The result is an object with the members in their order. `isTyped`: as in `Document`. */
+  /** Returns an object with the kept members in their order. `whole` must be valid JSON. `Document` describes `isTyped`. */
   of(whole: string, isTyped = false): string {
     const result = this.#project(this.#within?.of(whole, isTyped) ?? whole, isTyped);
     // In V8, a slice keeps its whole text in memory, so a page of small results would hold all of its large rows.

@@ -250,7 +250,7 @@ async function showTables({ tables, mode }: ApiContext, response: ServerResponse
   sendJson(response, `{${head}"tables":[${described}]}`);
 }
 
-/** Describes a view like a read-only table, with nothing that other rows or hidden fields decide. */
+/** Describes a view like a read-only table. No member depends on other rows or on hidden fields. */
 async function viewJson(own: TableApi, table: Table): Promise<string> {
   const { view, format, queries } = own;
   const { state, ready } = table.status();

@@ -140,7 +140,7 @@ export class TableKeeper implements Service {
       if (user === name) continue;
       throw new FatalError(`table "${user}" still serves topic "${topic}": give it to table "${name}" after that swap`);
     }
-    // A removed table stays open while relations read it, and a right to the view would be one to that table.
+    // A removed table stays open while relations read it. Rights go by name, so a view of that name would give its clients the whole table.
     const taken = list.flatMap(({ views = [] }) => views).find(({ name }) => this.#slots.has(name))?.name;
     if (taken !== undefined)
       throw new FatalError(`table "${taken}" is still open: remove it first, and add the view when it has closed`);
@@ -204,7 +204,7 @@ export class TableKeeper implements Service {
   #publish(): void {
     for (const { name, serving } of this.#slots.values()) {
       serving.table.relations = this.#changeover.relationsOf(name);
-      // A changed view may take rights away, so it waits for no swap.
+      // A changed view may take rights away, so it applies at once, even during a swap.
       const views = this.#list.find((each) => each.name === name)?.views ?? [];
       serving.table.views = new Map(views.map((view) => [view.name, new NamedView(view)]));
     }

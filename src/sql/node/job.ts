@@ -32,7 +32,7 @@ export interface RunOptions {
 /** Tells how current a table was when a statement read it. */
 export interface ReadTable {
   readonly name: string;
-  /** It is set for a view, whose positions are those of this table. */
+  /** For a view, this names the table to which the positions belong. */
   readonly tableName?: string;
   readonly topic: string;
   /** Holds the position of each partition. */

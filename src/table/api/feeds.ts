@@ -23,7 +23,7 @@ export interface FeedFacts {
   readonly types: TypeList;
   /** Has the fields of the latest schema if the table is empty. */
   readonly expectedFields: DeclaredFields | undefined;
-  /** Lists the members of a named view's rows. Each has a column, in this order, whichever rows there are. */
+  /** Lists the members of a named view's rows. SQL makes a column for each, in this order, even if no row has the member. */
   readonly members?: readonly string[] | undefined;
   /** See `RecordWindow.completeSince`. */
   readonly completeSince: string | undefined;
@@ -104,7 +104,7 @@ export class FeedApi extends ApiGroup {
     };
   }
 
-  /** Clients with equal rights share a copy, whatever their claims are. */
+  /** Returns the client's view. It refuses a view with claims, because clients with equal rights share one copy of the rows. */
   #view(): View {
     if (!this.rights.named?.hasClaims) return this.rights.readable;
     const detail = `The view "${this.rights.name}" depends on the claims of a token, so SQL cannot read it. Use a query, or a view without claims.`;

@@ -132,7 +132,7 @@ export class QueryApi extends ApiGroup {
   /** Puts the query into the client's view, and counts its relative constants from now. */
   #viewed(query: Query): ViewedQuery {
     const view = this.rights.readable;
-    // The error for a field that is not kept would list hidden ones.
+    // A named view skips this check, whose error lists all kept fields. `ask` refuses the fields that the view lacks.
     if (view.named === undefined) this.table.kind.checkQuery?.(query);
     return view.ask(queryAt(typedQuery(query, this.table.format.value.types), this.table.clock.nowMs()));
   }

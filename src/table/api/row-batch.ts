@@ -73,7 +73,7 @@ export class BatchWriter {
     return { ...this.#lists, bytes: this.#bytes.subarray(0, this.#end) };
   }
 
-  /** Returns whether it has added the row, which a named view may hide, or else the bytes whose schema is missing. */
+  /** Adds the row and returns true. Returns false if a named view hides the row, or the bytes whose schema has to be fetched first. */
   add(id: number, row: StoredRow, contentType: string | undefined): Lacking | boolean {
     const { key: keys, value: values, names } = this.#format;
     const { keyText, valueStart: start, valueEnd: end } = row;

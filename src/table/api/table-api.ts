@@ -44,9 +44,9 @@ export type TableFacts = Pick<
  */
 export class TableApi {
   readonly name: string;
-  /** It differs from `name` only for a view. */
+  /** Names the table that has the rows. It differs from `name` only for a view. */
   readonly tableName: string;
-  /** It is set if `name` is that of a view. Doors then get only the shown fields of its rows, as JSON. */
+  /** This member is set if `name` names a view. Doors then get only the shown fields of its rows, as JSON. */
   readonly view: NamedView | undefined;
   readonly topic: string;
   readonly format: TableFormat;

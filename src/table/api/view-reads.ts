@@ -14,10 +14,13 @@ import { errorAsAnswer, inSlices } from '../slices.ts';
 import { atOnce, inSteps, type Steps } from '../steps.ts';
 import { type EachFound, type FoundIncluding, including, ReadApi } from './reads.ts';
 
-/** A batch copies this many stored bytes at one moment. */
+/** A batch copies up to this many stored bytes at a time. Rows that are copied together are of one moment. */
 const copiedBytesMax = 4 * 1024 * 1024;
 
-/** Reads keys through a named view. It never asks peers and waits for the whole topic, because only a missing row would need either. */
+/**
+ * Reads keys through a named view. A table asks peers, or answers 503 while it loads, only for a missing key. That would tell a missing row
+ * from a hidden one, so a view never asks peers, and answers nothing until the node has read the whole topic.
+ */
 export class ViewReadApi extends ReadApi {
   override get(text: Buffer, consistency: Consistency): FoundIncluding | Promise<FoundIncluding> {
     return (consistency.level === 'local' ? this.recall(text) : undefined) ?? this.#find(text, undefined, consistency);
@@ -88,7 +91,7 @@ export class ViewReadApi extends ReadApi {
     return inSlices(keys, async (key) => {
       checkKey(bytesOf(key));
       const found = await errorAsAnswer(() => rowsOf(key));
-      // With several spellings, a text is only encoded if no row has it. A fault in that step would tell that the table lacks the row.
+      // A key with several spellings is encoded only if no row has it. An error from encoding would reveal that, so it counts as a missing row.
       const { haveSpellings, isWhole } = table.keys.finder ?? {};
       const isUnspelled = hasCode(found, 'parameter_invalid') || (isWhole && hasCode(found, 'schema_unavailable'));
       if (haveSpellings && isUnspelled) return undefined;
@@ -124,7 +127,7 @@ export class ViewReadApi extends ReadApi {
     return { ...more, key, reading: { ...reading, found } };
   }
 
-  /** The result follows from the client's text alone, since a hidden row may have another spelling or partition. */
+  /** Returns the reading of a missing key. It uses only the client's text, because a hidden row may have another spelling or partition. */
   #missing(key: Key): FoundIncluding {
     const { table } = this;
     return { key: bytesOf(key), reading: readingOf(undefined, table.homeOf(bytesOf(key)), table.replica) };

@@ -100,7 +100,7 @@ export class Inclusion {
   /** Says which includes cannot match. Call it after all entries. */
   *hints(): Steps<Hint[]> {
     const hints: Hint[] = [];
-    // The samples would have rows and fields outside of a named view.
+    // A named view gets no hints, because their samples have rows and fields outside of it.
     if (this.#includes.own.view.named !== undefined) return hints;
     for (const mismatch of this.#mismatches.values()) hints.push(...(yield* mismatch.hints(this.#deadline)));
     return hints;
@@ -228,7 +228,10 @@ function* documentOf(source: Source, stored: StoredValue): Steps<Document | unde
   return yield* documentOf(source, stored);
 }
 
-/** Text has no fields, and matches no filter. A row that cannot be decoded must not pass for a missing one. The reason may quote the row. */
+/**
+ * Returns the JSON for an included row that is not JSON. Text has no fields, and matches no filter. A row that cannot be decoded must not
+ * pass for a missing one. A named view sets `hidesReason`, because the decoder's error may quote the row.
+ */
 function withoutJson(
   { source, where, fields }: Planned,
   { latin1, contentType }: StoredValue,

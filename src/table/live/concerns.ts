@@ -183,7 +183,7 @@ export class Concerns {
   }
 }
 
-/** Returns the filter of the query's named view if the query cannot be judged on a whole row. Any row of the view may then concern it. */
+/** Returns the filter of the query's named view if the query has to be judged on cut rows. A change to any row of the view then outdates it. */
 function coarseFilterOf({ view, inner, filter }: ViewedQuery): Filter | undefined {
   return inner.length > 0 || filter.hasSearch ? view.named?.filter : undefined;
 }

@@ -266,7 +266,7 @@ function digestOf(
   for (const { key, stored, json, included } of entries) {
     // A partition and an offset stand for one key, but a schema may show it in another way.
     const name = showsKeys && !keys.areBytes ? format.key.members(key.toString('latin1')) : key.toString('latin1');
-    // A write to a hidden field gives the row a new version too.
+    // A named view ignores versions, because a write to a hidden field also gives the row a new one.
     const version = view.named ? stored.expiresAtMs : `${stored.partition} ${stored.offset} ${stored.timestampMs}`;
     text += `\n${version} ${name.length} ${json.length} ${name}${json}`;
     if (included !== undefined) text += ` ${included.cut.join()} ${included.json.length} ${included.json}`;

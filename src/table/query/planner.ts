@@ -38,7 +38,7 @@ export function walkOf(offer: Offer, search: Search): Walk {
 export function pays(offer: Offer, search: Search): boolean {
   const { examined, query, parts, best } = search;
   if (offer.expectedRows === undefined || examined < costs.triedRows) return true;
-  // A named view keeps its index, since all counts tell of other rows.
+  // A named view stays with its index, because a switch would depend on the rows of others, and show in the response.
   if (query.view.named !== undefined && offer.index !== undefined) return true;
   if (mayEstimate(search))
     return offer.expectedRows(examined) < parts.rows.idEnd / (search.hasColumns ? keyCostWithColumns : keyCost);
@@ -47,7 +47,7 @@ export function pays(offer: Offer, search: Search): boolean {
 }
 
 function mayEstimate({ query: { view } }: Search): boolean {
-  // A named view does not report how many rows a walk has examined.
+  // A named view may use estimates, because its client does not learn how many rows a walk has examined.
   return view.hasAllKeys && view.granted === undefined;
 }
 

@@ -62,7 +62,7 @@ export function timeFieldsOf(
   return { timeFields, ...(dateFields.length > 0 && { dateFields }) };
 }
 
-/** A query finds the first rows of a named view, because a sample would have to pass over the rows of others. */
+/** Returns the time fields of a named view. It finds the view's first rows by a query, because a sample cannot tell them from the rows of others. */
 export async function timeFieldsOfView(
   table: Sampled & { query(query: ViewedQuery, consistency: Consistency): Promise<QueryResult> },
   view: View,

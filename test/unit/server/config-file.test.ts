@@ -267,7 +267,8 @@ describe('CONFIG_FILE', () => {
     const views = { a: 'firm: { $claim: firm }', b: 'paid: true, firm: { $claim: firm }', c: 'total: 1' };
     const lines = Object.entries(views).map(([name, where]) => `  ${name}: ${view(where)}`);
     writeFileSync(path, ['tables: { t: { indexes: [[paid, firm]] } }', 'views:', ...lines].join('\n'));
-    const warning = 'Queries of view "a" may read all rows of table "t". Give the table an index that begins with "firm".';
+    const warning =
+      'Queries of view "a" may read all rows of table "t". Give the table an index that begins with "firm".';
     const { stdout } = await run(['config', 'check', path]);
     expect(stdout.replace(/ +/g, ' ').split('\n')).to.include.members(['a t firm id,total none', warning]);
     expect(JSON.parse((await run(['config', 'check', path, '--json'])).stdout).warnings).to.deep.equal([warning]);

@@ -24,7 +24,10 @@ export const throughIndexes: AccessPath = (search) => {
   return stretches && new IndexOffer(stretches, search, names!.join(' or '));
 };
 
-/** A named view looks at no row. It prefers an index that leads to the client's own rows, then more fixed fields, and then the order of the sort. */
+/**
+ * Ranks indexes for a named view without counting rows, since the choice must not depend on the rows of others. It prefers an index that
+ * leads to the client's own rows, then one with more fixed fields, and then one in the order of the sort.
+ */
 function costsByRule({ claimed }: NamedView): (choices: readonly Stretches[]) => number[] {
   const meritOf = ({ index, fixed }: Stretch): number =>
     2 * fixed + (index.fields.slice(0, fixed || 1).some((name) => claimed.includes(name)) ? 100 : 0);

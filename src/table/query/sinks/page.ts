@@ -79,7 +79,7 @@ export class PageSink implements Sink<QueryResult> {
     this.best.remove(id);
   }
 
-  /** A named view shows only a part of the stored bytes, so it reads more of them at a time. */
+  /** Copies the matches up to `bytesMax`. The default is higher for a named view, which shows only a part of the stored bytes. */
   result(
     { index, examined, notJson, undecodedField, positions }: QueryFacts,
     bytesMax = (this.#query.view.named ? 4 : 1) * pageBytesMax,

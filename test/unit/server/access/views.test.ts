@@ -328,8 +328,7 @@ describe('a view', () => {
   it('sends a live result only if what it shows has changed, and ends it when the view changes', async () => {
     await start(some);
     // A heartbeat would end the streams too.
-    node.clock.after = (delayMs, callback) =>
-      delayMs === 10_000 ? () => {} : systemClock.after(delayMs, callback);
+    node.clock.after = (delayMs, callback) => (delayMs === 10_000 ? () => {} : systemClock.after(delayMs, callback));
     const [ofA, ofB] = [
       await follow({ all: {}, lacking: { where: { 'address.zip': null } } }),
       await follow({ all: {} }, 'b'),
