@@ -84,7 +84,8 @@ function route() {
   const { status, seen } = app.session;
   const { page: name, place } = readAddress(location.hash);
   const { table } = place;
-  const first = status?.tables.find((each) => may(each, 'read')) ?? status?.tables[0];
+  const readable = status?.tables.filter((each) => may(each, 'read')) ?? [];
+  const first = (readable[0]?.keys === 0 && readable.find(({ view }) => view)) || readable[0] || status?.tables[0];
   const known = app.explore || name === 'sql' || seen.has(table) ? table : (first?.table ?? '');
   const isList = app.explore && name !== 'sql' && (table === '' || !['keys', 'changes'].includes(name));
   const about = status?.tables.find((each) => each.table === known);

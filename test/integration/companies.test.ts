@@ -206,6 +206,16 @@ describe('examples/companies in Chromium, with its back/forward cache', function
     await tab.close();
   });
 
+  it('says why it reconnects [nightly]', async () => {
+    const tab = await openTab(ana.context());
+    await shows(tab, '.id', ordersOf.acme);
+    await tab.addInitScript('delete window.WebSocket');
+    await tab.route(/\/rpc\/live/, (route) => route.abort());
+    await tab.reload();
+    await tab.getByText(/^Reconnecting\. .*ALLOWED_ORIGINS/).waitFor();
+    await tab.close();
+  });
+
   it('shows the same rows in the console [nightly]', async () => {
     const tab = await openTab(ana.context(), `http://localhost:${ports.API_PORT}/`);
     await tab.getByRole('button', { name: 'Log in with shop' }).click();

@@ -287,7 +287,7 @@ describe('a login of the console at an identity provider', function () {
     await expectAccessible(page);
     await page.evaluate('sessionStorage.clear()');
     await logIn('ana', 'other');
-    await shows('The node does not accept the token from other.');
+    await shows('The node does not accept the token from other. It is neither in the access file');
   });
 
   it('[nightly] says what to do on a page without TLS, where a token still logs in', async () => {

@@ -44,7 +44,9 @@ describe(`views in the console, on ${kafkaName}`, function () {
     await createTopic(kafka, 'events');
     issuer = await TestIssuer.start();
     file = new AccessFile({});
-    file.write(`${linesOf({ root: ['admin'] })}users jwt:acme/company read:mine\nops jwt:acme/sub=olga admin`);
+    file.write(
+      `${linesOf({ root: ['admin'] })}users jwt:acme/company read:mine\nops jwt:acme/sub=olga admin\nown jwt:acme/sub=nils read:lines/{sub}:`,
+    );
     const CONFIG_FILE = `${file.path}.yaml`;
     writeFileSync(CONFIG_FILE, config + issuer.yaml());
     node = await InProcessNode.start({ BROKER_LIST: kafka.brokerList, CONFIG_FILE, ACCESS_FILE: file.path });
@@ -98,6 +100,11 @@ describe(`views in the console, on ${kafkaName}`, function () {
     await shows('The view has no row with this key.');
     await put('o110', order(110));
     await shows('12 rows');
+  });
+
+  it('[nightly] opens on a view if the first table has no row for the user', async () => {
+    await open('', { sub: 'nils', company: 'a' });
+    await shows('120 rows');
   });
 
   it('[nightly] pages, searches, sorts and groups a view, and counts a change on another page', async () => {

@@ -35,7 +35,7 @@ function showTotals({ groups: [totals] }) {
 }
 
 function showError(error, willRetry) {
-  fill(document, { '#status': willRetry ? 'Reconnecting' : error.detail });
+  fill(document, { '#status': willRetry ? `Reconnecting. ${error.detail}` : error.detail });
 }
 
 function copyOf(template, texts) {
