@@ -274,7 +274,9 @@ export class AccessList implements Service {
     try {
       this.#parse();
       onChange?.();
-      this.#options.logger.info({ audit: true }, `loaded ACCESS_FILE again: ${this.#entries.size} tokens`);
+      const { length } = this.jwtLines;
+      const counts = `${this.#entries.size - length} token(s)${length === 0 ? '' : ` and ${length} jwt line(s)`}`;
+      this.#options.logger.info({ audit: true }, `loaded ACCESS_FILE again: ${counts}`);
     } catch (error) {
       this.#keep(error as Error);
     }

@@ -23,3 +23,12 @@ export function isClaimValue(value: unknown): value is ClaimValue {
   if (typeof value === 'number') return Math.abs(value) <= Number.MAX_SAFE_INTEGER;
   return typeof value === 'string' || typeof value === 'boolean';
 }
+
+/** Says what a token has in place of a usable claim, without its value. */
+export function kindOfClaim(value: unknown): string {
+  if (value === undefined) return 'missing';
+  if (value === null) return 'null';
+  if (typeof value === 'object') return Array.isArray(value) ? 'a list' : 'an object';
+  if (typeof value === 'string') return value === '' ? 'empty' : 'a text';
+  return isClaimValue(value) ? `a ${typeof value}` : 'a number beyond 2^53';
+}

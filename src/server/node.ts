@@ -36,6 +36,7 @@ import { Register } from './tables/register.ts';
 import type { Tables } from './tables.ts';
 import { ReaderThreads } from './threads/reader-threads.ts';
 import { ServerTls } from './tls.ts';
+import { namesIn } from './view-settings.ts';
 
 /** A node that cannot go on has this long to leave Kafka and its peers in good order. */
 const failWithinMs = 5_000;
@@ -110,10 +111,11 @@ export function createNode(
   });
   const { tables } = keeper;
   const { accessFile: path, allowAnonymous, issuers, tableSource } = config;
+  const names = (): string[] => namesIn(keeper.list);
   const access =
     path === undefined
       ? undefined
-      : new Access({ path, clusterSecret, nodeId: self.id, tables, issuers, clock, logger });
+      : new Access({ path, clusterSecret, nodeId: self.id, tables, issuers, names, clock, logger });
   if (tableSource !== undefined && access !== undefined) {
     tableSource.onIssuers = (changed, changeTables) => {
       access.logins.changeIssuers(changed, changeTables);

@@ -1,5 +1,5 @@
 import type { Condition, Entry, Grant, JwtLine, Login } from '../access.ts';
-import { type Claims, claimOf, isClaimValue } from '../claims.ts';
+import { type Claims, claimOf, isClaimValue, kindOfClaim } from '../claims.ts';
 import { highestLimits } from '../user-limits.ts';
 
 /** Matches the first character of UTF-8 bytes, or else the first byte. */
@@ -15,7 +15,9 @@ export function entryOfLogin(key: string, login: Login, lines: readonly JwtLine[
       const texts = parts.map(({ name, after }) => prefixPartOf(claimOf(claims, name), after));
       if (!texts.includes(undefined)) return [{ right, table, prefix: prefix + texts.join('') }];
       const { name } = parts[texts.indexOf(undefined)]!;
-      lack = `A right of "${line.name}" needs the claim "${name}" as a text or an integer, without the separator that follows it.`;
+      const kind = kindOfClaim(claimOf(claims, name));
+      const found = kind === 'a text' ? 'has such a character' : `is ${kind}`;
+      lack = `A right of "${line.name}" needs the claim "${name}" as a text or an integer, without the separator that follows it. In this token, it ${found}.`;
       return [];
     }),
   );
@@ -23,6 +25,25 @@ export function entryOfLogin(key: string, login: Login, lines: readonly JwtLine[
   const user = String(claims.sub).replace(/[^ -$&-~]+/g, encodeURIComponent);
   // The name of a line has no slash, so a user cannot pass for one.
   return { name: `${issuer}/${user}`, key, grants, limits: highestLimits(matching), login, lack };
+}
+
+/** Returns a warning for each issuer, table or view that the lines name and the configuration lacks. A broker has no `names` of tables. */
+export function warningsOf(
+  lines: readonly JwtLine[],
+  issuers: readonly { readonly name: string }[],
+  names?: readonly string[],
+): string[] {
+  const warnings = lines.flatMap(({ condition: { issuer }, grants }) => {
+    if (!issuers.some(({ name }) => name === issuer))
+      return `ACCESS_FILE has lines for issuer "${issuer}", which grant nothing: add it to "issuers" in CONFIG_FILE`;
+    return grants
+      .filter(({ table }) => table !== undefined && names?.includes(table) === false)
+      .map(
+        ({ table }) =>
+          `ACCESS_FILE gives JWTs a right to "${table}", which is no table or view of this node: check the name`,
+      );
+  });
+  return [...new Set(warnings)];
 }
 
 function matches(claims: Claims, { claim, value }: Condition): boolean {

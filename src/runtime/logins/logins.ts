@@ -3,7 +3,7 @@ import type { Clock } from '../clock.ts';
 import { BitacoraError } from '../errors.ts';
 import type { Logger } from '../logger.ts';
 import { getOrAdd } from '../maps.ts';
-import { entryOfLogin } from './entry.ts';
+import { entryOfLogin, warningsOf } from './entry.ts';
 import { IssuerKeys } from './keys.ts';
 import type { IssuerSettings } from './settings.ts';
 import { expiredToken, type Issuer, invalidToken, jwtBytesMax, type Signed, verifyJwt } from './verify.ts';
@@ -21,6 +21,8 @@ export interface Token {
 export interface LoginsOptions {
   readonly list: Pick<AccessList, 'run' | 'stop' | 'find' | 'jwtLines'>;
   readonly issuers?: readonly IssuerSettings[] | undefined;
+  /** Returns the names of the node's tables and views. */
+  readonly names?: () => readonly string[];
   readonly cacheBytesMax?: number;
   readonly clock: Clock;
   readonly logger: Logger;
@@ -136,6 +138,12 @@ export class Logins {
   /** Says why `find` has no entry for the token. */
   refusalOf(token: Token): BitacoraError {
     const outcome = this.#outcomes.get(token);
+    if (this.#issuers.length > 0 && token.jwt === undefined && token.key.startsWith('sha256:')) {
+      const place = token.name === undefined ? 'the access file' : 'the access file under this name';
+      return invalidToken(
+        `It is neither in ${place} nor a JWT. An identity provider must issue access tokens as JWTs.`,
+      );
+    }
     if (outcome === undefined) return new BitacoraError('login_required', 'The token is not valid.');
     if (outcome instanceof BitacoraError) return outcome;
     const hasExpired = this.#options.clock.nowMs() >= outcome.login.expiresAtMs;
@@ -183,14 +191,9 @@ export class Logins {
     return verified;
   }
 
-  /** The two files change one after the other, so a line without its issuer cannot be refused. */
+  /** The two files change one after the other, so a line without its issuer or its table cannot be refused. */
   #warnOfIdleLines(): void {
-    const { list, logger } = this.#options;
-    for (const issuer of new Set(list.jwtLines.map(({ condition }) => condition.issuer))) {
-      if (this.#issuers.some(({ name }) => name === issuer)) continue;
-      logger.warn(
-        `ACCESS_FILE has lines for issuer "${issuer}", which grant nothing: add it to "issuers" in CONFIG_FILE`,
-      );
-    }
+    const { list, names, logger } = this.#options;
+    for (const warning of warningsOf(list.jwtLines, this.#issuers, names?.())) logger.warn(warning);
   }
 }

@@ -1,5 +1,5 @@
 import type { Login } from '../access.ts';
-import type { Claims } from '../claims.ts';
+import { type Claims, isClaimValue } from '../claims.ts';
 import type { Clock } from '../clock.ts';
 import { BitacoraError } from '../errors.ts';
 import { onDemand } from '../on-demand.ts';
@@ -52,7 +52,10 @@ export async function verifyJwt(
     throw invalidToken(`A JWT must have no "crit", and be signed with one of ${algorithms.join(', ')}.`);
   }
   const issuer = issuers.find(({ url }) => url === claims.iss);
-  if (issuer === undefined) throw invalidToken('Its claim "iss" is not the url of an issuer of this node.');
+  if (issuer === undefined) {
+    const cause = `The token names the issuer ${quoted(claims.iss)}.`;
+    throw invalidToken('Its claim "iss" is not the url of an issuer of this node.', cause);
+  }
   // These checks come first, so that old tokens and those of other applications cause no fetch.
   const login = loginOf(claims, issuer, clock.nowMs());
   const { keys } = issuer;
@@ -82,7 +85,8 @@ export async function verifyJwt(
 function loginOf(claims: Claims, { name, audience }: IssuerSettings, nowMs: number): Login {
   const { aud, exp, nbf = 0, iat = 0, sub } = claims;
   if (![aud].flat().includes(audience)) {
-    throw invalidToken(`Its claim "aud" lacks the audience that this node has for issuer "${name}".`);
+    const cause = `The node expects the audience ${quoted(audience)}, and the token has ${quoted(aud)}.`;
+    throw invalidToken(`Its claim "aud" lacks the audience that this node has for issuer "${name}".`, cause);
   }
   if (![exp, nbf, iat].every(Number.isFinite)) {
     throw invalidToken('It needs the claim "exp". That claim, "nbf" and "iat" must be numbers.');
@@ -99,8 +103,15 @@ function loginOf(claims: Claims, { name, audience }: IssuerSettings, nowMs: numb
   return { issuer: name, claims, expiresAtMs };
 }
 
-export function invalidToken(reason: string): BitacoraError {
-  return new BitacoraError('login_required', `The token is not valid. ${reason}`);
+/** Anybody can send a token with any claims, so the log gets only their beginning. */
+function quoted(claim: unknown): string {
+  const texts = [claim].flat().filter(isClaimValue);
+  return texts.length === 0 ? 'none' : JSON.stringify(texts.join(', ').slice(0, 120));
+}
+
+/** The client gets `reason`. Only the log gets `cause`. */
+export function invalidToken(reason: string, cause?: string): BitacoraError {
+  return new BitacoraError('login_required', `The token is not valid. ${reason}`, { cause });
 }
 
 export function expiredToken(): BitacoraError {

@@ -94,9 +94,9 @@ export class Access implements Service {
     const note = (what: object, message: string): void =>
       logger.warn({ audit: true, client: address, ...what }, message);
     const token = credentials !== undefined && 'key' in credentials ? credentials : undefined;
-    if (entry === undefined && token?.jwt !== undefined) {
+    if (entry === undefined && token !== undefined) {
       const refusal = this.logins.refusalOf(token);
-      note({ reason: refusal.detail }, 'refused a request with a wrong token');
+      note({ reason: refusal.detail, cause: refusal.cause }, 'refused a request with a wrong token');
       throw refusal;
     }
     if (entry === undefined) {
@@ -110,8 +110,13 @@ export class Access implements Service {
     if (!isFree) this.#limits.count(entry);
     const { name } = entry;
     if (need === 'admin') logger.info({ audit: true, client: address, name }, 'an administrator sent a request');
+    const audit = (right: Right, table?: string, reason = entry.lack): void => {
+      // The values of claims may be personal, so the log gets only their names.
+      const claims = reason && entry.login && Object.keys(entry.login.claims).join(' ').slice(0, 400);
+      note({ name, right, table, reason, claims }, 'refused a request: the client lacks the right');
+    };
     if (need === 'status' && !seesStatus(entry)) {
-      note({ name, right: need }, 'refused a request: the client lacks the right');
+      audit(need);
       throw new BitacoraError('access_denied', `"${name}" lacks the right "status", which a JWT needs for this page.`);
     }
     // A signature is valid for a moment only.
@@ -123,8 +128,7 @@ export class Access implements Service {
       latestEntry,
       hold: (place) => this.#limits.hold(latestEntry(), place),
       whenLoginEnds: entry.login && ((onEnd) => this.logins.whenEnded(token!, onEnd)),
-      audit: (right: Right, table: string) =>
-        note({ name, right, table }, 'refused a request: the client lacks the right'),
+      audit,
     });
   }
 

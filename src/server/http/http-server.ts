@@ -105,6 +105,7 @@ export class HttpServer implements Service {
   readonly #routes: ReadonlyMap<string, Route>;
   readonly #server: Server;
   readonly #guard: WebGuard;
+  #nextOriginLineMs = Number.NEGATIVE_INFINITY;
   readonly #bodyLimits: Readonly<Record<NonNullable<Operation['body']>, BodyLimit>>;
   readonly #requests: RequestMetrics;
   /** The table that a request got, for its error. Its name may stand for another one by then. */
@@ -458,12 +459,22 @@ export class HttpServer implements Service {
     return this.#options.explore !== undefined && path.startsWith('/health/');
   }
 
+  /** The browser hides the refusal from the page. Any page can cause one, so the log gets at most one line a minute. */
+  #logOrigin({ socket }: IncomingMessage, { detail }: BitacoraError): void {
+    const { clock, logger } = this.#options;
+    if (clock.monotonicMs() < this.#nextOriginLineMs) return;
+    this.#nextOriginLineMs = clock.monotonicMs() + 60_000;
+    const message = 'refused a request of a web page; further ones are not logged for a minute';
+    logger.warn({ audit: true, client: socket.remoteAddress, reason: detail }, message);
+  }
+
   #sendError(error: unknown, request: IncomingMessage, response: ServerResponse, moreFields: FieldText = ''): void {
     const known = error instanceof BitacoraError ? error : undefined;
     if (known === undefined) {
       const { path } = targetOf(request);
       this.#options.logger.error({ err: error, method: request.method, path }, 'a request failed');
     }
+    if (known?.code === 'origin_not_allowed') this.#logOrigin(request, known);
     if (response.headersSent) {
       response.destroy();
       return;

@@ -300,6 +300,20 @@ describe('logins by JWT', () => {
     expect(ends.join()).to.include('no longer trusts');
     expect(lines.join()).to.include('lines for issuer "acme", which grant nothing');
   });
+
+  it('warn of a right to a name that the node lacks, at the start and after a change of either file', async () => {
+    let names = ['orders', 'mine'];
+    const warned = () => lines.join().match(/\w+(?=\W+which is no table or view)/g);
+    file.write('users jwt:acme/sub read read:mine read:order write:order');
+    await start({ names: () => names });
+    expect(warned()).to.deep.equal(['order']);
+    file.write(`${entryLine('a', 't', ['read:topic'])}users jwt:acme/sub read:mine\nfew jwt:acme/sub read:nine`);
+    await until(() => lines.join().includes('1 token(s) and 2 jwt line(s)'), passing);
+    logins.changeIssuers([issuer.settings()], () => {
+      names = ['nine'];
+    });
+    expect(warned()).to.deep.equal(['order', 'nine', 'mine']);
+  });
 });
 
 describe('a jwt line', () => {
@@ -349,6 +363,9 @@ describe('a jwt line', () => {
     expect(prefixesBy('{c}→', { c: 'a→b' })).to.deep.equal([]);
     expect(prefixesBy('"{c}"', { c: 'a\\' })).to.deep.equal([]);
     expect(entryBy('a jwt:acme/sub read:t/{c}:', {}).lack).to.include('needs the claim "c"');
+    const kinds = { missing: undefined, null: null, 'a list': ['a'], 'an object': {}, empty: '', character: 'a:b' };
+    for (const [kind, c] of Object.entries(kinds))
+      expect(entryBy('a jwt:acme/sub read:t/{c}:', { c }).lack).to.include(` ${kind}.`);
   });
 
   it('is the only kind in which braces are no plain text', () => {

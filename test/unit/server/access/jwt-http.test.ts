@@ -39,10 +39,44 @@ describe('a JWT over HTTP', () => {
     expect(refused.text).to.include('acme/bob');
   });
 
-  it('is told why it has no rights', async () => {
-    const { status, text } = await ask(node, 'GET', '/rpc?key=ana:1', as({}));
+  it('is told why it has no rights, and the log gets the names of its claims', async () => {
+    const { status, text } = await ask(node, 'GET', '/rpc?key=ana:1', as({ email: 'ana@home.test' }));
     expect(status).to.equal(403);
     expect(text).to.include('No line of ACCESS_FILE matches');
+    expect(node.complaints.at(-1))
+      .to.match(/"reason":"No line of ACCESS_FILE matches.*"claims":"iss aud sub iat exp email"/)
+      .and.not.include('home.test');
+  });
+
+  it('has a wrong audience or issuer named in the log only, and cut short', async () => {
+    for (const [claims, logged] of [
+      [{ aud: ['shop', 'x'.repeat(5_000)] }, /expects the audience \W+bitacora\W+ and the token has \W+shop, x{114}\W/],
+      [{ aud: undefined }, /the token has none/],
+      [{ iss: 'https://shop.test' }, /names the issuer \W+https:\/\/shop\.test/],
+    ] as const) {
+      const { status, text } = await ask(node, 'GET', '/tables', as(claims));
+      expect(status).to.equal(401);
+      expect(text).not.to.match(/bitacora|shop/);
+      expect(node.complaints.at(-1)).to.match(logged);
+    }
+  });
+
+  it('is asked for in place of an opaque token, in the same words for a known token under a wrong name', async () => {
+    const textOf = async (headers: Record<string, string>) => (await ask(node, 'GET', '/tables', { headers })).text;
+    expect(await textOf(bearer('opaque'))).to.include('neither in the access file nor a JWT');
+    expect(await textOf(basic('ana', tokenOf('monitor')))).to.equal(await textOf(basic('ana', 'opaque')));
+  });
+
+  it('has the origin of a refused page logged, at most once a minute', async () => {
+    const logged = () => node.complaints.filter((line) => line.includes('ALLOWED_ORIGINS')).join();
+    const askFrom = (host: string) => ask(node, 'GET', '/tables', { headers: { Origin: `http://${host}.test` } });
+    for (const host of ['first', 'second']) await askFrom(host);
+    const { monotonicMs } = node.clock;
+    const laterMs = node.clock.monotonicMs() + 60_000;
+    node.clock.monotonicMs = () => laterMs;
+    await askFrom('third');
+    node.clock.monotonicMs = monotonicMs;
+    expect(logged().match(/\w+(?=\.test)/g)).to.deep.equal(['first', 'third']);
   });
 
   it('stops working at its expiry, also on a connection whose reads skip node:http', async () => {
