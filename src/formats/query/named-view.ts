@@ -169,13 +169,9 @@ export class BoundView {
   }
 
   /**
-<<<<<<< HEAD
-   * Returns the document in which a query's `inner` paths may search. In the whole row, the path `address.zip` would also find a hidden
-   * member with that very name. The result may lack the fields that the view's own filter tests.
-=======
    * Returns a document in which a query's `inner` paths cannot find a hidden member. If the view shows `address`, the path `address.zip`
    * would also find a top-level member that is named "address.zip", so a row that may have one is cut first.
->>>>>>> 03ab5797 (Rewrite the comments on views as whole sentences)
+   * The result may lack the fields that the view's own filter tests.
    */
   withoutDotted(document: Document, inner: readonly Path[]): Document {
     const bytes = document.bytes.subarray(document.start, document.end);

@@ -27,6 +27,10 @@ describe('style', () => {
     expect(namesOf(found)).to.deep.equal([]);
   });
 
+  it('has no marker of a merge conflict, which the compiler accepts inside a comment', () => {
+    expect(namesOf(everything.filter(({ text }) => /^(<{7}|>{7}) /m.test(text)))).to.deep.equal([]);
+  });
+
   it('opens no port in a test that it did not ask the system for', () => {
     const unit = everything.filter(({ path }) => path.startsWith('test/unit/'));
     expect(findIn(unit, /\.listen\(\s*[1-9]|\.listen\(\{[^}]*\bport:\s*[1-9]/m)).to.deep.equal([]);
