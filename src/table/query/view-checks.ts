@@ -1,4 +1,5 @@
 import type { BoundView, NamedView } from '../../formats/query/named-view.ts';
+import { nextTurn } from '../../runtime/turns.ts';
 import type { Basics } from '../parts.ts';
 import { inSteps } from '../steps.ts';
 import { View } from '../view.ts';
@@ -9,7 +10,8 @@ type Parts = Pick<Basics, 'store' | 'format' | 'clock' | 'logger'>;
 /** docs/VIEWS.md states this. */
 const checkEveryMs = 60_000;
 const allRows = { view: View.all, texts: {} };
-const claimAdvice = ' If a claim has a number as text, give the field the type number in the table\'s setting "types".';
+const claimAdvice =
+  'and a claim does not fit that. If either has a number as text, give the field the type number in the table\'s setting "types".';
 
 /** Logs the mistakes in a table's named views. Their clients get no hints, because a sample has the rows of others. */
 export class ViewChecks {
@@ -34,13 +36,16 @@ export class ViewChecks {
     // A condition such as $ne holds for a missing field, so a misspelt name would hide no row.
     const fields = [...filter.fields, ...[...definition.shown.names, ...definition.tested].map(needing)];
     for (let at = 0; at < fields.length; at += fieldsPerSample) {
+      // Each sample may use a whole turn before it pauses.
+      await nextTurn();
       const hints = await inSteps(hintsFor(this.#parts, allRows, fields.slice(at, at + fieldsPerSample), undefined));
       for (const { code, field, message } of hints) {
         const mistake = `${code} ${field}`;
         if (code === 'conditions_joined' || logged.has(mistake)) continue;
         logged.add(mistake);
-        const isClaimed = definition.claimed.includes(field);
-        const text = isClaimed ? message.replace(/(?<=numbers.*) Leave the quotes out\.$/, claimAdvice) : message;
+        // The second part of such a hint may quote the claim, which is personal.
+        const isOfClaim = code !== 'field_unknown' && definition.claimed.includes(field);
+        const text = isOfClaim ? `${message.split(', and ')[0]}, ${claimAdvice}` : message;
         this.#parts.logger.warn(`view "${definition.name}" may show other rows or fields than you meant. ${text}`);
       }
     }

@@ -1,10 +1,12 @@
 import { expect } from 'chai';
+import { FieldCheck } from '../../../../src/formats/query/hints/field-check.ts';
 import { Relations } from '../../../../src/formats/query/include-plan.ts';
-import { NamedView, type ViewSettings } from '../../../../src/formats/query/named-view.ts';
+import { type BoundView, NamedView, type ViewSettings } from '../../../../src/formats/query/named-view.ts';
 import { parseQuery } from '../../../../src/formats/query/query.ts';
 import { systemClock } from '../../../../src/runtime/clock.ts';
 import { TableApi } from '../../../../src/table/api/table-api.ts';
 import { Deadline, linearizable, local } from '../../../../src/table/consistency.ts';
+import { fieldsPerSample } from '../../../../src/table/query/hints.ts';
 import { AccessFile, linesOf, tokenOf } from '../../../support/access-file.ts';
 import { CopiedTopic, type TopicOptions } from '../../../support/copy-rig.ts';
 import { ask } from '../../../support/http-client.ts';
@@ -12,6 +14,7 @@ import { startReadyNode, type TestNode } from '../../../support/http-node.ts';
 import { bearer, TestIssuer } from '../../../support/issuer.ts';
 import { silentLogger } from '../../../support/kafka-log.ts';
 import { LiveStream } from '../../../support/live-stream.ts';
+import { TurnCounter } from '../../../support/turn-counter.ts';
 import { until } from '../../../support/until.ts';
 
 const mine: ViewSettings = {
@@ -186,6 +189,30 @@ describe('a view', () => {
     expect(warnings).to.have.length(3);
     for (const part of [/"company" holds numbers.* the type number/, /Did you mean "status"/, /Did you mean "deleted"/])
       expect(warnings.join('\n')).to.match(part);
+  });
+
+  it('keeps the value of a claim out of the log', async () => {
+    const warnings: string[] = [];
+    const logger = { ...silentLogger, warn: (line: unknown) => /^view/.test(`${line}`) && warnings.push(`${line}`) };
+    await start({ a1: { id: 1, company: 'a' } }, { fields: ['id'] }, { table: { logger } });
+    await query({}, { company: 4_711 });
+    expect(await until(() => warnings[0]))
+      .to.include('"company" holds text')
+      .and.not.include('4711');
+  });
+
+  it('compares its fields with the sample in many turns, also if each part of the work is short', async () => {
+    await start(some, { where: '{}', fields: Array.from({ length: 160 }, (_, i) => `f${i}`) });
+    const { table } = orders;
+    const turns = new TurnCounter(0);
+    turns.count(FieldCheck.prototype, 'hint');
+    try {
+      table.viewChecks.consider(table.views.get('mine')!.bind(undefined, undefined) as BoundView);
+      await until(() => turns.steps === 160);
+    } finally {
+      turns.stop();
+    }
+    expect(turns.most).to.be.at.most(fieldsPerSample);
   });
 
   it('matches a number with its text in a claim if the field has the type number', async () => {
