@@ -113,7 +113,8 @@ export function* cutPage(
     notJson,
     positions,
     hints,
-    included: inclusion?.end(positions),
+    // These positions promise that the rows have every earlier write, which holds only for those of the first part.
+    included: inclusion?.end(result.positions),
   };
   return isNamed
     ? Object.assign(page, { examined: count ?? groupedRows ?? entries.length, notJson: 0, walked: examined })

@@ -331,6 +331,24 @@ describe('a view', () => {
     expect(positions[0]).to.be.above(entries.at(-1)!.stored.offset);
   });
 
+  it('reports no write in "positions" that the first part of a page of large rows lacks', async () => {
+    const rows = Array.from({ length: 10 }, (_, i) => [`a${i}`, { id: 1, company: 'a', margin: 'x'.repeat(600_000) }]);
+    await start(Object.fromEntries(rows), { relations: ['lines'] });
+    const { table } = orders;
+    table.relations = new Relations(
+      JSON.stringify({ lines: { table: 'lines', on: { order: 'id' }, fields: ['sku'] } }),
+    );
+    const before = (await query({ include: ['lines'], limit: 1 })).json.positions;
+    const run = table.query.bind(table);
+    table.query = (...given) => {
+      table.query = run;
+      return run(...given).finally(() => write({ a0: { id: 2, company: 'a' } }));
+    };
+    const { entries, positions } = (await query({ include: ['lines'] })).json;
+    expect(entries).to.have.length(10);
+    expect([entries[0].value, positions]).to.deep.equal([{ id: 1 }, before]);
+  });
+
   it('includes only the relations that it lists, by name, without a right to their table', async () => {
     await start(some, { relations: ['lines'] });
     const link = { table: 'lines', on: { order: 'id' } };
