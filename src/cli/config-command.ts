@@ -1,13 +1,19 @@
+import { readFileSync, statSync } from 'node:fs';
+import { attempt } from '../formats/codec.ts';
 import { NamedView } from '../formats/query/named-view.ts';
+import { AccessList } from '../runtime/access.ts';
+import { systemClock } from '../runtime/clock.ts';
+import { loggerTo } from '../runtime/logger.ts';
+import { warningsOf } from '../runtime/logins/entry.ts';
 import { mayHaveSecret } from '../runtime/options/as-typed.ts';
 import { fileNameOf } from '../runtime/options/file-options.ts';
 import type { Option } from '../runtime/options/option-types.ts';
 import { UsageError } from '../runtime/options/read-options.ts';
-import { nodeConfig } from '../server/config.ts';
+import { type Config, nodeConfig } from '../server/config.ts';
 import type { ConfigFile } from '../server/config-file.ts';
 import { options } from '../server/options.ts';
 import { ownSettings } from '../server/table-list.ts';
-import { type TableSettings, tableOptions } from '../server/table-settings.ts';
+import { namesIn, type TableSettings, tableOptions } from '../server/table-settings.ts';
 import { command, configFileArgument } from './command.ts';
 import { textTable } from './output.ts';
 
@@ -27,7 +33,7 @@ export const configCommand = command({
   flags: { ...options, all: { help: 'Show defaults too.' }, json: { help: 'Print JSON.' } },
   unlistedFlags: options,
   notes: [
-    'Takes the same flags, variables and file as "bitacora start", and checks each value and whether they fit together. It connects to nothing, and does not read ACCESS_FILE or the certificates of the API. Secrets are hidden.',
+    'Takes the same flags, variables and file as "bitacora start", and checks each value and whether they fit together. It checks ACCESS_FILE too, if it can read that file. It connects to nothing, and does not read the certificates of the API. Secrets are hidden.',
     'Exit code 0 means that the options are valid, 1 that they are not.',
   ],
   examples: ['bitacora config check bitacora.yaml'],
@@ -74,7 +80,7 @@ export const configCommand = command({
         return { name, url: shown(url), audience: shown(audience), keys: shown(keysFile) };
       }),
       unused: unusedIn(file),
-      warnings: views.flatMap(({ table, view }) => indexWarning(table, view) ?? []),
+      warnings: [...views.flatMap(({ table, view }) => indexWarning(table, view) ?? []), ...accessWarnings(config)],
     };
     if (flags.json) return output.json(report);
     const cells = ({ name, value, source }: Row): string[] => [name, value, source];
@@ -104,7 +110,17 @@ function indexWarning({ name, indexes }: TableSettings, view: NamedView): string
   const leadsToClaim = (fields: readonly string[]): boolean =>
     claimed.includes(fields.find((field) => claimed.includes(field) || !tested.includes(field))!);
   if (claimed.length === 0 || indexes.some(leadsToClaim)) return undefined;
-  return `Queries of view "${view.name}" may read all rows of table "${name}". Give the table an index that begins with "${claimed[0]}".`;
+  return `Queries of view "${view.name}" may read all rows of table "${name}". Check the spelling of "${claimed[0]}", and give the table an index that begins with it.`;
+}
+
+/** Throws a `FatalError` for a mistake in the access file. The file may be missing, because the check may run on another machine. */
+function accessWarnings({ accessFile: path, issuers = [], tables }: Config): string[] {
+  if (path === undefined) return [];
+  // Reading a pipe would take its content from the node.
+  if (!attempt(() => statSync(path).isFile() && readFileSync(path)))
+    return ['ACCESS_FILE was not checked, because it is no readable file here.'];
+  const { jwtLines } = new AccessList({ path, clock: systemClock, logger: loggerTo() });
+  return warningsOf(jwtLines, issuers, namesIn(tables));
 }
 
 /** A source in a file ends in the option's name, which the row has already. */

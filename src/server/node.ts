@@ -30,13 +30,13 @@ import { membershipOf } from './membership.ts';
 import { PostgresServer } from './postgres/postgres-server.ts';
 import { RedisServer } from './redis/redis-server.ts';
 import { sqlServiceOf } from './sql.ts';
+import { namesIn } from './table-settings.ts';
 import { TableKeeper } from './tables/keeper.ts';
 import { tableOpener } from './tables/opener.ts';
 import { Register } from './tables/register.ts';
 import type { Tables } from './tables.ts';
 import { ReaderThreads } from './threads/reader-threads.ts';
 import { ServerTls } from './tls.ts';
-import { namesIn } from './view-settings.ts';
 
 /** A node that cannot go on has this long to leave Kafka and its peers in good order. */
 const failWithinMs = 5_000;

@@ -131,3 +131,8 @@ export interface TableSource {
   watch(clock: Clock, logger: Logger, change: (tables: TableList) => void): void;
   stop(): void;
 }
+
+/** Returns the names of the tables and of their views. */
+export function namesIn(tables: TableList): string[] {
+  return tables.flatMap((table) => [table, ...(table.views ?? [])]).map(({ name }) => name);
+}

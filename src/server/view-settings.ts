@@ -74,11 +74,6 @@ export function withViews(tables: TableList, views: readonly FileView[], isShard
   }) as unknown as TableList;
 }
 
-/** Returns the names of the tables and of their views. */
-export function namesIn(tables: TableList): string[] {
-  return tables.flatMap((table) => [table, ...(table.views ?? [])]).map(({ name }) => name);
-}
-
 /** Returns or throws the reason why the table cannot have the view. Returns undefined if it can. */
 function problemOf(settings: ViewSettings, tableName: string, tables: TableList): string | undefined {
   // Tables, views and the embedded broker's topics share the names in the access file, so a right to the view would also open its rival.

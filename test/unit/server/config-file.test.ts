@@ -262,13 +262,28 @@ describe('CONFIG_FILE', () => {
     expect(JSON.parse(stdout).issuers).to.have.length(2);
   });
 
+  it('has its access file checked by "config check", which passes if that file is missing', async () => {
+    const lines = ['accessFile: access.txt', 'issuers: { a: { url: https://a.test, audience: x } }', 'tables: { t: }'];
+    writeFileSync(path, [...lines, 'views: { mine: { table: t, fields: [id] } }'].join('\n'));
+    const missing = await run(['config', 'check', path]);
+    expect(missing.code).to.equal(0);
+    expect(missing.stdout).to.include('ACCESS_FILE was not checked');
+    writeFileSync(join(folder, 'access.txt'), 'users jwt:a/sub read:t read:mine read:nine');
+    const { code, stdout } = await run(['config', 'check', path]);
+    expect([code, stdout.match(/\w+(?=", which is no table)/g)]).to.deep.equal([0, ['nine']]);
+    writeFileSync(join(folder, 'access.txt'), 'users jwt:a/sub write:t/{sub}');
+    const wrong = await run(['config', 'check', path]);
+    expect(wrong).to.include({ code: 1, stdout: '' });
+    expect(wrong.notes.join()).to.match(/line 1: .*put a separator/);
+  });
+
   it('has its views listed by "config check", which warns if no index leads to a claim', async () => {
     const view = (where: string): string => `{ table: t, where: { ${where} }, fields: [id, total] }`;
     const views = { a: 'firm: { $claim: firm }', b: 'paid: true, firm: { $claim: firm }', c: 'total: 1' };
     const lines = Object.entries(views).map(([name, where]) => `  ${name}: ${view(where)}`);
     writeFileSync(path, ['tables: { t: { indexes: [[paid, firm]] } }', 'views:', ...lines].join('\n'));
     const warning =
-      'Queries of view "a" may read all rows of table "t". Give the table an index that begins with "firm".';
+      'Queries of view "a" may read all rows of table "t". Check the spelling of "firm", and give the table an index that begins with it.';
     const { stdout } = await run(['config', 'check', path]);
     expect(stdout.replace(/ +/g, ' ').split('\n')).to.include.members(['a t firm id,total none', warning]);
     expect(JSON.parse((await run(['config', 'check', path, '--json'])).stdout).warnings).to.deep.equal([warning]);
