@@ -6,7 +6,7 @@ import { cellView } from './time.js';
 import { compact, fieldView } from './value.js';
 
 /**
- * @typedef {{ table?: string, key?: string | Record<string, string>, on?: Record<string, string>, where?: object, sort?: string[] }} Relation A view tells only the names of its relations.
+ * @typedef {{ table?: string, key?: string | Record<string, string>, on?: Record<string, string>, where?: object, sort?: string[] }} Relation A view tells only the names and fields of its relations.
  * @typedef {{ name: string, relation: Relation, rows: string[], isList?: boolean, isCut?: boolean, values?: string[], where?: string | undefined,
  *   problem?: string }} Related `rows`, `where` and the parent's `values` are JSON
  */

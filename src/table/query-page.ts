@@ -153,7 +153,7 @@ export function* hintsOf(
   { explains, deadline }: Pick<PageOptions, 'explains' | 'deadline'>,
   inclusion?: Inclusion,
 ): Steps<Hint[]> {
-  if (query.view.named !== undefined) table.viewChecks.consider(query.view.named);
+  if (query.view.named !== undefined) table.viewChecks.consider(query.view.named, table.relations);
   const isEmpty = result.entries.length === 0 && !result.count && !result.groupedRows && result.after === undefined;
   const isDoubtful = explains && query.after === undefined && (isEmpty || !!result.idleFields?.length);
   const doubted = isDoubtful

@@ -17,7 +17,7 @@ export interface Client {
   /** Takes one of the user's places, as `UserLimits.hold` does. */
   hold?(place: Place): (() => void) | undefined;
   /** Logs a refusal. */
-  audit(right: Right, table: string): void;
+  audit(right: Right, table: string, reason?: string): void;
 }
 
 export type RightsSummary = { readonly name: string } & Partial<Record<Right, readonly string[]>>;
@@ -82,7 +82,7 @@ export class Rights {
     const view = boundViewOf(this.table, this.named, this.#entry);
     if (view instanceof View) return view;
     // `refusal` also writes the audit log, so it is called even if the claims have their own error.
-    const refusal = this.client && this.refusal('read');
+    const refusal = this.client && this.refusal('read', view?.detail);
     throw view ?? refusal;
   }
 
@@ -147,13 +147,13 @@ export class Rights {
     return { name: this.#entry.name, ...Object.fromEntries(held.filter(([, prefixes]) => prefixes.length > 0)) };
   }
 
-  /** It names no key, so it is the same for all that the client lacks the right to. */
-  refusal(right: Right): BitacoraError {
+  /** It names no key, so it is the same for all that the client lacks the right to. The log gets `reason`. */
+  refusal(right: Right, reason?: string): BitacoraError {
     if (this.client!.entry.login !== undefined && this.#entry!.login === undefined) {
       return new BitacoraError('login_required', 'The token is no longer valid. Log in with a new one.');
     }
     const { name } = this;
-    if (!this.#hasRefused) this.client!.audit(right, name);
+    if (!this.#hasRefused) this.client!.audit(right, name, reason);
     this.#hasRefused = true;
     const shown = this.#prefixes(right).map((prefix) => JSON.stringify(prefix.toString()));
     const what = shown.length === 0 ? 'nothing' : `only keys that begin with ${shown.join(' or ')}`;

@@ -149,7 +149,7 @@ describe(`MCP, on ${kafkaName}`, function () {
     const [listed, described, row, found] = results;
     expect(results.map(({ isError }) => isError)).to.deep.equal([false, false, false, false, false, true]);
     expect(listed!.data.tables).to.deep.equal(['mine']);
-    expect(described!.data).to.deep.include({ viewFields: ['id', 'note'], relations: { lines: {} } });
+    expect(described!.data).to.deep.include({ viewFields: ['id', 'note'], relations: { lines: { fields: ['sku'] } } });
     expect(described!.data).not.to.have.property('rowCount');
     expect(described!.data.fields.map(({ name }: { name: string }) => name)).to.deep.equal(['id', 'note']);
     expect(row!.text).to.include(`"id":${bigId}`).and.include('{"sku":"pump"}');

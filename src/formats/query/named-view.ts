@@ -1,5 +1,5 @@
 import { createHash } from 'node:crypto';
-import { type Claims, claimOf, isClaimValue } from '../../runtime/claims.ts';
+import { type Claims, claimOf, isClaimValue, kindOfClaim } from '../../runtime/claims.ts';
 import { BitacoraError, orError } from '../../runtime/errors.ts';
 import type { DeclaredFields } from '../declared.ts';
 import type { Bytes, TableFormat } from '../format.ts';
@@ -7,7 +7,7 @@ import { backslash, type Document, documentOf } from '../json/bytes.ts';
 import { itemsOf, membersOf } from '../json/text.ts';
 import { unkeptField } from '../kept/kept-fields.ts';
 import { DocumentReader, isJson } from './documents.ts';
-import { Filter } from './filter.ts';
+import { type FieldFilter, Filter, operatorsIn } from './filter.ts';
 import { folded } from './fold.ts';
 import type { Include } from './include.ts';
 import { invalid, Path, shown } from './path.ts';
@@ -50,6 +50,7 @@ export class NamedView {
     });
     const filter = Filter.parse(example).fixedFor('A view');
     if (filter.hasSearch) throw invalid('The filter of a view cannot have $search. Name a field, and use $contains.');
+    filter.fields.forEach(checkConstants);
     this.settings = settings;
     this.name = settings.name;
     this.hasClaims = hasClaims;
@@ -73,7 +74,10 @@ export class NamedView {
         if (isText ? typeof claim === 'string' && folded(claim) !== '' : items.every(isClaimValue))
           return JSON.stringify(takesList(operator) ? items : claim);
         const kind = isText ? 'a text that is not empty' : 'a text, a number or a boolean';
-        throw refusal(`whose claim ${shown(name)} is ${kind}${takesList(operator) ? ', or a list of these' : ''}`);
+        const need = `whose claim ${shown(name)} is ${kind}${takesList(operator) ? ', or a list of these' : ''}`;
+        if (claims === undefined) throw refusal(`${need}. This login is no JWT`);
+        const cure = takesList(operator) ? ' with other items' : ', for which the view needs $in';
+        throw refusal(`${need}. In this token, it is ${kindOfClaim(claim)}${Array.isArray(claim) ? cure : ''}`);
       }),
     );
     if (where instanceof BitacoraError) return where;
@@ -184,6 +188,21 @@ export class BoundView {
 /** Returns a document that has only these fields. The given document must be valid JSON. */
 export function cutDocument({ bytes, start, end, isTyped, types }: Document, fields: Projection): Document {
   return { ...documentOf(fields.of(bytes.toString('utf8', start, end), isTyped), isTyped), types };
+}
+
+/** Matches `{ claim: NAME }`, `"{NAME}"`, and `{NAME}`, which YAML reads as an object. */
+const likeClaim = /^(\{"claim":"[^"]*"\}|"\$?\{+[\w.:/-]+\}+"|\{"[^"]*":null\})$/;
+
+/** Throws `parameter_invalid` for a constant that was probably meant as a claim. After `$eq`, every constant is allowed. */
+function checkConstants({ path, json }: FieldFilter): void {
+  const constants = operatorsIn(json)?.flatMap(([name, value]) =>
+    takesList(name) ? itemsOf(value) : name === '$ne' ? value : [],
+  );
+  const doubtful = (constants ?? [json]).find((each) => likeClaim.test(each));
+  if (doubtful === undefined) return;
+  throw invalid(
+    `${shown(path.name)} is compared with the constant ${doubtful}. For a claim, write { $claim: NAME }. If you mean the constant, write { $eq: ${doubtful} }.`,
+  );
 }
 
 function takesList(operator: string): boolean {

@@ -1,5 +1,5 @@
 import { membersOf } from '../../formats/json/text.ts';
-import { parseIncludes } from '../../formats/query/include.ts';
+import { type Include, parseIncludes } from '../../formats/query/include.ts';
 import { type Query, queryAt, typedQuery } from '../../formats/query/query.ts';
 import { BitacoraError, orError } from '../../runtime/errors.ts';
 import { type Consistency, local, timed } from '../consistency.ts';
@@ -108,7 +108,14 @@ export class QueryApi extends ApiGroup {
 
   /** The JSON of the relations of whose tables the client may read something. undefined: there is none. It logs no refusal. */
   get relations(): string | undefined {
-    if (this.rights.named !== undefined) return namesOf(this.rights.named.settings.relations);
+    const listed = this.rights.named?.settings.relations;
+    if (listed !== undefined) {
+      if (listed.length === 0) return undefined;
+      const includes = orError(() => this.#includes(JSON.stringify(listed), true)!);
+      return JSON.stringify(
+        shownOf(includes instanceof BitacoraError ? parseIncludes(JSON.stringify(listed)) : includes.plan),
+      );
+    }
     const { json } = this.table.relations;
     if (json === undefined || this.rights.client === undefined) return json;
     if (this.rights.view('read').isEmpty) return undefined;
@@ -142,11 +149,11 @@ export class QueryApi extends ApiGroup {
   }
 }
 
-/** Returns the JSON of a view's relations, which has only their names. */
-function namesOf(relations: readonly string[]): string | undefined {
-  const members = parseIncludes(JSON.stringify(relations)).map(({ name, include = [] }) => [
+/** Returns the names and shown fields of a view's relations. Their tables, links and filters stay hidden. */
+function shownOf(includes: readonly Include[]): object {
+  const members = includes.map(({ name, fields, include = [] }) => [
     name,
-    include.length === 0 ? {} : { include: include.map((each) => each.name) },
+    { fields: fields?.names, ...(include.length > 0 && { include: shownOf(include) }) },
   ]);
-  return members.length === 0 ? undefined : JSON.stringify(Object.fromEntries(members));
+  return Object.fromEntries(members);
 }

@@ -4,6 +4,7 @@ import { BitacoraError, type ErrorCode } from '../../runtime/errors.ts';
 import type { Logger } from '../../runtime/logger.ts';
 import type { FieldIndex } from '../index/field-index.ts';
 import type { Basics } from '../parts.ts';
+import type { ViewedQuery } from '../view.ts';
 import { type IndexAdvice, indexAdvice, type WantedIndex, wantedIndexes } from './index-advice.ts';
 import { QueryCounts, type QueryOutcome } from './query-counts.ts';
 import type { QueryResult } from './result.ts';
@@ -34,6 +35,7 @@ export interface SlowQuery {
 
 type Result = Pick<QueryResult, 'index' | 'examined' | 'count' | 'groupedRows'> & {
   readonly after: unknown;
+  readonly entries?: readonly unknown[];
   readonly walked?: number;
 };
 
@@ -117,13 +119,17 @@ export class QueryLog {
     });
   }
 
-  #wantedFor(query: Query, end: Result | ErrorCode): Run['wanted'] {
+  #wantedFor(query: Query & Partial<ViewedQuery>, end: Result | ErrorCode): Run['wanted'] {
     if (end === 'query_too_slow') return wantedIndexes(query);
     if (end === 'too_many_groups') return 'Narrow the filter, or group by fields with fewer different values.';
     if (typeof end === 'string') return `No index helps: see ${end} in docs/OPERATIONS.md.`;
     if (end.examined < examinedMin)
       return 'It examined few rows, so no index helps. The node was busy or had to wait, or the values are large.';
     const matches = end.count ?? end.groupedRows;
+    const view = query.view?.named?.definition;
+    // A misspelt field of a view matches no row, and has no index.
+    if (view?.tested.length && !end.index && !matches && !end.entries?.length)
+      return `It found no row in view "${view.name}". If the log warns of a field of that view, correct the field. Otherwise give the table an index for the view's "where".`;
     const matchesMax = Math.max(costs.fewRows, this.#parts.rowCount() / costs.jump);
     if (matches !== undefined && (matches >= end.examined || matches > matchesMax))
       return 'It needs so many rows that no index helps. If only its first run is slow, name its fields in the table\'s "columns".';

@@ -1,3 +1,4 @@
+import type { Relations } from '../../formats/query/include-plan.ts';
 import type { BoundView, NamedView } from '../../formats/query/named-view.ts';
 import { nextTurn } from '../../runtime/turns.ts';
 import type { Basics } from '../parts.ts';
@@ -23,18 +24,21 @@ export class ViewChecks {
   }
 
   /** Compares the view with a sample of the table in the background, unless that was done within the last minute. */
-  consider(view: BoundView): void {
+  consider(view: BoundView, relations: Relations): void {
     const { clock, logger } = this.#parts;
     const nowMs = clock.monotonicMs();
     const { nextMs = nowMs, logged = new Set<string>() } = this.#states.get(view.definition) ?? {};
     if (nowMs < nextMs) return;
     this.#states.set(view.definition, { nextMs: nowMs + checkEveryMs, logged });
-    this.#check(view, logged).catch((err: unknown) => logger.error({ err }, 'the check of a view failed'));
+    this.#check(view, relations, logged).catch((err: unknown) => logger.error({ err }, 'the check of a view failed'));
   }
 
-  async #check({ definition, filter }: BoundView, logged: Set<string>): Promise<void> {
+  async #check({ definition, filter }: BoundView, relations: Relations, logged: Set<string>): Promise<void> {
+    const linking = relations.all
+      .filter(({ name }) => definition.settings.relations.some((each) => each.split('.')[0] === name))
+      .flatMap(({ link }) => link!.parentFields.map(({ name }) => name));
     // A condition such as $ne holds for a missing field, so a misspelt name would hide no row.
-    const fields = [...filter.fields, ...[...definition.shown.names, ...definition.tested].map(needing)];
+    const fields = [...filter.fields, ...[...definition.shown.names, ...definition.tested, ...linking].map(needing)];
     for (let at = 0; at < fields.length; at += fieldsPerSample) {
       // Each sample may use a whole turn before it pauses.
       await nextTurn();

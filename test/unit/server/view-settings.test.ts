@@ -37,6 +37,16 @@ describe('the setting "views"', () => {
     expect(configOf(view, { KAFKA_TOPIC: 'orders' }, '').tables[0].views).to.deep.equal(views);
   });
 
+  it('refuses a constant that looks like a claim, unless it follows $eq', () => {
+    const check = (where: string) => () => configOf(`v: { table: orders, fields: [id], where: { ${where} } }`);
+    for (const constant of ['{ claim: firm }', '"{firm}"', '{firm}']) {
+      for (const value of [constant, `{ $ne: ${constant} }`, `{ $in: [a, ${constant}] }`])
+        expect(check(`firm: ${value}`), value).to.throw(/line 9.*write \{ \$claim: NAME \}.*write \{ \$eq: /);
+      expect(check(`firm: { $eq: ${constant} }`)).not.to.throw();
+    }
+    expect(check('claim: open, $or: [{ claim: paid }, { note: null }]')).not.to.throw();
+  });
+
   it('refuses a view that the node could not honour, and names its line', () => {
     for (const [view, reason] of [
       ['lines: { table: orders, fields: [id] }', 'has that name'],

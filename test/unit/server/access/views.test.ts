@@ -7,6 +7,7 @@ import { systemClock } from '../../../../src/runtime/clock.ts';
 import { TableApi } from '../../../../src/table/api/table-api.ts';
 import { Deadline, linearizable, local } from '../../../../src/table/consistency.ts';
 import { fieldsPerSample } from '../../../../src/table/query/hints.ts';
+import { Rights } from '../../../../src/table/rights.ts';
 import { AccessFile, linesOf, tokenOf } from '../../../support/access-file.ts';
 import { CopiedTopic, type TopicOptions } from '../../../support/copy-rig.ts';
 import { ask } from '../../../support/http-client.ts';
@@ -215,6 +216,33 @@ describe('a view', () => {
     expect(turns.most).to.be.at.most(fieldsPerSample);
   });
 
+  it('logs the misspelt key of a relation and a number for a text, and advises no index on a misspelt field', async () => {
+    const logged: string[] = [];
+    const keep = (line: unknown) => void logged.push(`${line}`);
+    const table = { logger: { ...silentLogger, warn: keep, info: keep } };
+    const rows = Array.from({ length: 1_000 }, (_, id) => [`a${id}`, { id, company: 'a', order: 1 }]);
+    await start(Object.fromEntries(rows), { fields: ['id'], relations: ['line'] }, { table });
+    orders.table.relations = new Relations('{"line":{"table":"lines","key":"ordr","fields":["sku"]}}');
+    await query({}, { company: 7 });
+    await until(() => /"company" holds text.* a claim .*Did you mean "order"/.test(logged.join()));
+    define({ where: '{"compny":"a"}' });
+    const { queryLog, clock, views } = orders.table;
+    const asked = new Rights(orders.table, undefined, true, views.get('mine')).readable.ask(parseQuery({}));
+    queryLog.note(asked, false, clock.monotonicMs() - 1_000, await orders.table.query(asked, local));
+    const { advice, addIndexes } = queryLog.slowest.find((each) => each.query.includes('compny'))!;
+    expect(advice).to.include('If the log warns of a field');
+    expect(addIndexes).to.deep.equal([]);
+  });
+
+  it('tells the client and the log what a token has in place of the claim', async () => {
+    await start(some);
+    const kinds = { missing: undefined, null: null, 'an object': {}, 'a list, for which the view needs $in': ['x'] };
+    for (const [kind, company] of Object.entries(kinds))
+      for (const text of [(await query({}, { company })).json.detail, node.complaints.at(-1)])
+        expect(text).to.include(`In this token, it is ${kind}.`);
+    expect((await query({}, tokenOf('root'))).json.detail).to.include('This login is no JWT.');
+  });
+
   it('matches a number with its text in a claim if the field has the type number', async () => {
     const rows = { a1: { company: 7 }, a2: { company: '7' }, b1: { company: 70 } };
     await start(rows, {}, { types: { company: 'number' }, table: { indexes: [['company']] } });
@@ -357,6 +385,7 @@ describe('a view', () => {
     const { json } = await send('GET', '/rpc?table=mine&key=a1&include=lines');
     expect(json.included).to.deep.equal({ lines: [{ sku: 'nail' }] });
     expect(json.positions).to.have.keys('mine', 'lines');
+    expect((await send('GET', '/tables')).json.tables[0].relations).to.deep.equal({ lines: { fields: ['sku'] } });
     expect((await query({ include: ['lines'] })).json.entries[0].included).to.deep.equal(json.included);
     for (const include of [
       ['costs'],
@@ -438,7 +467,7 @@ describe('a view', () => {
       timeFields: ['at'],
       readOnly: true,
     });
-    expect(tables[0].relations).to.deep.equal({ lines: { include: ['product'] } });
+    expect(tables[0].relations).to.deep.equal({ lines: { include: { product: {} } } });
     expect(JSON.stringify(tables)).to.not.match(/hidden|company|orders/);
     expect((await send('GET', '/tables', undefined, {})).json.tables).to.deep.equal([]);
   });
