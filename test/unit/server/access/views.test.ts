@@ -208,7 +208,7 @@ describe('a view', () => {
     const turns = new TurnCounter(0);
     turns.count(FieldCheck.prototype, 'hint');
     try {
-      table.viewChecks.consider(table.views.get('mine')!.bind(undefined, undefined) as BoundView);
+      table.viewChecks.consider(table.views.get('mine')!.bind(undefined, undefined) as BoundView, table.relations);
       await until(() => turns.steps === 160);
     } finally {
       turns.stop();
