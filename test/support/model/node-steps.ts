@@ -185,6 +185,7 @@ const refusedWrites: Step = {
       await doors.http('POST', '/rpc/batch', { body: { writes: [{ key, value }] } }),
     ];
     for (const { text } of answers) if (!text.includes('"read_only"')) throw new Error(`a write got ${text}`);
+    if (world.scenario.viewsOnly) return;
     const code = await world.library!.put(world.keys.library!.keyOf(key), value).catch((error) => error.code);
     if (code !== 'read_only') throw new Error(`the library's put got ${JSON.stringify(code)}`);
   },

@@ -190,12 +190,15 @@ class ViewRun {
     await this.#atBoth((twin) => twin.catchUp());
   }
 
-  /** Restarts the node of the rich table from a snapshot that lacks some writes. */
+  /**
+   * Restarts the node of the rich table from a snapshot that lacks some writes. With SQL, both nodes restart, because a column stays as
+   * wide as the view's former rows have made it until its node stops.
+   */
   async restart(): Promise<void> {
-    const rich = this.#rich;
-    await rich.cluster.stop();
+    const twins = this.#case.sql ? this.#twins : [this.#rich];
+    await Promise.all(twins.map(({ cluster }) => cluster.stop()));
     await this.#change(this.#hasRecords ? 'line' : 'leave');
-    await rich.start(this.#configuration(rich.topic.name));
+    await Promise.all(twins.map((twin) => twin.start(this.#configuration(twin.topic.name))));
     await this.#atBoth((twin) => twin.catchUp());
   }
 
