@@ -33,7 +33,7 @@ export const configCommand = command({
   flags: { ...options, all: { help: 'Show defaults too.' }, json: { help: 'Print JSON.' } },
   unlistedFlags: options,
   notes: [
-    'Takes the same flags, variables and file as "bitacora start", and checks each value and whether they fit together. It checks ACCESS_FILE too, if it can read that file. It connects to nothing, and does not read the certificates of the API. Secrets are hidden.',
+    'Takes the same flags, variables and file as "bitacora start", and checks each value and whether they fit together. It checks ACCESS_FILE too, if it can read that file; without issuers, a mistake there is only a warning. It connects to nothing, and does not read the certificates of the API. Secrets are hidden.',
     'Exit code 0 means that the options are valid, 1 that they are not.',
   ],
   examples: ['bitacora config check bitacora.yaml'],
@@ -113,14 +113,20 @@ function indexWarning({ name, indexes }: TableSettings, view: NamedView): string
   return `Queries of view "${view.name}" may read all rows of table "${name}". Check the spelling of "${claimed[0]}", and give the table an index that begins with it.`;
 }
 
-/** Throws a `FatalError` for a mistake in the access file. The file may be missing, because the check may run on another machine. */
+/** With issuers, a mistake in the access file throws a `FatalError`. The file may be missing, because the check may run on another machine. */
 function accessWarnings({ accessFile: path, issuers = [], tables }: Config): string[] {
   if (path === undefined) return [];
   // Reading a pipe would take its content from the node.
   if (!attempt(() => statSync(path).isFile() && readFileSync(path)))
     return ['ACCESS_FILE was not checked, because it is no readable file here.'];
-  const { jwtLines } = new AccessList({ path, clock: systemClock, logger: loggerTo() });
-  return warningsOf(jwtLines, issuers, namesIn(tables));
+  try {
+    const { jwtLines } = new AccessList({ path, clock: systemClock, logger: loggerTo() });
+    return warningsOf(jwtLines, issuers, namesIn(tables));
+  } catch (error) {
+    // Earlier releases had no issuers and did not read the file, so their users may check with a template in its place.
+    if (issuers.length > 0) throw error;
+    return [`A node would not start with this file: ${(error as Error).message}`];
+  }
 }
 
 /** A source in a file ends in the option's name, which the row has already. */

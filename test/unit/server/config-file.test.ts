@@ -277,6 +277,14 @@ describe('CONFIG_FILE', () => {
     expect(wrong.notes.join()).to.match(/line 1: .*put a separator/);
   });
 
+  it('passes "config check" with a template for its access file, as in earlier releases, if it has no issuers', async () => {
+    writeFileSync(path, 'accessFile: access.txt\ntables: { t: }');
+    writeFileSync(join(folder, 'access.txt'), 'app HASH_OF_APP read');
+    const { code, stdout } = await run(['config', 'check', path]);
+    expect(code).to.equal(0);
+    expect(stdout).to.match(/A node would not start.*line 1/);
+  });
+
   it('has its views listed by "config check", which warns if no index leads to a claim', async () => {
     const view = (where: string): string => `{ table: t, where: { ${where} }, fields: [id, total] }`;
     const views = { a: 'firm: { $claim: firm }', b: 'paid: true, firm: { $claim: firm }', c: 'total: 1' };
