@@ -1,4 +1,4 @@
-import { createHash, randomBytes } from 'node:crypto';
+import { hash, randomBytes } from 'node:crypto';
 import type { Claims } from './claims.ts';
 import type { Clock } from './clock.ts';
 import { FatalError } from './errors.ts';
@@ -67,7 +67,8 @@ const names = /^[\w.@-]{1,64}$/;
  * may be looked up by their hash, in a time that depends on it: whoever learns a part of the hash knows nothing about the token.
  */
 export function hashOf(token: string | Buffer): string {
-  return `sha256:${createHash('sha256').update(token).digest('hex')}`;
+  // `hash` takes almost twice as long if it has to encode a JWT itself.
+  return `sha256:${hash('sha256', typeof token === 'string' ? Buffer.from(token) : token)}`;
 }
 
 /** For a TLS certificate with this common name. */

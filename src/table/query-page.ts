@@ -35,7 +35,7 @@ export interface QueryPage extends Omit<QueryResult, 'entries' | 'after' | 'hori
   /** Only with `include`. */
   readonly included?: IncludedTables | undefined;
   /** A named view reports its matches as `examined`. Metrics and the log use this member, which counts the rows that were really examined. */
-  readonly walked?: number;
+  readonly walked: number;
 }
 
 export interface PageOptions {
@@ -102,23 +102,21 @@ export function* cutPage(
   if (i < read.length) after = last;
   const { count, groups, groupedRows, index, examined, notJson } = result;
   const hints = yield* hintsOf(table, query, result, options, inclusion);
-  const page = {
+  return {
     entries,
     after: after && query.order.format(after),
     count,
     groups,
     groupedRows,
     index,
-    examined,
-    notJson,
+    examined: isNamed ? (count ?? groupedRows ?? entries.length) : examined,
+    walked: examined,
+    notJson: isNamed ? 0 : notJson,
     positions,
     hints,
     // These positions promise that the rows have every earlier write, which holds only for those of the first part.
     included: inclusion?.end(result.positions),
   };
-  return isNamed
-    ? Object.assign(page, { examined: count ?? groupedRows ?? entries.length, notJson: 0, walked: examined })
-    : page;
 }
 
 /**

@@ -16,6 +16,8 @@ export interface Token {
   readonly name?: string | undefined;
   /** Holds the token itself, if it may be a JWT. */
   readonly jwt?: string;
+  /** Only `Logins` uses this. A connection or a stream keeps its login here when the cache drops it. */
+  outcome?: Verified | BitacoraError | undefined;
 }
 
 export interface LoginsOptions {
@@ -45,7 +47,7 @@ export function tokenOf(secret: string | Buffer, name?: string): Token {
   const key = hashOf(secret);
   const text = typeof secret === 'string' ? secret : secret.toString('latin1', 0, jwtBytesMax + 1);
   // In base64, every JSON object begins with this letter.
-  return text.startsWith('e') && text.includes('.') ? { key, name, jwt: text } : { key, name };
+  return text.startsWith('e') && text.includes('.') ? { key, name, jwt: text, outcome: undefined } : { key, name };
 }
 
 /** Finds the entry of a token: its own line of the access file, or else the lines that match it as a JWT. */
@@ -58,8 +60,6 @@ export class Logins {
   readonly #verifying = new Map<string, Promise<Verified | BitacoraError>>();
   /** Counts the requests that await a verification. */
   #waiting = 0;
-  /** A connection or a stream keeps its login here when the cache drops it. */
-  readonly #outcomes = new WeakMap<Token, Verified | BitacoraError>();
 
   /** Throws a `FatalError` if a file of keys cannot be used. */
   constructor(options: LoginsOptions) {
@@ -114,7 +114,7 @@ export class Logins {
     this.#waiting += 1;
     return (mayWait ? getOrAdd(this.#verifying, key, shared) : start()).then((outcome) => {
       this.#waiting -= 1;
-      this.#outcomes.set(token, outcome);
+      token.outcome = outcome;
     });
   }
 
@@ -123,11 +123,11 @@ export class Logins {
     const { list } = this.#options;
     const listed = list.find(token.key, token.name);
     if (listed !== undefined || token.jwt === undefined) return listed;
-    let verified = this.#outcomes.get(token);
+    let verified = token.outcome;
     if (!this.#isValid(verified)) {
       verified = this.#cache.get(token.key);
       if (!this.#isValid(verified)) return undefined;
-      this.#outcomes.set(token, verified);
+      token.outcome = verified;
     }
     const lines = list.jwtLines;
     if (verified.made?.lines !== lines)
@@ -137,7 +137,7 @@ export class Logins {
 
   /** Says why `find` has no entry for the token. */
   refusalOf(token: Token): BitacoraError {
-    const outcome = this.#outcomes.get(token);
+    const { outcome } = token;
     if (this.#issuers.length > 0 && token.jwt === undefined && token.key.startsWith('sha256:')) {
       const place = token.name === undefined ? 'the access file' : 'the access file under this name';
       return invalidToken(

@@ -86,21 +86,21 @@ export class QueryLog {
   }
 
   /** Notes a run that began at `startMs` of the monotonic clock, and has ended now. */
-  note(query: Query, isLive: boolean, startMs: number, given: Result | ErrorCode): void {
-    const end = typeof given === 'string' || given.walked === undefined ? given : { ...given, examined: given.walked };
+  note(query: Query, isLive: boolean, startMs: number, end: Result | ErrorCode): void {
     const atMs = this.#parts.clock.monotonicMs();
     const durationMs = atMs - startMs;
     const isSlow = durationMs >= slowLimits.slowMs;
     const result = typeof end === 'string' ? undefined : end;
+    const examined = result?.walked ?? result?.examined;
     const outcome: QueryOutcome = result ? (isSlow ? 'slow' : 'ok') : end === 'query_too_slow' ? 'too_slow' : 'failed';
-    this.#counts.add(outcome, isLive, atMs, durationMs, result?.examined ?? 0);
+    this.#counts.add(outcome, isLive, atMs, durationMs, examined ?? 0);
     if (!isSlow && end !== 'query_too_slow' && end !== 'too_many_groups') return;
     const run: Run = {
       atMs,
       durationMs: Math.round(durationMs),
       error: typeof end === 'string' ? end : undefined,
       index: result && (result.index ?? null),
-      examined: result?.examined,
+      examined,
       wanted: this.#wantedFor(query, end),
     };
     const shape = shapeOf(query);
@@ -123,7 +123,8 @@ export class QueryLog {
     if (end === 'query_too_slow') return wantedIndexes(query);
     if (end === 'too_many_groups') return 'Narrow the filter, or group by fields with fewer different values.';
     if (typeof end === 'string') return `No index helps: see ${end} in docs/OPERATIONS.md.`;
-    if (end.examined < examinedMin)
+    const examined = end.walked ?? end.examined;
+    if (examined < examinedMin)
       return 'It examined few rows, so no index helps. The node was busy or had to wait, or the values are large.';
     const matches = end.count ?? end.groupedRows;
     const view = query.view?.named?.definition;
@@ -131,7 +132,7 @@ export class QueryLog {
     if (view?.tested.length && !end.index && !matches && !end.entries?.length)
       return `It found no row in view "${view.name}". If the log warns of a field of that view, correct the field. Otherwise give the table an index for the view's "where".`;
     const matchesMax = Math.max(costs.fewRows, this.#parts.rowCount() / costs.jump);
-    if (matches !== undefined && (matches >= end.examined || matches > matchesMax))
+    if (matches !== undefined && (matches >= examined || matches > matchesMax))
       return 'It needs so many rows that no index helps. If only its first run is slow, name its fields in the table\'s "columns".';
     return wantedIndexes(query, end.after !== undefined);
   }
