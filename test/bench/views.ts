@@ -14,6 +14,9 @@ import { fields, forCompanies, page, type ViewStage, withViews } from './views-s
 
 const connections = 16;
 const checkedPages = 20;
+const warmUpMs = 1_500;
+/** The speed of a shared machine changes within seconds, so many short rounds give a steadier ratio than a few long ones. */
+const roundMs = 750;
 const pagePath = `/rpc/query?sort=${page.sort}&limit=${page.limit}`;
 const viewPath = `${pagePath}&table=my_orders`;
 
@@ -35,12 +38,12 @@ async function pages({ quick }: BenchContext, stage: ViewStage): Promise<Measure
   const postgres = await Postgres.launch();
   try {
     const servers = { ...(await nodeServers(stage)), ...(await postgresServers(postgres, stage)) };
-    const roundMs = quick ? 1_000 : 1_500;
-    const results = await alternate(quick ? 3 : 7, {
-      view: await checkedLoad(servers.view, stage, roundMs),
-      table: await checkedLoad(servers.table, stage, roundMs),
-      policy: await checkedLoad(servers.policy, stage, roundMs),
-      owner: await checkedLoad(servers.owner, stage, roundMs),
+    // In this order, the view and the table follow PostgreSQL equally often.
+    const results = await alternate(quick ? 4 : 30, {
+      policy: await checkedLoad(servers.policy, stage),
+      view: await checkedLoad(servers.view, stage),
+      table: await checkedLoad(servers.table, stage),
+      owner: await checkedLoad(servers.owner, stage),
     });
     const rates = (name: keyof typeof results): number[] => results[name].map(({ perSecond }) => perSecond);
     const figures = (what: string, name: keyof typeof results): Measure[] => [
@@ -124,11 +127,7 @@ async function postgresServers(
 }
 
 /** Checks some pages and warms the server up. Returns a function that runs a round. */
-async function checkedLoad(
-  server: PageServer,
-  stage: ViewStage,
-  durationMs: number,
-): Promise<() => Promise<LoadResult>> {
+async function checkedLoad(server: PageServer, stage: ViewStage): Promise<() => Promise<LoadResult>> {
   const companies = Array.from({ length: stage.companies }, (_, i) => i + 1).sort(
     (a, b) => scattered(a) - scattered(b),
   );
@@ -137,7 +136,7 @@ async function checkedLoad(
   }
   const requests = companies.map(server.request);
   let first = 0;
-  const round = async (): Promise<LoadResult> => {
+  const round = async (durationMs: number): Promise<LoadResult> => {
     // A round goes on with the companies that the round before did not reach.
     const requestsOf = (connection: number): Buffer[] => {
       const at = (first + Math.floor((connection * requests.length) / connections)) % requests.length;
@@ -147,6 +146,6 @@ async function checkedLoad(
     first += Math.floor((result.perSecond * durationMs) / 1_000 / connections);
     return result;
   };
-  await round();
-  return round;
+  await round(warmUpMs);
+  return () => round(roundMs);
 }
