@@ -45,7 +45,7 @@ export interface Condition {
   readonly value: string | undefined;
 }
 
-/** What a verified JWT says. */
+/** Holds the issuer, the claims and the expiry of a JWT whose signature has been verified. */
 export interface Login {
   /** The name of the issuer in the configuration file. */
   readonly issuer: string;

@@ -219,7 +219,7 @@ export class Connection implements RequestHolder {
     }
   }
 
-  /** As in Kafka, the connection ends with its JWT, and the client connects again. */
+  /** Closes the connection when the client's JWT expires or is no longer trusted. The client then has to connect with a new token. */
   #closeWhenLoginEnds(): void {
     const token = this.#state.login?.token;
     if (token === undefined || this.#ended.signal.aborted) return;

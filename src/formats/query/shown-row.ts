@@ -58,7 +58,7 @@ export class ShownRow {
     return this.#document ?? noFields;
   }
 
-  /** The same row with the fields that a named view hides. */
+  /** Returns this row with all of its fields, including those that a named view hides. The view's own filter needs them. */
   get whole(): ShownRow {
     return new ShownRow({ ...this.#format, view: undefined }, this.#at, this.#contentType);
   }

@@ -14,9 +14,13 @@ export class ApiGroup {
     this.others = others;
   }
 
-  /** Does the work as one of the user's running queries. Throws `too_many_requests`. */
   protected running<T>(work: () => Promise<T>): Promise<T> {
-    const release = this.rights.client?.hold?.('queries');
-    return release === undefined ? work() : (async () => work())().finally(release);
+    return asRunningQuery(this.rights, work);
   }
+}
+
+/** Does the work as one of the user's running queries. Throws `too_many_requests`. */
+export function asRunningQuery<T>({ client }: Rights, work: () => Promise<T>): Promise<T> {
+  const release = client?.hold?.('queries');
+  return release === undefined ? work() : (async () => work())().finally(release);
 }

@@ -7,7 +7,7 @@ import { checkLimit, type Scan, scanLimitMax } from '../read/scan.ts';
 import type { Rights } from '../rights.ts';
 import { errorAsAnswer } from '../slices.ts';
 import type { Table } from '../table.ts';
-import { ApiGroup } from './api-group.ts';
+import { ApiGroup, asRunningQuery } from './api-group.ts';
 import { QueryApi } from './queries.ts';
 
 /** The keys that a client asks for. Without `limit`, it reads `all`. */
@@ -25,9 +25,9 @@ export interface RowRange extends Range {
 export type RangeScan = ReturnType<typeof rangeScan>;
 
 /** A scan counts among the user's running queries while its pages are read. */
-function rangeScan({ client }: Rights, scan: Scan, range: KeyRange, deadline?: Deadline) {
+function rangeScan(rights: Rights, scan: Scan, range: KeyRange, deadline?: Deadline) {
   async function* running<T>(pages: AsyncIterable<T>): AsyncGenerator<T, void, undefined> {
-    const release = client?.hold?.('queries');
+    const release = rights.client?.hold?.('queries');
     try {
       yield* pages;
     } finally {
@@ -41,12 +41,7 @@ function rangeScan({ client }: Rights, scan: Scan, range: KeyRange, deadline?: D
     },
     /** Gets the first page. The returned function reads it, so that it need not wait in memory. */
     async first(): Promise<() => ScanPage> {
-      const release = client?.hold?.('queries');
-      try {
-        await scan.fetch(range, deadline);
-      } finally {
-        release?.();
-      }
+      await asRunningQuery(rights, async () => scan.fetch(range, deadline));
       return () => scan.page(range);
     },
     /** Returns the pages of one response. */

@@ -12,7 +12,7 @@ interface Bytes {
   readonly resultBytes: number;
 }
 
-/** One live query. It counts in full for each of its users, however many subscriptions a user has. */
+/** Holds the sizes of one live query. They count in full for each of its users, however many subscriptions a user has. */
 export interface Charge {
   readonly textBytes: number;
   resultBytes: number;
