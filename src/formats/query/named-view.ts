@@ -75,7 +75,7 @@ export class NamedView {
           return JSON.stringify(takesList(operator) ? items : claim);
         const kind = isText ? 'a text that is not empty' : 'a text, a number or a boolean';
         const need = `whose claim ${shown(name)} is ${kind}${takesList(operator) ? ', or a list of these' : ''}`;
-        if (claims === undefined) throw refusal(`${need}. This token is not a JWT`);
+        if (claims === undefined) throw refusal(`${need}. This request has no JWT`);
         const cure = takesList(operator) ? ' with other items' : ', for which the view needs $in';
         throw refusal(`${need}. In this token, it is ${kindOfClaim(claim)}${Array.isArray(claim) ? cure : ''}`);
       }),

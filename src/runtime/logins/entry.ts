@@ -16,8 +16,7 @@ export function entryOfLogin(key: string, login: Login, lines: readonly JwtLine[
       if (!texts.includes(undefined)) return [{ right, table, prefix: prefix + texts.join('') }];
       const { name } = parts[texts.indexOf(undefined)]!;
       const kind = kindOfClaim(claimOf(claims, name));
-      const found =
-        kind === 'a text' ? 'contains the separator, or another character that this prefix cannot take' : `is ${kind}`;
+      const found = kind === 'a text' ? 'contains that separator or another forbidden character' : `is ${kind}`;
       lack = `A right of "${line.name}" needs the claim "${name}" as a text or an integer, without the separator that follows it. In this token, it ${found}.`;
       return [];
     }),

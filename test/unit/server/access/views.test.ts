@@ -240,7 +240,7 @@ describe('a view', () => {
     for (const [kind, company] of Object.entries(kinds))
       for (const text of [(await query({}, { company })).json.detail, node.complaints.at(-1)])
         expect(text).to.include(`In this token, it is ${kind}.`);
-    expect((await query({}, tokenOf('root'))).json.detail).to.include('This token is not a JWT.');
+    expect((await query({}, tokenOf('root'))).json.detail).to.include('This request has no JWT.');
   });
 
   it('matches a number with its text in a claim if the field has the type number', async () => {
