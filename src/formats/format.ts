@@ -3,6 +3,7 @@ import { BitacoraError } from '../runtime/errors.ts';
 import { encodingOf, toUtf8 } from '../runtime/text-file.ts';
 import { type Part, plainText } from './codec.ts';
 import type { DeclaredFields } from './declared.ts';
+import type { Field, FieldReader } from './fields/field.ts';
 import type { IdHeaders } from './id-headers.ts';
 import type { Document } from './json/bytes.ts';
 import type { KeyValues } from './key-values.ts';
@@ -92,6 +93,8 @@ export interface Documents {
     contentType: string | undefined,
     parts: number,
   ): Document | undefined;
+  /** Returns a reader of these fields for values that are not as stored, or undefined if there is none. See docs/adr/0049-field-readers.md. */
+  fieldReader?(root: Field): FieldReader | undefined;
 }
 
 /** The bytes of a value. They come with headers only if its record needs those to name the schema. */

@@ -245,10 +245,10 @@ function checkString(bytes: Buffer, start: number, end: number): number {
   return missing;
 }
 
-const shortEscapes: ReadonlySet<number> = new Set(Buffer.from('"\\/bfnrt'));
+export const shortEscapes: ReadonlySet<number> = new Set(Buffer.from('"\\/bfnrt'));
 const hex = new Uint8Array(256).fill(1, 0x30, 0x3a).fill(1, 0x41, 0x47).fill(1, 0x61, 0x67);
 
-function areHex(bytes: Buffer, at: number): boolean {
+export function areHex(bytes: Buffer, at: number): boolean {
   return hex[bytes[at]!]! + hex[bytes[at + 1]!]! + hex[bytes[at + 2]!]! + hex[bytes[at + 3]!]! === 4;
 }
 
@@ -259,6 +259,11 @@ function checkWord(bytes: Buffer, start: number, end: number): number {
     const word = words.find((each) => start + each.length <= end && each.every((byte, i) => byte === bytes[start + i]));
     return word === undefined ? missing : start + word.length;
   }
+  return afterNumber(bytes, start, end);
+}
+
+/** Returns the position after the number at `start`, or `missing` if none is there. */
+export function afterNumber(bytes: Buffer, start: number, end: number): number {
   let at = bytes[start] === 0x2d ? start + 1 : start;
   at = bytes[at] === 0x30 && at < end ? at + 1 : checkDigits(bytes, at, end);
   if (at !== missing && at < end && bytes[at] === 0x2e) at = checkDigits(bytes, at + 1, end);

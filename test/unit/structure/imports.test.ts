@@ -36,6 +36,7 @@ const doors: Readonly<Record<string, readonly string[]>> = {
     'schema-id.ts',
     'edit.ts',
     'json/',
+    'fields/',
     'numbers.ts',
     'avro/',
     'codec.ts',

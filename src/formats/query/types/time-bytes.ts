@@ -26,7 +26,7 @@ export function writeIsoTime(bytes: Buffer, start: number, end: number, to: Buff
   const isLeap = month === 2 && year % 4 === 0 && (year % 100 !== 0 || year % 400 === 0);
   if (day > monthDays[month - 1]! + Number(isLeap)) return 0;
   let seconds = daysOf(year, month, day) * daySeconds;
-  if (end === start + 10) return write(dateMark, seconds, 0, to);
+  if (end === start + 10) return writeTime(dateMark, seconds, 0, to, 0);
   const isClockNext = bytes[start + 10] === 0x54 || bytes[start + 10] === 0x20;
   if (end < start + 19 || !isClockNext || bytes[start + 13] !== 0x3a || bytes[start + 16] !== 0x3a) return 0;
   const hours = pairAt(bytes, start + 11);
@@ -41,9 +41,9 @@ export function writeIsoTime(bytes: Buffer, start: number, end: number, to: Buff
       nanos += (bytes[at]! - 0x30) * nanosOfDigit[at - start - 20]!;
     if (at === start + 20) return 0;
   }
-  if (at === end) return write(localMark, seconds, nanos, to);
+  if (at === end) return writeTime(localMark, seconds, nanos, to, 0);
   const offset = at + 1 === end && bytes[at] === 0x5a ? 0 : offsetSeconds(bytes, at, end);
-  return Number.isNaN(offset) ? 0 : write(zonedMark, seconds - offset, nanos, to);
+  return Number.isNaN(offset) ? 0 : writeTime(zonedMark, seconds - offset, nanos, to, 0);
 }
 
 /** Reads digits with an optional fraction in `bytes[start, end)`. The last `unitDigits` before the point are parts of a second. */
@@ -60,7 +60,7 @@ export function writeEpochTime(bytes: Buffer, start: number, end: number, unitDi
     if (digit === nanosOfDigit.length || !isDigit(bytes[at]!)) return 0;
     nanos += (bytes[at]! - 0x30) * nanosOfDigit[digit++]!;
   }
-  return seconds < yearTenThousandSeconds ? write(zonedMark, seconds, nanos, to) : 0;
+  return seconds < yearTenThousandSeconds ? writeTime(zonedMark, seconds, nanos, to, 0) : 0;
 }
 
 /** Returns NaN unless the bytes are like `+01`, `+0100` or `+01:00`. */
@@ -88,15 +88,16 @@ function daysOf(year: number, month: number, day: number): number {
   return years * 365 + leapDays + (((153 * ((month + 9) % 12) + 2) / 5) | 0) + day - 1 - daysBefore1970;
 }
 
-function write(mark: number, seconds: number, nanos: number, to: Buffer): number {
+/** Writes a time of the years 1 to 9999 at `start`, and returns its end. */
+export function writeTime(mark: number, seconds: number, nanos: number, to: Buffer, start: number): number {
   const days = Math.floor(seconds / daySeconds) | 0;
   const cycles = ((days + daysBefore1970) / cycleDays) | 0;
   const ofCycle = days + daysBefore1970 - cycles * cycleDays;
   const years = ((ofCycle - ((ofCycle / 1_460) | 0) + ((ofCycle / 36_524) | 0) - ((ofCycle / 146_096) | 0)) / 365) | 0;
   const ofYear = ofCycle - (365 * years + (years >> 2) - ((years / 100) | 0));
   const months = ((5 * ofYear + 2) / 153) | 0;
-  to[0] = 0x22;
-  let end = writeDigits(mark, cycles * 400 + years + Number(months >= 10), 4, to, 1);
+  to[start] = 0x22;
+  let end = writeDigits(mark, cycles * 400 + years + Number(months >= 10), 4, to, start + 1);
   end = writeDigits(0x2d, ((months + 2) % 12) + 1, 2, to, end);
   end = writeDigits(0x2d, ofYear - (((153 * months + 2) / 5) | 0) + 1, 2, to, end);
   if (mark !== dateMark) {

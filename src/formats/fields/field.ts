@@ -1,0 +1,92 @@
+import { type Document, documentOf } from '../json/bytes.ts';
+import { scratch } from './scratch.ts';
+
+/**
+ * Gives the wanted fields their values from the stored value in `bytes[start, end)`. They are those of `Documents.comparable`. Returns false
+ * to decline the row, which the plain decoder then reads. A reader must decline each row that the plain decoder refuses.
+ */
+export type FieldReader = (bytes: Buffer, start: number, end: number, contentType: string | undefined) => boolean;
+
+/** What a field has in the row that was read last. A reader may note `members` for an object whose members it has read one by one. */
+export const holds = { nothing: 0, number: 1, json: 2, members: 3 } as const;
+
+const noBytes = Buffer.alloc(0);
+
+/**
+ * A node in the tree of the wanted paths, with its value in one row. Where a row has an object and the field has `children`, a reader goes on
+ * with those. In every other case it gives the field the whole value. It may also do so with any object, and must if a name in it has a dot.
+ */
+export class Field {
+  readonly name: string;
+  /** The UTF-8 of the name. */
+  readonly nameBytes: Buffer;
+  /** The wanted members. It is undefined if the whole value is wanted. */
+  readonly children: readonly Field[] | undefined;
+  holds: number = holds.nothing;
+  number = Number.NaN;
+  /** The value's JSON, which ends where the document does. */
+  readonly json: Document = documentOf(noBytes);
+
+  /** Two fields may share their children, as a row and the member `after` of a change event do. */
+  constructor(name: string, children?: readonly Field[]) {
+    this.name = name;
+    this.nameBytes = Buffer.from(name);
+    this.children = children;
+  }
+
+  child(name: string): Field | undefined {
+    return this.children?.find((child) => child.name === name);
+  }
+
+  /** The number must be finite, and its shortest text must be the same number as the one in the row's JSON. */
+  setNumber(number: number): void {
+    this.holds = holds.number;
+    this.number = number;
+  }
+
+  /** The JSON must be valid, and have no space around it. It is not copied. */
+  setJson(bytes: Buffer, start: number, end: number): void {
+    const { json } = this;
+    this.holds = holds.json;
+    json.bytes = bytes;
+    json.start = start;
+    json.end = end;
+  }
+
+  /** Takes the JSON that was added to `scratch` from `start` on. */
+  setWritten(start: number): void {
+    this.setJson(scratch.bytes, start, scratch.end);
+  }
+
+  /** Returns false if the text is not UTF-8. */
+  setText(bytes: Buffer, start: number, end: number): boolean {
+    const first = scratch.end;
+    const isText = scratch.addText(bytes, start, end);
+    this.setWritten(first);
+    return isText;
+  }
+
+  /** Forgets the values of this field and of all below it. */
+  clear(): void {
+    const { children } = this;
+    this.holds = holds.nothing;
+    if (children !== undefined) for (let i = 0; i < children.length; i += 1) children[i]!.clear();
+  }
+
+  /** Lets go of the last row's bytes, which may be a large part of a store. */
+  release(): void {
+    this.json.bytes = noBytes;
+    for (const child of this.children ?? []) child.release();
+  }
+}
+
+/** Returns the tree for paths, each of which is given by its parts. */
+export function fieldTree(paths: readonly (readonly string[])[], name = ''): Field {
+  if (paths.some((parts) => parts.length === 0)) return new Field(name);
+  const restsAfter = (first: string): string[][] => paths.flatMap(([own, ...rest]) => (own === first ? [rest] : []));
+  const names = [...new Set(paths.map(([first]) => first!))];
+  return new Field(
+    name,
+    names.map((first) => fieldTree(restsAfter(first), first)),
+  );
+}
