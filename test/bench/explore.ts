@@ -3,57 +3,90 @@ import { requireKcat, run, runWell } from '../support/conformance/program.ts';
 import { Explored } from '../support/explored.ts';
 import { createTopic, deleteTopic, freshTopicName } from '../support/kafka/topics.ts';
 import { Unavailable } from '../support/kafka/unavailable.ts';
-import type { Bench, Measure } from './bench.ts';
+import { type Build, current } from '../support/release.ts';
+import { until } from '../support/until.ts';
+import type { Bench, BenchContext, Measure } from './bench.ts';
 import { ratio } from './rounds.ts';
 
 const recordsAtOnce = 100_000;
 const timeoutMs = 300_000;
-/** Each is in one of 2,000 records. The repeated search has another word, so no earlier result helps it. */
-const words = ['timeout', 'refused'] as const;
+/** Each is in one of 2,000 records. Each search has another word, so no earlier result helps it. */
+const words = ['timeout', 'refused', 'aborted'] as const;
+
+const filters = {
+  /** The console's search box sends this. */
+  $search: (word: string) => ({ $search: word }),
+  $contains: (word: string) => ({ message: { $contains: word } }),
+};
+
+type Times = Record<'rows' | 'ready' | 'first' | 'second' | 'later', number>;
 
 export const explore: Bench = {
   name: 'explore',
   about:
     '"bitacora explore" on JSON events of about 150 B without keys, against "kcat | jq"; EXPLORE_RECORDS sets how many',
   async run({ kafka, quick }) {
-    await requireKcat();
-    await run('jq', ['--version']).catch(() => Promise.reject(new Unavailable('there is no jq')));
-    const broker = await kafka();
     const records = Number(process.env.EXPLORE_RECORDS ?? 1_000_000);
-    const topic = freshTopicName('bench-explore');
-    await createTopic(broker, topic, { partitions: 3 });
-    for (let first = 0; first < records; first += recordsAtOnce) {
-      const lines = Array.from({ length: Math.min(recordsAtOnce, records - first) }, (_, i) => eventAt(first + i));
-      await runWell('kcat', ['-b', broker.brokerList, '-P', '-t', topic], { stdin: lines.join('\n'), timeoutMs });
-    }
-    const rounds: Record<'tools' | 'rows' | 'ready' | 'first' | 'repeated', number>[] = [];
-    for (let round = 0; round < (quick ? 1 : 3); round += 1) {
-      const tools = await timed(() => searchWithTools(broker.brokerList, topic, words[0]));
-      check(tools.result, 0, records);
-      rounds.push({ tools: tools.ms, ...(await measure(broker.brokerList, topic, records)) });
-    }
-    await deleteTopic(broker, topic);
-    const [tools, rows, ready, first, repeated] = (['tools', 'rows', 'ready', 'first', 'repeated'] as const).map(
-      (name) => rounds.map((round) => round[name]),
-    ) as [number[], number[], number[], number[], number[]];
-    const row = (what: string, each: number[]): Measure => ({
-      what: `${records} records: ${what}`,
-      unit: 'ms',
-      rounds: each,
-    });
-    const fromClick = ready.map((ms, round) => ms + first[round]!);
-    return [
-      { ...row('from the click to the first rows', rows), aim: { atMost: 2_000 } },
-      row('from the click until all are read', ready),
-      row('first search after that', first),
-      row('repeated search, for another word', repeated),
-      row('kcat | jq', tools),
-      ratio('kcat | jq / reading all and the first search', tools, fromClick),
-      ratio('kcat | jq / first search', tools, first, { atLeast: 10 }),
-      ratio('kcat | jq / repeated search', tools, repeated, { atLeast: 10 }),
-    ];
+    return exploreMeasures(kafka, { 'this build': current }, records, quick ? 1 : 3);
   },
 };
+
+/** Fills a topic, and searches it with `kcat | jq` and with each build. Each operator gets a new process. The aims and `$search`, which the releases lack, are only for `current`. */
+export async function exploreMeasures(
+  kafka: BenchContext['kafka'],
+  builds: Readonly<Record<string, Build>>,
+  records: number,
+  rounds: number,
+): Promise<Measure[]> {
+  await requireKcat();
+  await run('jq', ['--version']).catch(() => Promise.reject(new Unavailable('there is no jq')));
+  const broker = await kafka();
+  const topic = freshTopicName('bench-explore');
+  await createTopic(broker, topic, { partitions: 3 });
+  for (let first = 0; first < records; first += recordsAtOnce) {
+    const lines = Array.from({ length: Math.min(recordsAtOnce, records - first) }, (_, i) => eventAt(first + i));
+    await runWell('kcat', ['-b', broker.brokerList, '-P', '-t', topic], { stdin: lines.join('\n'), timeoutMs });
+  }
+  const tools: number[] = [];
+  const contenders = Object.entries(builds).flatMap(([name, build]) =>
+    Object.entries(filters)
+      .filter(([operator]) => build === current || operator === '$contains')
+      .map(([operator, filter]) => ({ name, build, operator, filter, times: [] as Times[] })),
+  );
+  for (let round = 0; round < rounds; round += 1) {
+    const { result, ms } = await timed(() => searchWithTools(broker.brokerList, topic, words[0]));
+    check(result, 0, records);
+    tools.push(ms);
+    for (const { build, filter, times } of contenders)
+      times.push(await measure(build, filter, broker.brokerList, topic, records));
+  }
+  await deleteTopic(broker, topic);
+  const row = (what: string, each: number[]): Measure => ({
+    what: `${records} records: ${what}`,
+    unit: 'ms',
+    rounds: each,
+  });
+  const measures = contenders.flatMap(({ name, build, operator, times }) => {
+    const of = (step: keyof Times): number[] => times.map((each) => each[step]);
+    const isOurs = build === current;
+    const aim = isOurs ? { atLeast: 10 } : undefined;
+    const fromClick = times.map(({ ready, first }) => ready + first);
+    const opening = [
+      { ...row(`${name}, from the click to the first rows`, of('rows')), ...(isOurs && { aim: { atMost: 2_000 } }) },
+      row(`${name}, from the click until all are read`, of('ready')),
+    ];
+    return [
+      ...(operator === '$contains' ? opening : []),
+      row(`${name}, first ${operator}`, of('first')),
+      row(`${name}, second ${operator} at once, for another word`, of('second')),
+      row(`${name}, ${operator} when all columns are built`, of('later')),
+      ratio(`kcat | jq / ${name}, reading all and the first ${operator}`, tools, fromClick),
+      ratio(`kcat | jq / ${name}, first ${operator}`, tools, of('first'), aim),
+      ratio(`kcat | jq / ${name}, ${operator} when all columns are built`, tools, of('later'), aim),
+    ];
+  });
+  return [row('kcat | jq', tools), ...measures];
+}
 
 function eventAt(id: number): string {
   const outcome = words[id % 2_000] ?? 'served';
@@ -76,8 +109,14 @@ async function searchWithTools(brokerList: string, topic: string, word: string):
   return stdout.trim().split('\n').map(Number);
 }
 
-async function measure(brokerList: string, topic: string, records: number) {
-  const explored = await Explored.start([brokerList, '--port', '0']);
+async function measure(
+  build: Build,
+  filter: (word: string) => object,
+  brokerList: string,
+  topic: string,
+  records: number,
+): Promise<Times> {
+  const explored = await Explored.start([brokerList, '--port', '0'], {}, build.program);
   try {
     const clickedMs = performance.now();
     const opened = await timed(() => explored.open(topic));
@@ -90,21 +129,25 @@ async function measure(brokerList: string, topic: string, records: number) {
     }
     const ready = performance.now() - clickedMs;
     if (table!.keys !== records) throw new Error(`the table has ${table!.keys} of ${records} records`);
-    const first = await timed(() => search(explored, words[0]));
-    const repeated = await timed(() => search(explored, words[1]));
-    check(first.result, 0, records);
-    check(repeated.result, 1, records);
-    return { rows: opened.ms, ready, first: first.ms, repeated: repeated.ms };
+    const searchMs = async (word: number): Promise<number> => {
+      const { result, ms } = await timed(() => search(explored, filter(words[word]!)));
+      check(result, word, records);
+      return ms;
+    };
+    const [first, second] = [await searchMs(0), await searchMs(1)];
+    const isBuilt = async () => (await explored.tables())[0]!.columns?.every(({ complete }) => complete) ?? true;
+    await until(isBuilt, { timeoutMs });
+    return { rows: opened.ms, ready, first, second, later: await searchMs(2) };
   } finally {
     await explored.stop();
   }
 }
 
-async function search(explored: Explored, word: string): Promise<number[]> {
+async function search(explored: Explored, where: object): Promise<number[]> {
   const ids: number[] = [];
   let after: string | undefined;
   do {
-    const query = { where: { message: { $contains: word } }, fields: ['id'], limit: 1_000, after };
+    const query = { where, fields: ['id'], limit: 1_000, after };
     const answer = await explored.ask('POST', '/rpc/query', query);
     if (answer.status !== 200) throw new Error(answer.text);
     const page = answer.json() as { entries: { value: { id: number } }[]; after?: string };

@@ -28,9 +28,14 @@ export class CliProcess {
   readonly #closed: Promise<unknown>;
   #onOutput: () => void = () => {};
 
-  constructor(kafka: { brokerList: string }, argv: readonly string[], environment: Record<string, string> = {}) {
+  constructor(
+    kafka: { brokerList: string },
+    argv: readonly string[],
+    environment: Record<string, string> = {},
+    built: readonly string[] = [program],
+  ) {
     const env = environmentOf(kafka, environment);
-    this.child = spawn(process.execPath, [program, ...argv], { env, stdio: ['pipe', 'pipe', 'pipe'] });
+    this.child = spawn(process.execPath, [...built, ...argv], { env, stdio: ['pipe', 'pipe', 'pipe'] });
     this.child.stdout!.on('data', (chunk: Buffer) => {
       this.#stdout.push(chunk);
       this.#onOutput();

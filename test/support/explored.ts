@@ -9,6 +9,7 @@ export interface ShownTable {
   readonly reason?: string;
   readonly keys?: number;
   readonly completeSince?: string;
+  readonly columns?: readonly { readonly complete: boolean }[];
 }
 
 /** `bitacora explore` as a process, and requests with the token of its link. */
@@ -23,8 +24,12 @@ export class Explored {
     this.token = link.hash.slice('#token='.length).split('&')[0]!;
   }
 
-  static async start(argv: readonly string[], environment: Record<string, string> = {}): Promise<Explored> {
-    const process = new CliProcess({ brokerList: '' }, ['explore', ...argv], environment);
+  static async start(
+    argv: readonly string[],
+    environment: Record<string, string> = {},
+    program?: readonly string[],
+  ): Promise<Explored> {
+    const process = new CliProcess({ brokerList: '' }, ['explore', ...argv], environment, program);
     await process.shows('#token=');
     return new Explored(process, new URL(process.stdout.trim()));
   }
