@@ -17,6 +17,7 @@ import { mayHavePlaceholder } from '../query/placeholders.ts';
 import { ConnectRows } from './connect-rows.ts';
 import { withOpenedColumns } from './json-columns.ts';
 import { type Keep, KeptFields, keptSettings } from './kept-fields.ts';
+import { notedReader } from './noted-fields.ts';
 import { failureIn, failureNote, isFailure, NoteWriter, noteMark, queriedRow } from './row-note.ts';
 
 /** The format of a table that keeps only the rows of the values which `format` reads. */
@@ -110,6 +111,7 @@ function storedRows({ schemas }: Format, misfit: Misfit): Format {
         const json = comparable(bytes.toString('utf8', start, end), note);
         return json === undefined ? undefined : documentOf(json, true);
       },
+      fieldReader: notedReader,
     },
   };
 }

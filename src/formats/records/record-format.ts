@@ -1,5 +1,9 @@
 import { isUtf8 } from 'node:buffer';
 import type { DeclaredFields } from '../declared.ts';
+import { Field, type FieldReader, holds } from '../fields/field.ts';
+import { jsonReader, readJson } from '../fields/json-fields.ts';
+import { scratch } from '../fields/scratch.ts';
+import { addTime } from '../fields/times.ts';
 import {
   asItIs,
   base64Member,
@@ -48,6 +52,9 @@ type Decoded = Document | 'lacking' | undefined;
 
 const ownName = /^\$record(\.|$)/;
 const noFields = Buffer.from('{}');
+const nullJson = Buffer.from('null');
+/** A field reader has these members of `$record`. */
+const readMembers: readonly string[] = ['time', 'partition', 'offset', 'key', 'headers', 'headerValues'];
 /** `$record.value` lies so deep in a row. */
 const levelsAbove = 2;
 const yearTenThousandMs = 253_402_300_800_000;
@@ -91,6 +98,7 @@ class RecordFormat implements Format {
     comparable: (latin1, contentType) => this.#text(latin1, contentType, 'comparable'),
     comparableAt: (bytes, start, end, contentType, parts) =>
       this.#row(bytes, start, end, contentType, 'comparable', parts),
+    fieldReader: (root) => recordReader(root, this.#keys, this.#values),
   };
   readonly #keys: TableFormat;
   readonly #values: TableFormat;
@@ -212,6 +220,76 @@ class RecordFormat implements Format {
     }
     return `${this.#second.text}${String(ms).padStart(3, '0')}000000Z"`;
   }
+}
+
+/** Returns a reader for the fields that `RecordFormat.#row` makes. The value and the key are read only if a path leads into them. */
+function recordReader(root: Field, keys: TableFormat, values: TableFormat): FieldReader | undefined {
+  const own = root.child('$record');
+  const members = root.children!.filter((child) => child !== own);
+  const hasOthers = own !== undefined && !own.children?.every(({ name }) => readMembers.includes(name));
+  if (hasOthers || members.some(({ name }) => ownName.test(name))) return undefined;
+  const [time, partition, offset, key, headers, headerValues] = readMembers.map((name) => own?.child(name));
+  const readValue = members.length === 0 ? undefined : valueReader(root, members, values);
+  // A query on headers needs the key's schema too.
+  const readKey = (key ?? headers ?? headerValues) && keyReader(key ?? new Field('key', []), keys);
+  return (bytes, start, end, contentType) => {
+    const { timeMs, hasKey, keyStart, headersStart, valueStart, isTombstone } = partsAt(bytes, start);
+    if (readValue !== undefined && !isTombstone && !readValue(bytes, valueStart, end, contentType)) return false;
+    partition?.setNumber(partitionAt(bytes, start));
+    offset?.setNumber(offsetAt(bytes, start));
+    if (time !== undefined) {
+      const first = scratch.end;
+      if (timeMs < 0 || !addTime('zoned', Math.floor(timeMs / 1_000), (timeMs % 1_000) * 1e6)) scratch.addAscii('null');
+      time.setWritten(first);
+    }
+    if (readKey === undefined) return true;
+    if (!hasKey) key?.setJson(nullJson, 0, nullJson.length);
+    else if (!readKey(bytes, keyStart, headersStart, undefined)) return false;
+    if (headersStart === valueStart) headers?.setJson(noFields, 0, noFields.length);
+    if (headersStart === valueStart || (headers ?? headerValues) === undefined) return true;
+    const after = readJson(headers, bytes, headersStart, valueStart);
+    if (after === missing || after === valueStart) return after !== missing;
+    return readJson(headerValues, bytes, after + ',"headerValues":'.length, valueStart) === valueStart;
+  };
+}
+
+/** Returns a reader that takes the values of which `hasFields` is true. `members` are the wanted fields of the value. */
+function valueReader(root: Field, members: readonly Field[], values: TableFormat): FieldReader {
+  const impostor = new Field('$record');
+  const value = new Field('', [...members, impostor]);
+  const read = partReader(value, values, values.names.value !== 'bytes' && values.names.value !== 'string');
+  return (bytes, start, end, contentType) => {
+    value.holds = holds.nothing;
+    impostor.holds = holds.nothing;
+    if (!read(bytes, start, end, contentType) || impostor.holds !== holds.nothing) return false;
+    if (value.holds !== holds.json) return value.holds !== holds.number;
+    root.setJson(value.json.bytes, value.json.start, value.json.end);
+    return hasFields(value.json);
+  };
+}
+
+function keyReader(key: Field, keys: TableFormat): FieldReader {
+  const read = partReader(key, keys, keys.names.value === 'json');
+  return (bytes, start, end) => {
+    key.clear();
+    if (read(bytes, start, end, undefined)) return true;
+    key.clear();
+    // A key is short, so one without a reader, such as an integer, need not cost the row its reader.
+    const decoded = decode(keys, bytes, start, end, undefined, 'comparable', true);
+    if (typeof decoded === 'object') key.setJson(decoded.bytes, decoded.start, decoded.end);
+    return decoded === undefined
+      ? keys.names.value !== 'bytes' && key.setText(bytes, start, end)
+      : decoded !== 'lacking';
+  };
+}
+
+/** Returns a reader for a key or a value. `mayBeJson` tells whether it takes bytes without a schema for JSON. */
+function partReader(field: Field, { value: { documents } }: TableFormat, mayBeJson: boolean): FieldReader {
+  const [readStored, readDecoded] = [mayBeJson ? jsonReader(field) : undefined, documents?.fieldReader?.(field)];
+  return (bytes, start, end, contentType) => {
+    const isAsStored = documents?.isAsStored(start < end ? bytes[start]! : -1, contentType) ?? true;
+    return (isAsStored ? readStored : readDecoded)?.(bytes, start, end, contentType) ?? false;
+  };
 }
 
 /** The record's key and value, one character for each byte. */

@@ -31,6 +31,8 @@ const blockBytesMax = 256 * 1024;
 const searchesMax = 16;
 /** The work on one block of cells. */
 const blockUnits = 8 * pageRows;
+/** Without columns, a match takes about as long as so many rows take with them. */
+const rowsPerMatch = 3;
 /** A prime above all numbers of pages. Its multiples come to each page once. */
 const pageStep = 2_654_435_761;
 const block = new Block();
@@ -39,7 +41,7 @@ const block = new Block();
 export class ColumnScan {
   /** Whether a walk has had to decode many rows, and has not come to the end of that. */
   isBuilding = false;
-  /** It gives up once it has decoded so many rows that are stored as JSON. */
+  /** It gives up once it has decoded so many rows that are stored as JSON. Each match allows `rowsPerMatch` more. */
   storedRowsLeft = Number.POSITIVE_INFINITY;
   readonly used: readonly Column[];
   readonly #columns: ColumnCache;
@@ -141,9 +143,10 @@ export class ColumnScan {
   #fill(from: number, to: number, nowMs: number, flags?: Buffer): boolean {
     if (!this.isUsable) return false;
     const rowPages = this.#rowPages;
-    const { bytes, decoded, decodedAsStored } = rowPages;
+    const { bytes, decoded, decoder } = rowPages;
+    const { rowsAsStored } = decoder;
     rowPages.fill(block, from, to, this.used, this.#columns.all, nowMs, flags);
-    this.storedRowsLeft -= rowPages.decodedAsStored - decodedAsStored;
+    this.storedRowsLeft -= decoder.rowsAsStored - rowsAsStored;
     if (to - from > 1 || rowPages.decoded !== decoded || rowPages.bytes !== bytes) this.#columns.grown(this.used);
     return !this.#needsRows();
   }
@@ -161,6 +164,7 @@ export class ColumnScan {
     const { page, offsets, count, others } = block;
     // Without a row, a column may not know yet whether its numbers have a schema.
     if (count > 0) block.count = this.#selector.select(page, offsets, count);
+    if (!this.#isPartial && this.storedRowsLeft > 0) this.storedRowsLeft += rowsPerMatch * block.count;
     const leftCount = block.count === 0 || this.#isPartial ? block.count : taker.take(block);
     taker.passed(count - leftCount);
     const left: number[] = [];

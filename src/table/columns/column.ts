@@ -1,6 +1,6 @@
-import { type Document, missing } from '../../formats/json/bytes.ts';
+import type { Document } from '../../formats/json/bytes.ts';
 import { doubleAt } from '../../formats/query/constant.ts';
-import { Path } from '../../formats/query/path.ts';
+import { Path, type Reached } from '../../formats/query/path.ts';
 import { isDateAt, momentAt } from '../../formats/query/time-value.ts';
 import { kindAt, kinds, timeMarkAt } from '../../formats/query/value-text.ts';
 import { codes, Dictionary } from './dictionary.ts';
@@ -54,34 +54,35 @@ export class Column {
     return this.#pageBytes + this.dictionary.bytes + this.texts.bytes;
   }
 
-  /** Returns false if the value does not fit, or `isUnknown` says that the row may hide one. The document must be valid. */
-  put(cells: Cells, offset: number, row: Document, isUnknown = false): boolean {
-    const reached = this.path.reach(row);
+  /** Returns false if the value does not fit, or `isUnknown` says that the row may hide one. The value must be valid. */
+  put(cells: Cells, offset: number, reached: Reached, isUnknown = false): boolean {
     const { document, at } = reached;
+    const isNumber = kindAt(document, at) === kinds.number;
+    if (isNumber && this.putNumber(cells, offset, doubleAt(document, at), document.isTyped)) return true;
     this.#putMoment(cells, offset, document, at);
-    const number = at !== missing && kindAt(document, at) === kinds.number ? doubleAt(document, at) : Number.NaN;
-    if (!Number.isNaN(number)) this.areNumbersTyped ??= document.isTyped;
-    if (!Number.isNaN(number) && this.areNumbersTyped === document.isTyped) {
-      if (cells.numbers === noNumbers) cells.numbers = this.#counted(new Float64Array(pageRows));
-      cells.numbers[offset] = number;
-      cells.codes[offset] = codes.number;
-      return true;
-    }
     const code = isUnknown ? codes.unfit : this.dictionary.codeOf(reached);
     if (cells.codes === noCodes) cells.codes = this.#counted(new Uint32Array(pageRows));
     cells.codes[offset] = code;
-    if (code > codes.unfit) {
-      const entry = this.dictionary.read(code).document;
-      cells.longest = Math.max(cells.longest, entry.end - entry.start);
-    }
+    if (code > codes.unfit) cells.longest = Math.max(cells.longest, this.dictionary.lastLength);
     return code !== codes.unfit;
+  }
+
+  /** Returns false for NaN, and for a number that `put` has to add to the dictionary. */
+  putNumber(cells: Cells, offset: number, number: number, isTyped: boolean): boolean {
+    if (Number.isNaN(number)) return false;
+    this.areNumbersTyped ??= isTyped;
+    if (this.areNumbersTyped !== isTyped) return false;
+    if (cells.numbers === noNumbers) cells.numbers = this.#counted(new Float64Array(pageRows));
+    cells.numbers[offset] = number;
+    if (cells.codes !== noCodes) cells.codes[offset] = codes.number;
+    putNoMoment(cells, offset);
+    return true;
   }
 
   #putMoment(cells: Cells, offset: number, document: Document, at: number): void {
     const moment = momentAt(document, at);
     if (Number.isNaN(moment) || isDateAt(document, at)) {
-      cells.hasOnlyMoments = false;
-      if (cells.moments !== undefined) cells.moments[offset] = Number.NaN;
+      putNoMoment(cells, offset);
       return;
     }
     cells.moments ??= this.#counted(new Float64Array(pageRows).fill(Number.NaN));
@@ -93,4 +94,9 @@ export class Column {
     this.#pageBytes += array.byteLength;
     return array;
   }
+}
+
+function putNoMoment(cells: Cells, offset: number): void {
+  cells.hasOnlyMoments = false;
+  if (cells.moments !== undefined) cells.moments[offset] = Number.NaN;
 }

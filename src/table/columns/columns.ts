@@ -158,6 +158,7 @@ export class Columns implements Cache {
 
   #remove(column: Column): void {
     column.isDropped = true;
+    this.#rowPages?.decoder.forgetColumns();
     this.all = this.all.filter((each) => each !== column);
   }
 

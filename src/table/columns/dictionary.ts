@@ -38,6 +38,8 @@ export class Dictionary {
   misses = 0;
   /** Whether an entry is a time, or has one in it. */
   hasTimes = false;
+  /** The bytes of the value that `codeOf` has got last. */
+  lastLength = 0;
   /** By code, less `firstCode`: the number of the chunk and the position in it. */
   readonly #places = new PagedUint32();
   /** Pairs of a hash and a code. */
@@ -59,7 +61,9 @@ export class Dictionary {
   codeOf({ document, at, depth }: Reached): number {
     if (at === missing) return codes.missing;
     const { bytes } = document;
-    const end = skipValue(bytes, at, Math.min(document.end, at + valueBytesMax + 1));
+    const end =
+      at === document.start ? document.end : skipValue(bytes, at, Math.min(document.end, at + valueBytesMax + 1));
+    this.lastLength = end - at;
     if (end - at > valueBytesMax) return codes.unfit;
     // The items of an array get their type when they are read.
     this.#reached.document.types ??= document.types;
@@ -101,9 +105,10 @@ export class Dictionary {
   }
 
   #isEqual(code: number, head: number, bytes: Buffer, start: number, end: number): boolean {
-    const { document, at } = this.read(code);
-    const own = document.bytes;
-    if (own[at - 1] !== head || document.end - at !== end - start) return false;
+    const place = this.#places.get(code - firstCode);
+    const own = this.chunks[place >>> chunkBits]!.bytes;
+    const at = (place & (chunkBytes - 1)) + headBytes;
+    if (own[at - 1] !== head || (own[at - 3]! | (own[at - 2]! << 8)) !== end - start) return false;
     for (let i = start, j = at; i < end; i += 1, j += 1) if (bytes[i] !== own[j]) return false;
     return true;
   }

@@ -1,9 +1,7 @@
 import { hasInflatedMuch } from '../../formats/encodings/gzip.ts';
 import type { Format } from '../../formats/format.ts';
-import { DocumentReader, isJson } from '../../formats/query/documents.ts';
-import { isUndecoded, isValueField } from '../../formats/records/undecoded.ts';
 import type { Rows } from '../../store/rows.ts';
-import { documentIn } from '../index/field-indexes.ts';
+import { CellDecoder, rowBytesMax } from './cell-decoder.ts';
 import { Cells, type Column, pageBits, pageRows } from './column.ts';
 import { codes } from './dictionary.ts';
 import { HiddenRows, hidden } from './hidden-rows.ts';
@@ -16,9 +14,8 @@ const plain = 2;
 /** A row that each query has to examine: it is large, expired or not JSON. */
 const special = 3;
 
-const rowBytesMax = 256 * 1024;
-/** A block ends once it has decoded so many bytes, which takes a millisecond or two. */
-const decodedBytesMax = 16 * 1024;
+/** A block ends after so much of `CellDecoder.work`, which takes a millisecond or two. */
+const workMax = 16 * 1024;
 
 const everyOffset = Uint16Array.from({ length: pageRows }, (_, offset) => offset);
 
@@ -57,17 +54,15 @@ export class RowPages {
   bytes = 0;
   /** How many rows it has decoded. */
   decoded = 0;
-  /** How many of those were stored as JSON. */
-  decodedAsStored = 0;
   readonly hiddenRows: HiddenRows;
+  readonly decoder: CellDecoder;
   readonly #options: RowPagesOptions;
-  readonly #reader: DocumentReader;
   readonly #pages: (RowPage | undefined)[] = [];
 
   constructor(options: RowPagesOptions) {
     this.#options = options;
     this.hiddenRows = new HiddenRows(options.rows);
-    this.#reader = new DocumentReader(options.format);
+    this.decoder = new CellDecoder(options.format);
   }
 
   mark(id: number): void {
@@ -94,10 +89,11 @@ export class RowPages {
     if (page.expiresAtMs <= nowMs) this.#markExpired(page, base, nowMs);
     let needed = 0;
     for (const { bit } of used) needed |= bit;
+    const { decoder } = this;
     const { states, known } = page;
     const { offsets, others } = block;
     others.length = 0;
-    let [count, bytes, offset, end] = [0, 0, from - base, to - base];
+    let [count, offset, end] = [0, from - base, to - base];
     const isWhole = end - offset === pageRows && flags === undefined;
     const isKnown = flags === undefined && page.knownToAll !== undefined && (page.knownToAll & needed) === needed;
     if (isKnown && (isWhole || (page.offsets === everyOffset && end - offset > 1))) {
@@ -110,10 +106,10 @@ export class RowPages {
       if (states[offset] === plain && (known[offset]! & needed) === needed) offsets[count++] = offset;
       else if (states[offset] !== noRow) {
         const isHopeless = states[offset] === special || (states[offset] === plain && hasUnfit(used, number, offset));
-        if (!isHopeless) bytes += this.#decode(page, base + offset, all, nowMs);
+        if (!isHopeless) this.#decode(page, base + offset, all, nowMs);
         if (states[offset] === plain && (known[offset]! & needed) === needed) offsets[count++] = offset;
         else if (states[offset] !== noRow) others.push(base + offset);
-        if (bytes > decodedBytesMax || hasInflatedMuch()) end = offset + 1;
+        if (decoder.work > workMax || hasInflatedMuch()) end = offset + 1;
       }
     }
     if (!isKnown && isWhole && offset === pageRows && others.length === 0) {
@@ -124,7 +120,7 @@ export class RowPages {
     block.page = number;
     block.count = count;
     block.end = base + offset;
-    this.#reader.release();
+    decoder.end();
   }
 
   #pageFor(number: number, used: readonly Column[]): RowPage {
@@ -155,40 +151,22 @@ export class RowPages {
     }
   }
 
-  /** Puts the row into all columns that have its page. Returns a measure of the work, in bytes. */
-  #decode(page: RowPage, id: number, all: readonly Column[], nowMs: number): number {
+  /** Puts the row into all columns that have its page. */
+  #decode(page: RowPage, id: number, all: readonly Column[], nowMs: number): void {
     const offset = id & (pageRows - 1);
     const entry = this.#options.rows.currentOf(id);
     page.knownToAll = undefined;
     if (page.states[offset] === stale) page.known[offset] = 0;
     page.states[offset] = entry === undefined ? noRow : special;
-    if (entry === undefined || !entry.isLive(nowMs) || entry.bytes > rowBytesMax) return 0;
-    const { bytes, droppableAtMs } = entry;
+    if (entry === undefined || !entry.isLive(nowMs) || entry.bytes > rowBytesMax) return;
+    const { droppableAtMs } = entry;
     this.decoded += 1;
-    this.#reader.parts = 0;
-    let needsValueField = false;
-    for (const { bit, path } of all) {
-      if ((page.known[offset]! & bit) !== 0) continue;
-      this.#reader.parts |= path.rowParts;
-      needsValueField ||= isValueField(path);
-    }
-    const document = documentIn(this.#reader, entry);
-    if (document === 'lacking') page.states[offset] = stale;
-    if (typeof document === 'string') return bytes;
-    if (!document.isTyped) this.decodedAsStored += 1;
-    const documentBytes = document.end - document.start;
-    if (documentBytes > rowBytesMax || !isJson(document)) return bytes + documentBytes;
+    const known = this.decoder.decode(entry, id, all, page.known[offset]!);
+    if (known === 'lacking') page.states[offset] = stale;
+    if (typeof known === 'string') return;
     page.states[offset] = plain;
+    page.known[offset] = known;
     if (droppableAtMs < page.expiresAtMs) page.expiresAtMs = droppableAtMs;
-    // A query on the value's fields has to examine such a record, so that its result tells of it.
-    const hidesFields = needsValueField && isUndecoded(this.#options.format, document, entry);
-    for (const column of all) {
-      const cells = id >>> pageBits < column.pages.length ? column.pages[id >>> pageBits] : undefined;
-      if (cells === undefined || (page.known[offset]! & column.bit) !== 0) continue;
-      if (column.put(cells, offset, document, hidesFields && isValueField(column.path)))
-        page.known[offset]! |= column.bit;
-    }
-    return Math.max(bytes, documentBytes);
   }
 }
 

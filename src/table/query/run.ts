@@ -38,7 +38,7 @@ const sliceMs = 2;
 const bytesPerLook = 32 * 1024;
 /** A walk by keys or an index uses columns only after so many rows, so that a small query makes none. */
 const rowsWithoutColumns = 1_024;
-/** A filter reads a row of plain JSON several times faster than it is put into columns. So a query leaves further ones for later. */
+/** A filter rejects a row of plain JSON faster than it is put into columns. So a query with few matches leaves further rows for later. */
 const storedRowsMax = 50_000;
 
 /** The run asks whether its plan still pays after so many rows. */

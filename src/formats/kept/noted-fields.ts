@@ -1,0 +1,57 @@
+import { type Field, type FieldReader, holds } from '../fields/field.ts';
+import { jsonReader } from '../fields/json-fields.ts';
+import { scratch } from '../fields/scratch.ts';
+import { quote, skipString } from '../json/bytes.ts';
+import { writeIsoTime } from '../query/types/time-bytes.ts';
+import { isFailure, noteMark, queriedRow } from './row-note.ts';
+
+const time = Buffer.alloc(64);
+
+/**
+ * Returns a reader for kept rows that have a note. It applies only the steps that change a wanted value, and declines a row in which a
+ * step lies inside such a value, or does not change a text.
+ */
+export function notedReader(root: Field): FieldReader {
+  const readStored = jsonReader(root);
+  const fields = allFields(root);
+  return (bytes, start, end, note = noteMark) => {
+    if (isFailure(note) || !readStored(bytes, start, end, undefined)) return false;
+    for (let i = noteMark.length, at = start; i < note.length; i += 1) {
+      let gap = 0;
+      for (let code = note.charCodeAt(i); code >= 0x30 && code <= 0x39; code = note.charCodeAt(++i))
+        gap = gap * 10 + code - 0x30;
+      // A gap counts the characters of a JavaScript string.
+      for (; gap > 0 && at < end; at += 1) {
+        const byte = bytes[at]!;
+        gap -= byte < 0x80 ? 1 : byte < 0xc0 ? 0 : byte < 0xf0 ? 1 : 2;
+      }
+      const rule = note[i]!;
+      if (bytes[at] !== quote || rule === '+' || rule === '=') return false;
+      const after = skipString(bytes, at, end);
+      for (const field of fields) {
+        const { json } = field;
+        if (field.holds !== holds.json || json.bytes !== bytes || at < json.start || at >= json.end) continue;
+        if (at > json.start) return false;
+        applyRule(field, rule, bytes, at, after);
+      }
+      at = after;
+    }
+    return true;
+  };
+}
+
+function applyRule(field: Field, rule: string, bytes: Buffer, start: number, end: number): void {
+  if (rule === 'n') {
+    field.setJson(bytes, start + 1, end - 1);
+    return;
+  }
+  const first = scratch.end;
+  const length = 'dlzt'.includes(rule) ? writeIsoTime(bytes, start + 1, end - 1, time) : 0;
+  if (length > 0) scratch.addBytes(time, 0, length);
+  else scratch.addAscii(queriedRow(bytes.toString('latin1', start, end), `${noteMark}0${rule}`));
+  field.setWritten(first);
+}
+
+function allFields(field: Field): Field[] {
+  return [field, ...(field.children ?? []).flatMap(allFields)];
+}
