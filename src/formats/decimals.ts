@@ -10,22 +10,33 @@ export function decimalText(bytes: Buffer, scale: number): string | undefined {
 }
 
 const byteRanges = Array.from({ length: 7 }, (_, bytes) => 256 ** bytes);
-const base64Digits = new Int8Array(128).fill(-1);
+const base64Digits = new Int8Array(256).fill(-1);
 for (const [digit, code] of Buffer.from('ABCDEFGHIJKLMNOPQRSTUVWXYZabcdefghijklmnopqrstuvwxyz0123456789+/').entries())
   base64Digits[code] = digit;
 
+const shortText = Buffer.alloc(8);
+
 /** Like `decimalText`, for bytes in base64. Most are up to six, and need neither a buffer nor a big integer. */
 export function base64DecimalText(base64: string, scale: number): string | undefined {
-  const length = base64.length - (base64.endsWith('==') ? 2 : base64.endsWith('=') ? 1 : 0);
-  let value = length > 1 && length <= 8 ? 0 : Number.NaN;
-  for (let i = 0; i < length && value >= 0; i += 1) {
-    const digit = base64Digits[base64.charCodeAt(i)] ?? -1;
-    value = digit < 0 ? Number.NaN : value * 64 + digit;
+  const { length } = base64;
+  for (let i = 0; i < length && i < shortText.length; i += 1) shortText[i] = Math.min(base64.charCodeAt(i), 0xff);
+  const value = length <= shortText.length ? base64Integer(shortText, 0, length) : Number.NaN;
+  return Number.isNaN(value) ? decimalText(Buffer.from(base64, 'base64'), scale) : scaledText(value, scale);
+}
+
+/** Reads an integer of one to six bytes from the base64 in `text[start, end)`. Returns NaN for any other text. */
+export function base64Integer(text: Buffer, start: number, end: number): number {
+  const length = end - start - (end - start < 2 || text[end - 1] !== 0x3d ? 0 : text[end - 2] === 0x3d ? 2 : 1);
+  if (length < 2 || length > 8) return Number.NaN;
+  let value = 0;
+  for (let at = start; at < start + length; at += 1) {
+    const digit = base64Digits[text[at]!]!;
+    if (digit < 0) return Number.NaN;
+    value = value * 64 + digit;
   }
-  if (Number.isNaN(value)) return decimalText(Buffer.from(base64, 'base64'), scale);
   const unsigned = Math.floor(value / (1 << ((6 * length) % 8)));
   const range = byteRanges[(6 * length) >> 3]!;
-  return scaledText(2 * unsigned < range ? unsigned : unsigned - range, scale);
+  return 2 * unsigned < range ? unsigned : unsigned - range;
 }
 
 /** Returns the number with the digits of `value`, of which `scale` stand after the point. The scale is at most 1,000. */

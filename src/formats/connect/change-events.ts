@@ -18,6 +18,12 @@ const eventEndBytesMax = 160;
 const signsOfNoRow = /"(?:[dtm]|__deleted|ddl|event_count)"|\{\s*"ts_ms"|null[\s}]{0,28}$/;
 const eventName = /^(before|after|source|op|ts_[mun]s|transaction)$/;
 
+/** An object without any of these members is its own row. Each change event, foreign envelope and other kind of record has one. */
+export const signNames: readonly string[] = [
+  ...['op', '__deleted', 'ts_ms', 'ddl', 'event_count'],
+  ...['data', 'isDdl', 'op_ts', 'documentKey', 'iodebeziumop'],
+];
+
 /** By the members that they always have. Their deletions would be served as rows. */
 const foreignEnvelopes: Readonly<Record<string, (members: Members) => boolean>> = {
   Canal: (members) => hasAll(members, 'database', 'table', 'type', 'data', 'isDdl'),
@@ -41,6 +47,7 @@ export function rowOf(json: string, view: View = 'shown'): string {
 function rowIn(json: string, view: View): string {
   if (!json.startsWith('{')) return json;
   const members = membersIn(json);
+  if (!signNames.some((name) => members.has(name))) return json;
   const isOne = isEvent(members);
   if (kindByMembers(members, isOne) !== 'row') return 'null';
   if (isOne) return rowAfter(members, view);

@@ -2,6 +2,7 @@ import { isUtf8 } from 'node:buffer';
 import { attempt, isJson, jsonText, MismatchError, type Part, type View } from '../codec.ts';
 import type { DeclaredFields } from '../declared.ts';
 import { type Change, editJson, editWith } from '../edit.ts';
+import type { Field, FieldReader } from '../fields/field.ts';
 import {
   asUtf8,
   type Bytes,
@@ -23,7 +24,9 @@ import { schemaIdIn } from '../schema-id.ts';
 import type { Spellings } from '../spelling.ts';
 import type { UsedSchemas } from '../used-schemas.ts';
 import { isSurelyRow, recordKindOf, rowOf } from './change-events.ts';
+import { converterReader } from './converter-fields.ts';
 import { type Envelope, Envelopes } from './envelopes.ts';
+import { rowReader } from './event-fields.ts';
 import { checkReadable } from './readable.ts';
 
 export interface ConnectFormatOptions {
@@ -45,6 +48,7 @@ export class ConnectFormat implements Format {
     isAsStored: () => false,
     shown: (latin1, contentType) => this.#document(latin1, contentType, 'shown'),
     comparable: (latin1, contentType) => this.#document(latin1, contentType, 'queried'),
+    fieldReader: (root) => this.#fieldReader(root),
   };
   readonly #options: ConnectFormatOptions;
   readonly #envelopes = new Envelopes();
@@ -198,6 +202,19 @@ export class ConnectFormat implements Format {
     if (!isFramed(latin1.charCodeAt(0), contentType))
       return latin1.length > decodedBytesMax ? undefined : attempt(() => this.#unframed(latin1, view));
     return this.#options.framed?.documents[view === 'shown' ? 'shown' : 'comparable'](latin1, contentType);
+  }
+
+  #fieldReader(root: Field): FieldReader {
+    const readerOf = (field: Field): FieldReader => converterReader(field, this.#envelopes);
+    const readUnframed = this.#options.isDebezium ? rowReader(root, readerOf) : readerOf(root);
+    const readFramed = this.#options.framed?.documents.fieldReader?.(root);
+    let lastType: string | undefined;
+    let namesSchema = false;
+    return (bytes, start, end, contentType) => {
+      if (contentType !== lastType) [lastType, namesSchema] = [contentType, schemaIdIn(contentType) !== undefined];
+      const read = namesSchema || bytes[start]! < 2 ? readFramed : readUnframed;
+      return start < end && end - start <= decodedBytesMax && (read?.(bytes, start, end, contentType) ?? false);
+    };
   }
 
   /** The JSON of bytes that name no schema of the registry. Throws if they have none. */

@@ -87,8 +87,8 @@ function plainPayloads(schema: Schema | null): RegExp | undefined {
 }
 
 const schemasMax = 256;
-/** A topic has few schemas at a time. */
-const recentMax = 4;
+/** The rows of a table keep the schema that they were written with, so a scan meets those of several migrations in turn. */
+const recentMax = 16;
 
 /** Each record repeats its schema, which is most of its bytes. So it is recognized, and not parsed again. */
 export class Envelopes {
@@ -101,11 +101,14 @@ export class Envelopes {
   }
 
   /** Without a look at the payload. undefined: `open` knows more. */
-  recognize(bytes: Buffer): Envelope | undefined {
-    if (bytes[bytes.length - 1] !== 0x7d) return undefined;
+  recognize(bytes: Buffer, start = 0, end = bytes.length): Envelope | undefined {
+    if (bytes[end - 1] !== 0x7d) return undefined;
     for (const envelope of this.#recent) {
       const { opening } = envelope;
-      if (bytes.length > opening.length && opening.compare(bytes, 0, opening.length) === 0) return envelope;
+      const payload = start + opening.length;
+      // The end of `"payload":` rules out most schemas of another length, which saves a native call.
+      if (payload >= end || bytes[payload - 1] !== 0x3a || bytes[payload - 3] !== 0x64) continue;
+      if (opening.compare(bytes, start, payload) === 0) return envelope;
     }
     return undefined;
   }

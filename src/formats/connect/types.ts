@@ -1,9 +1,18 @@
-import { integerOf, isUnsafeInteger, type KeyManner, MismatchError, parseJson, type View } from '../codec.ts';
+import { integerOf, isUnsafeInteger, type KeyManner, MismatchError, parseJson } from '../codec.ts';
 import { base64DecimalText, decimalText, scaledBytes } from '../decimals.ts';
 import { itemsOf, membersOf } from '../json/text.ts';
 import { fitsFloat, queriedFloat } from '../numbers.ts';
 import { connectTimes, isTimeText, type NumberedTime } from '../times/numbered.ts';
 import { debeziumKeyJson, type TimeForm, timeTextJson } from '../times/time.ts';
+import {
+  convertDecimal,
+  convertTime,
+  convertTimeText,
+  convertVariableDecimal,
+  isNoText,
+  type JsonType,
+  unchanged,
+} from './typed-fields.ts';
 
 export interface StoreAs {
   /** Decimals are numbers, as with `decimal.format=NUMERIC`. */
@@ -12,15 +21,13 @@ export interface StoreAs {
 }
 
 /** One type of a schema of Kafka Connect. All values are valid JSON, as text, so that numbers keep their digits. */
-export interface ConnectType {
+export interface ConnectType extends JsonType {
   /**
    * How `show` treats a value. `given`: all views have it as it is. `number`: the view `shown` may put it in quotes. A form: it is a number
    * that stands for such a time. Absent: in another way.
    */
   readonly shownAs?: 'given' | 'number' | 'timeText' | TimeForm | 'struct' | undefined;
-  /** What to show for a value of a payload. One that does not fit the type stays as it is. */
-  show(json: string, view: View): string;
-  /** The reverse. Throws a `MismatchError`. */
+  /** The reverse of `show`. Throws a `MismatchError`. */
   store(json: string, path: string, as?: StoreAs): string;
   /** Whether a value of a payload has its decimals as numbers. undefined: it has none. Absent: no value has any. */
   isNumeric?(json: string): boolean | undefined;
@@ -42,6 +49,8 @@ export function connectType(given: unknown): ConnectType {
   const type = presentType(schema);
   return {
     shownAs: type.shownAs,
+    convert: type.convert,
+    member: type.member,
     show: (json, view) => (json === 'null' ? json : type.show(json, view)),
     isNumeric: (json) => (json === 'null' ? undefined : type.isNumeric?.(json)),
     store: (json, path, as) => {
@@ -91,6 +100,7 @@ function presentType(schema: Schema): ConnectType {
 function checked(label: string, fits: (json: string) => boolean): ConnectType {
   return {
     shownAs: 'given',
+    convert: unchanged,
     show: (json) => json,
     store: (json, path) => {
       if (!fits(json)) return mismatch(path, label, json);
@@ -104,6 +114,7 @@ const anyText = checked('text', isString);
 function timeText(name: string): ConnectType {
   return {
     shownAs: 'timeText',
+    convert: convertTimeText,
     show: timeTextJson,
     store: (json, path, as) => debeziumKeyJson(name, anyText.store(json, path), as?.key),
   };
@@ -113,12 +124,13 @@ function float(type: 'float' | 'double'): ConnectType {
   const fits = (json: string): boolean =>
     /^"(NaN|-?Infinity)"$/.test(json) || (/^[-\d]/.test(json) && fitsFloat(json, type === 'float' ? 32 : 64));
   const { store } = checked(`a number that a ${type} holds`, fits);
-  return { show: (json, view) => (view === 'queried' ? queriedFloat(json) : json), store };
+  return { convert: isNoText, show: (json, view) => (view === 'queried' ? queriedFloat(json) : json), store };
 }
 
 function integer(bits: number): ConnectType {
   return {
     shownAs: 'number',
+    convert: unchanged,
     show: (json, view) =>
       view === 'shown' && json.length >= 16 && isUnsafeInteger(json) && isInteger(json) ? `"${json}"` : json,
     store: (json, path) => {
@@ -133,6 +145,7 @@ function time(bits: number, type: NumberedTime): ConnectType {
   const number = integer(bits);
   return {
     shownAs: type.form,
+    convert: (field) => convertTime(field, type),
     show: (json, view) => {
       if (!isInteger(json)) return json;
       const usual = view === 'shown' ? type.usualJsonOf(Number(json)) : undefined;
@@ -149,6 +162,7 @@ function time(bits: number, type: NumberedTime): ConnectType {
 function decimal(scale: number): ConnectType {
   return {
     shownAs: 'number',
+    convert: (field) => convertDecimal(field, scale),
     show: (json, view) => {
       const text = isString(json) ? base64DecimalText(textIn(json), scale) : numericText(json, scale);
       return text === undefined ? json : view === 'shown' ? `"${text}"` : text;
@@ -180,6 +194,7 @@ function javaDecimal(bytes: Buffer, scale: number): string {
 /** Each value has its own scale. */
 export const variableDecimal: ConnectType = {
   shownAs: 'number',
+  convert: convertVariableDecimal,
   show: (json, view) => {
     const usual = /^\{"scale":(\d+),"value":"([^"\\]*)"\}$/.exec(json);
     const { scale, value } = usual === null ? (JSON.parse(json) as Schema) : { scale: usual[1], value: usual[2] };
@@ -197,6 +212,8 @@ function struct(fields: readonly Schema[]): ConnectType {
   const types = new Map(fields.map((field) => [String(field?.field), connectType(field)]));
   return {
     shownAs: 'struct',
+    convert: [...types.values()].every(({ convert }) => convert === unchanged) ? unchanged : undefined,
+    member: (name) => types.get(name),
     show: (json, view) => {
       if (!json.startsWith('{')) return json;
       const only = oneInteger.exec(json);
@@ -224,6 +241,7 @@ function struct(fields: readonly Schema[]): ConnectType {
 
 function array(item: ConnectType): ConnectType {
   return {
+    convert: item.convert === unchanged ? unchanged : undefined,
     show: (json, view) => (json.startsWith('[') ? `[${itemsOf(json).map((each) => item.show(each, view))}]` : json),
     isNumeric: (json) => firstAnswer(json.startsWith('[') ? itemsOf(json) : [], (each) => item.isNumeric?.(each)),
     store: (json, path, as) => {
@@ -245,6 +263,7 @@ function map(keys: ConnectType, values: ConnectType): ConnectType {
     return `[${pairs.map(([key, value]) => `[${convert(keys, key!)},${convert(values, value!)}]`)}]`;
   };
   return {
+    member: () => values,
     show: (json, view) => converted(json, (type, each) => type.show(each, view)) ?? json,
     isNumeric: (json) => {
       let answer: boolean | undefined;

@@ -26,6 +26,7 @@ export class Field {
   number = Number.NaN;
   /** The value's JSON, which ends where the document does. */
   readonly json: Document = documentOf(noBytes);
+  readonly #aliases: Field[] = [];
 
   /** Two fields may share their children, as a row and the member `after` of a change event do. */
   constructor(name: string, children?: readonly Field[]) {
@@ -36,6 +37,12 @@ export class Field {
 
   child(name: string): Field | undefined {
     return this.children?.find((child) => child.name === name);
+  }
+
+  /** Returns the root of a wrapper's own tree, which `release` of this field also reaches. */
+  alias(children: readonly Field[] | undefined): Field {
+    this.#aliases.push(new Field(this.name, children));
+    return this.#aliases.at(-1)!;
   }
 
   /** The number must be finite, and its shortest text must be the same number as the one in the row's JSON. */
@@ -77,6 +84,7 @@ export class Field {
   release(): void {
     this.json.bytes = noBytes;
     for (const child of this.children ?? []) child.release();
+    for (const alias of this.#aliases) alias.release();
   }
 }
 

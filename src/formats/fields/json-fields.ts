@@ -82,12 +82,11 @@ function readObject(
       at = afterString(bytes, words, at, end);
       if (at < 0) return -1;
       let child = children === undefined ? undefined : childNamed(children, bytes, name, at - 1);
-      if (child === null) child = children = undefined;
+      // Of two members with one name, `Path` takes the first, and a change event has the last.
+      if (child === null || (child !== undefined && child.holds !== holds.nothing)) child = children = undefined;
       if (bytes[at] !== 0x3a) at = skipSpace(bytes, at, end);
       if (bytes[at++] !== 0x3a) return -1;
       if (bytes[at]! <= 0x20) at = skipSpace(bytes, at, end);
-      // Of two members with one name, the first counts.
-      if (child !== undefined && child.holds !== holds.nothing) child = undefined;
       at = readValue(child, bytes, words, at, end, depth);
       if (at < 0) return -1;
       if (bytes[at]! <= 0x20) at = skipSpace(bytes, at, end);

@@ -1,3 +1,4 @@
+import type { Document } from '../json/bytes.ts';
 import { membersOf, withoutSpace } from '../json/text.ts';
 
 // An update of PostgreSQL does not have the large columns that it leaves unchanged. Debezium writes a placeholder for each.
@@ -8,6 +9,9 @@ export const unavailableAdvice =
 
 const text = '__debezium_unavailable_value';
 const codes = [...Buffer.from(text)];
+
+export { text as placeholderText };
+
 /** Debezium derives this id from the text, for an array of `uuid`. */
 const uuid = 'b68a35a7-17ad-35b3-af2a-ae46edb4545a';
 /** A text or JSON column has the text. A `bytea` has its bytes, as `binary.handling.mode` says. */
@@ -46,6 +50,25 @@ export function unavailableMember(members: string): string {
   const row = mayHavePlaceholder(members) ? new Map(membersOf(`{${members}}`)).get('value') : undefined;
   const fields = row === undefined ? [] : unavailableColumns(row);
   return fields.length === 0 ? '' : `,"unavailable":${JSON.stringify({ fields, advice: unavailableAdvice })}`;
+}
+
+/** These bytes may stand before the first letter or digit of a placeholder. */
+const punctuation = Uint8Array.from({ length: 256 }, (_, byte) =>
+  Number(byte <= 0x22 || byte === 0x5c || (byte | 0x20) === 0x7b),
+);
+const beginnings = new Set([...placeholders].map((json) => beginningOf(Buffer.from(json), 0, json.length)));
+
+/** Whether the value, which has no space around it, is a placeholder. It makes a string of few other values. */
+export function holdsPlaceholder({ bytes, start, end }: Document): boolean {
+  const mayBe = end - start > text.length && beginnings.has(beginningOf(bytes, start, end));
+  return mayBe && isPlaceholder(bytes.toString('latin1', start, end));
+}
+
+/** Returns the first two bytes after the punctuation, as one number. */
+function beginningOf(bytes: Buffer, start: number, end: number): number {
+  let at = start;
+  while (at < end - 2 && punctuation[bytes[at]!] === 1) at += 1;
+  return (bytes[at]! << 8) | bytes[at + 1]!;
 }
 
 function isPlaceholder(json: string): boolean {

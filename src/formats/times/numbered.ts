@@ -44,7 +44,7 @@ const isoTexts: Readonly<Record<TimeForm, RegExp>> = {
 /** A type that stores a time as a number of days, or of parts of a second. */
 export class NumberedTime {
   readonly form: TimeForm;
-  readonly #digits: number;
+  readonly digits: number;
   readonly #unit: bigint;
   readonly #perSecond: number;
   readonly #isDebeziums: boolean;
@@ -53,7 +53,7 @@ export class NumberedTime {
   /** `digits`: of the fraction of a second. Debezium's types also have infinity, and clocks beyond a day. */
   constructor(form: TimeForm, digits = 0, isDebeziums = false) {
     this.form = form;
-    this.#digits = digits;
+    this.digits = digits;
     this.#unit = form === 'date' ? dayNanos : 10n ** BigInt(9 - digits);
     this.#perSecond = 10 ** digits;
     this.#isDebeziums = isDebeziums;
@@ -80,7 +80,7 @@ export class NumberedTime {
     if (this.form === 'date') return `"${day}"`;
     const minutes = Math.floor((seconds % daySeconds) / 60);
     const clock = `${twoDigits[Math.floor(minutes / 60)]}:${twoDigits[minutes % 60]}:${twoDigits[seconds % 60]}`;
-    return `"${day}T${clock}.${String(fraction).padStart(this.#digits, '0')}${this.form === 'zoned' ? 'Z' : ''}"`;
+    return `"${day}T${clock}.${String(fraction).padStart(this.digits, '0')}${this.form === 'zoned' ? 'Z' : ''}"`;
   }
 
   /** undefined: the text is no such time, or is more precise than the type. */
@@ -96,7 +96,7 @@ export class NumberedTime {
   }
 
   #textOf(nanos: bigint): string | undefined {
-    const cut = (text: string): string => text.slice(0, text.length - 9 + this.#digits);
+    const cut = (text: string): string => text.slice(0, text.length - 9 + this.digits);
     const size = nanos < 0n ? -nanos : nanos;
     if (isClock(this.form)) {
       const hasText = this.#isDebeziums || (nanos >= 0n && nanos < dayNanos);

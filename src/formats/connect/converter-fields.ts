@@ -1,0 +1,34 @@
+import { Field, type FieldReader, holds } from '../fields/field.ts';
+import { jsonReader } from '../fields/json-fields.ts';
+import type { Envelope, Envelopes } from './envelopes.ts';
+import { conversionOf, isNoText } from './typed-fields.ts';
+
+/** Returns a reader for what Connect's `JsonConverter` writes. It declines a row with a new schema, which the plain decoder then makes known. */
+export function converterReader(root: Field, envelopes: Envelopes): FieldReader {
+  const readPayload = jsonReader(root);
+  const readBare = bareReader(root);
+  const conversions = new WeakMap<Envelope, () => boolean>();
+  return (bytes, start, end, contentType) => {
+    const envelope = envelopes.recognize(bytes, start, end);
+    if (envelope === undefined) return readBare(bytes, start, end, contentType);
+    if (!conversions.has(envelope)) conversions.set(envelope, conversionOf(root, envelope.type));
+    return readPayload(bytes, start + envelope.opening.length, end - 1, contentType) && conversions.get(envelope)!();
+  };
+}
+
+/** Reads values that surely have no envelope. */
+function bareReader(root: Field): FieldReader {
+  const schema = root.child('schema') ?? new Field('schema', []);
+  const value = root.alias(root.children && [...new Set([...root.children, schema])]);
+  const read = jsonReader(value);
+  return (bytes, start, end, contentType) => {
+    schema.holds = holds.nothing;
+    if (!read(bytes, start, end, contentType)) return false;
+    if (value.holds === holds.members) {
+      root.holds = holds.members;
+      return schema.holds === holds.nothing || (schema.holds === holds.json && !isNoText(schema));
+    }
+    root.setJson(bytes, value.json.start, value.json.end);
+    return !bytes.subarray(start, end).includes('"payload"');
+  };
+}

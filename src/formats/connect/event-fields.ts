@@ -1,0 +1,86 @@
+import { Field, type FieldReader, holds } from '../fields/field.ts';
+import { openBrace, quote } from '../json/bytes.ts';
+import { holdsPlaceholder, placeholderText } from '../query/placeholders.ts';
+import { kindOfOp, signNames } from './change-events.ts';
+
+/** Returns a reader of whole values for these fields. It must note `holds.members` for each object that it enters. */
+export type ReaderOf = (root: Field) => FieldReader | undefined;
+
+const nullJson = Buffer.from('null');
+
+/** Returns a reader for the row that `rowOf` finds in a value: the member `after` of a change event, or the value itself. */
+export function rowReader(root: Field, readerOf: ReaderOf): FieldReader | undefined {
+  const columns = root.children;
+  // The placeholder of an hstore is an object with this member.
+  if (columns === undefined || columns.some((column) => column.child(placeholderText))) return undefined;
+  let first = eventReader(root, readerOf);
+  let second = unwrappedReader(root, readerOf);
+  return (bytes, start, end, contentType) => {
+    if (!first?.(bytes, start, end, contentType)) {
+      root.clear();
+      if (!second?.(bytes, start, end, contentType)) return false;
+      // A topic mostly has values of only one kind.
+      [first, second] = [second, first];
+    }
+    for (let i = 0; i < columns.length; i += 1) {
+      const column = columns[i]!;
+      if (column.holds === holds.json && holdsPlaceholder(column.json)) setNull(column);
+    }
+    return true;
+  };
+}
+
+function eventReader(root: Field, readerOf: ReaderOf): FieldReader | undefined {
+  const [after, op, source] = [new Field('after', root.children), new Field('op'), new Field('source', [])];
+  const read = readerOf(root.alias([after, source, op]));
+  if (read === undefined) return undefined;
+  return (bytes, start, end, contentType) => {
+    after.holds = op.holds = source.holds = holds.nothing;
+    const isRead = read(bytes, start, end, contentType);
+    const letter = isRead && isObject(source) && after.holds !== holds.nothing ? letterIn(op) : undefined;
+    if (letter === undefined) return false;
+    if (kindOfOp(letter) === 'row') return after.holds === holds.members;
+    root.clear();
+    setNull(root);
+    return true;
+  };
+}
+
+/** Reads values that are the row itself, as `ExtractNewRecordState` writes them. */
+function unwrappedReader(root: Field, readerOf: ReaderOf): FieldReader | undefined {
+  const signs = signNames.map((name) => root.child(name) ?? new Field(name, []));
+  const members = [...new Set([...root.children!, ...signs])];
+  const row = root.alias(members);
+  const read = readerOf(row);
+  if (read === undefined) return undefined;
+  /** Rows have columns with some of these names too. */
+  const isHarmless = (sign: Field): boolean => {
+    if (sign.name === 'ts_ms') return members.some((member) => member !== sign && member.holds !== holds.nothing);
+    if (sign.name === 'data') return !isObject(sign);
+    const { bytes, start } = sign.json;
+    // This is the first letter of `false`, which may stand in quotes.
+    return (
+      sign.name === '__deleted' && sign.holds === holds.json && bytes[start + Number(bytes[start] === quote)] === 0x66
+    );
+  };
+  return (bytes, start, end, contentType) => {
+    row.clear();
+    if (!read(bytes, start, end, contentType) || row.holds !== holds.members) return false;
+    for (let i = 0; i < signs.length; i += 1)
+      if (signs[i]!.holds !== holds.nothing && !isHarmless(signs[i]!)) return false;
+    return true;
+  };
+}
+
+function letterIn({ holds: held, json: { bytes, start, end } }: Field): string | undefined {
+  const code = held === holds.json && end - start === 3 && bytes[start] === quote ? bytes[start + 1]! : 0;
+  return code >= 0x61 && code <= 0x7a ? String.fromCharCode(code) : undefined;
+}
+
+function isObject({ holds: held, json }: Field): boolean {
+  return held === holds.members || (held === holds.json && json.bytes[json.start] === openBrace);
+}
+
+function setNull(field: Field): void {
+  field.setJson(nullJson, 0, nullJson.length);
+}

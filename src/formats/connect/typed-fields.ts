@@ -1,0 +1,123 @@
+import type { View } from '../codec.ts';
+import { base64Integer } from '../decimals.ts';
+import { type Field, holds } from '../fields/field.ts';
+import { scratch } from '../fields/scratch.ts';
+import { addTime } from '../fields/times.ts';
+import { quote } from '../json/bytes.ts';
+import { writeIsoTime } from '../query/types/time-bytes.ts';
+import type { NumberedTime } from '../times/numbered.ts';
+
+/** How a schema changes the JSON of a value. */
+export interface JsonType {
+  /** Returns the value in a view. A value that does not fit the type stays as it is. */
+  show(json: string, view: View): string;
+  /** Gives a field that holds JSON the value that queries see, without making strings. Returns false if only `show` can do that. */
+  readonly convert?: ((field: Field) => boolean) | undefined;
+  /** Returns the type of a member, or undefined if that stays as it is. It is absent if an object cannot be converted by its members. */
+  readonly member?: ((name: string) => JsonType | undefined) | undefined;
+}
+
+/** The `convert` of a type whose values queries see as they are stored. */
+export const unchanged = (): boolean => true;
+
+/** Returns a function that converts the fields after a JSON reader has filled them. That returns false to decline the row. */
+export function conversionOf(root: Field, rootType: JsonType | undefined): () => boolean {
+  const stepsOf = (field: Field, type: JsonType | undefined): { field: Field; type: JsonType }[] => {
+    if (type === undefined || type.convert === unchanged) return [];
+    return [{ field, type }, ...(field.children ?? []).flatMap((child) => stepsOf(child, type.member?.(child.name)))];
+  };
+  const steps = stepsOf(root, rootType);
+  return () => {
+    for (let i = 0; i < steps.length; i += 1) {
+      const { field, type } = steps[i]!;
+      if (field.holds === holds.members && type.member === undefined) return false;
+      if (field.holds === holds.members || field.holds === holds.nothing) continue;
+      const { bytes, start, end } = field.json;
+      // Every type leaves null as it is.
+      if (bytes[start] === 0x6e || type.convert?.(field)) continue;
+      const json = Buffer.from(type.show(bytes.toString('utf8', start, end), 'queried'));
+      field.setJson(json, 0, json.length);
+    }
+    return true;
+  };
+}
+
+export function isNoText({ json }: Field): boolean {
+  return json.bytes[json.start] !== quote;
+}
+
+const timeBytes = Buffer.alloc(40);
+
+export function convertTimeText(field: Field): boolean {
+  const { bytes, start, end } = field.json;
+  const length = isNoText(field) ? 0 : writeIsoTime(bytes, start + 1, end - 1, timeBytes);
+  if (length === 0) return false;
+  scratch.addBytes(timeBytes, 0, length);
+  field.setWritten(scratch.end - length);
+  return true;
+}
+
+const powersOfTen: readonly number[] = Array.from({ length: 23 }, (_, power) => Number(`1e${power}`));
+/** Debezium's infinities in nanoseconds are further from 1970. */
+const finiteSecondsMax = 9e9;
+
+/** Reads the seconds and their fraction apart, since a double does not hold a number of nanoseconds. */
+export function convertTime(field: Field, { form, digits }: NumberedTime): boolean {
+  const { bytes, start, end } = field.json;
+  const isNegative = bytes[start] === 0x2d;
+  let whole = 0;
+  let fraction = 0;
+  for (let at = isNegative ? start + 1 : start; at < end; at += 1) {
+    const digit = bytes[at]! - 0x30;
+    if (digit < 0 || digit > 9) return false;
+    if (at < end - digits) whole = 10 * whole + digit;
+    else fraction = 10 * fraction + digit;
+  }
+  if (form === 'clock' || form === 'zonedClock' || (digits === 9 && whole > finiteSecondsMax)) return false;
+  let seconds = (form === 'date' ? 86_400 : 1) * (isNegative ? -whole : whole);
+  let nanos = fraction * powersOfTen[9 - digits]!;
+  if (isNegative && nanos > 0) {
+    seconds -= 1;
+    nanos = 1e9 - nanos;
+  }
+  const first = scratch.end;
+  if (!addTime(form, seconds, nanos)) return false;
+  field.setWritten(first);
+  return true;
+}
+
+export function convertDecimal(field: Field, scale: number): boolean {
+  const { bytes, start, end } = field.json;
+  if (!isNoText(field)) return setDecimal(field, start + 1, end - 1, scale);
+  // With `decimal.format=NUMERIC`, only a number with an exponent changes.
+  for (let at = start; at < end; at += 1) if (bytes[at]! > 0x39) return false;
+  return true;
+}
+
+const beforeScale = Buffer.from('{"scale":');
+const beforeValue = Buffer.from(',"value":"');
+
+export function convertVariableDecimal(field: Field): boolean {
+  const { bytes, start, end } = field.json;
+  let at = afterBytes(beforeScale, bytes, start, end);
+  let scale = 0;
+  for (; at > 0 && bytes[at]! >= 0x30 && bytes[at]! <= 0x39; at += 1) scale = 10 * scale + bytes[at]! - 0x30;
+  at = afterBytes(beforeValue, bytes, at, end);
+  return at > 0 && bytes[end - 2] === quote && setDecimal(field, at, end - 2, scale);
+}
+
+/** Six bytes have at most 15 digits, so the quotient is the double whose shortest text has these digits. */
+function setDecimal(field: Field, start: number, end: number, scale: number): boolean {
+  const number = base64Integer(field.json.bytes, start, end) / (powersOfTen[scale] ?? Number.NaN);
+  if (Number.isNaN(number)) return false;
+  field.setNumber(number);
+  return true;
+}
+
+/** Returns the position after `expected` if that stands at `start`. Returns -1 if it does not, or if `start` is -1. */
+export function afterBytes(expected: Buffer, bytes: Buffer, start: number, end: number): number {
+  const { length } = expected;
+  if (start < 0 || start + length > end) return -1;
+  for (let i = 0; i < length; i += 1) if (bytes[start + i] !== expected[i]) return -1;
+  return start + length;
+}

@@ -1,0 +1,209 @@
+import { expect } from 'chai';
+import { RowFields } from '../../../src/formats/fields/row-fields.ts';
+import type { Format } from '../../../src/formats/format.ts';
+import { type FormatName, tableFormat } from '../../../src/formats/formats.ts';
+import { missing, skipValue } from '../../../src/formats/json/bytes.ts';
+import { compact, membersOf } from '../../../src/formats/json/text.ts';
+import { plainNumber } from '../../../src/formats/numbers.ts';
+import { DocumentReader } from '../../../src/formats/query/documents.ts';
+import { Path, type Reached } from '../../../src/formats/query/path.ts';
+import { connectTimes } from '../../../src/formats/times/numbered.ts';
+import { wrapped } from '../../support/connect-records.ts';
+import { testCount } from '../../support/counts.ts';
+import { databases, readRecording } from '../../support/debezium/connectors/recording.ts';
+import { recorded } from '../../support/schema-node.ts';
+
+/** The short form tries every tenth record, and every tenth byte. */
+const stride = Math.ceil(100 / testCount(100));
+const placeholder = '"__debezium_unavailable_value"';
+
+const formatOf = (value: FormatName): Format =>
+  tableFormat({ topic: 'test', key: 'string', value, registry: undefined }).value;
+const valuesOf = (records: readonly (readonly [unknown, string | Buffer | null])[]): string[] =>
+  records.flatMap(([, value]) => value?.toString() ?? []);
+const event = (row: string, end = '"op":"c"'): string => `{"before":null,"after":${row},"source":{"lsn":17},${end}}`;
+
+function textOf({ document, at, depth }: Reached): string {
+  if (at === missing) return 'missing';
+  const json = document.bytes.toString('utf8', at, skipValue(document.bytes, at, document.end));
+  return `${depth} ${/^[-\d]/.test(json) ? plainNumber(json) : compact(json)}`;
+}
+
+/** Compares the reader with the plain decoder, which goes first and so makes each schema known. Returns the values that it declines. */
+function declined(format: Format, names: readonly string[], values: readonly (string | Buffer)[]): string[] {
+  const paths = names.map((name) => Path.of(name));
+  const [fields, plain] = [new RowFields(format, paths), new DocumentReader(format)];
+  return values.flatMap((value) => {
+    // A row lies between others in the store.
+    const bytes = Buffer.concat([Buffer.from('{"'), Buffer.from(value), Buffer.from('1}}')]);
+    const document = plain.read(bytes, 2, bytes.length - 3, undefined);
+    const expected = typeof document === 'string' ? document : paths.map((path) => textOf(path.reach(document)));
+    if (!fields.read(bytes, 2, bytes.length - 3, undefined)) return String(value);
+    expect(
+      paths.map((_, i) => textOf(fields.reach(i))),
+      String(value).slice(-800),
+    ).to.deep.equal(expected);
+    return [];
+  });
+}
+
+describe("the field reader for Connect's JSON", () => {
+  const columns = ['id', 'name', 'price', 'ratio', 'made', 'seen', 'day', 'attrs.color', 'big', 'notes', 'absent.part'];
+
+  for (const topic of ['dflt.public.items', 'plain.public.items', 'flat.public.items']) {
+    it(`takes each row of ${topic}`, () => {
+      const values = valuesOf(recorded(topic));
+      expect(declined(formatOf('debezium'), columns, values).filter((value) => value !== 'null')).to.be.empty;
+      const names = [...columns, ...columns.map((name) => `after.${name}`), 'before.price', 'op', 'source.ts_us'];
+      expect(declined(formatOf('connect'), names, values)).to.be.empty;
+    });
+  }
+
+  for (const database of databases.filter(({ name }) => name !== 'MongoDB')) {
+    it(`takes all columns of the rows in each mode of ${database.name}`, function () {
+      this.timeout(120_000);
+      for (const { records } of readRecording(database).topics) {
+        const format = formatOf('debezium');
+        const rowOf = (value: string): string =>
+          format.documents!.shown(Buffer.from(value).toString('latin1'), undefined) ?? '';
+        const rows = valuesOf(records).filter((value, i) => i % stride === 0 && rowOf(value).startsWith('{'));
+        const names = rows.slice(-1).flatMap((value) => membersOf(rowOf(value)).map(([name]) => name));
+        expect(declined(format, names, rows)).to.be.empty;
+      }
+    });
+  }
+
+  it('agrees with the plain decoder whichever byte of an event is damaged', function () {
+    this.timeout(120_000);
+    for (const [topic, name] of [
+      ['dflt', 'debezium'],
+      ['plain', 'debezium'],
+      ['plain', 'connect'],
+    ] as const) {
+      const whole = Buffer.from(valuesOf(recorded(`${topic}.public.items`))[0]!);
+      const values = [];
+      // The stride comes to the letter of `op`.
+      for (let at = (whole.indexOf('"op":"') + '"op":"'.length) % stride; at < whole.length; at += stride) {
+        if (at < whole.indexOf('{"before"') - 20) continue;
+        for (const text of ['', '"', ',', '}', '0', '7', '-', 'd', 'u', '\\', ' ', '\xff'])
+          values.push(Buffer.concat([whole.subarray(0, at), Buffer.from(text, 'latin1'), whole.subarray(at + 1)]));
+      }
+      const names = [...columns, 'op', 'source.lsn', 'source.db', 'after.id'];
+      const { length } = declined(formatOf(name), names, [whole, ...values]);
+      expect(length).to.be.within(values.length / 4, values.length - 100);
+    }
+  });
+
+  it('converts times at the ends of each type', () => {
+    const fields = Object.keys(connectTimes).map((name) => ({ type: 'int64', name, field: name.replaceAll('.', '_') }));
+    const numbers = [0n, 59n, 719_162n, 2_932_897n, 951_782_400n, 62_135_596_800n, 253_402_300_800n, 2n ** 63n]
+      .flatMap((end) => [0n, 3n, 6n, 9n].map((power) => end * 10n ** power))
+      .flatMap((number) => [number - 1n, number, number + 1n, -number - 1n, -number]);
+    const values = [...numbers, 9_223_372_036_825_200_000n, '-0', '1000.0', '1e3', '"5"', '[5]', 'true'].map((number) =>
+      wrapped(fields, `{${fields.map(({ field }) => `"${field}":${number}`)}}`),
+    );
+    expect(
+      declined(
+        formatOf('connect'),
+        fields.map(({ field }) => field),
+        values,
+      ),
+    ).to.be.empty;
+  });
+
+  it('converts decimals of each size and scale', () => {
+    const name = 'org.apache.kafka.connect.data.Decimal';
+    const texts = [
+      '',
+      '=',
+      'AA==',
+      '/w==',
+      'BOI=',
+      'BOI',
+      'f///////',
+      'gAAAAAAA',
+      'AQAAAAAAAA==',
+      'B\\/I=',
+      'B I=',
+      'é',
+    ];
+    const values = [-2, 0, 2, 22, 23, 'x'].flatMap((scale) => {
+      const fields = [
+        { type: 'bytes', name, parameters: { scale: String(scale) }, field: 'fixed' },
+        { type: 'struct', name: 'io.debezium.data.VariableScaleDecimal', field: 'variable' },
+      ];
+      return [...texts.map((text) => `"${text}"`), '12.50', '1.25E+3', 'false'].map((json) =>
+        wrapped(fields, `{"fixed":${json},"variable":{"scale":${JSON.stringify(scale)},"value":${json}}}`),
+      );
+    });
+    expect(declined(formatOf('connect'), ['fixed', 'variable'], values)).to.be.empty;
+    declined(formatOf('connect'), ['variable.scale'], values);
+  });
+
+  it('takes rows whose schemas alternate, each with its own types', () => {
+    const values = Array.from({ length: 12 }, (_, scale) =>
+      wrapped(
+        [{ type: 'bytes', name: 'org.apache.kafka.connect.data.Decimal', parameters: { scale }, field: 'a' }],
+        '{"a":"BOI="}',
+      ),
+    );
+    const format = formatOf('debezium');
+    expect(declined(format, ['a'], values)).to.be.empty;
+    const fields = new RowFields(format, [Path.of('a')]);
+    const numbers = values.map(
+      (value) => fields.read(Buffer.from(value), 0, value.length, undefined) && fields.numberOf(0),
+    );
+    expect(numbers).to.deep.equal(values.map((_, scale) => Number(`1250e-${scale}`)));
+  });
+
+  it('has null for a placeholder', () => {
+    const codes = [...Buffer.from(JSON.parse(placeholder))];
+    const hstore = `{${placeholder}:${placeholder}}`;
+    const columns = [
+      placeholder,
+      `[ ${placeholder} ]`,
+      `[${codes}]`,
+      hstore,
+      JSON.stringify(hstore),
+      `[${placeholder},1]`,
+    ];
+    const values = columns.flatMap((json) => [event(`{"a":${json}}`), `{"a":${json}}`]);
+    for (const name of ['a', 'a.0']) expect(declined(formatOf('debezium'), [name], values)).to.be.empty;
+    declined(formatOf('debezium'), [`a.${JSON.parse(placeholder)}`], values);
+  });
+
+  it('takes a row whose columns only have the names of an envelope', () => {
+    const rows = [
+      '"__deleted":"false"',
+      '"__deleted":false',
+      '"ts_ms":5',
+      '"data":"x"',
+      '"schema":"public","payload":{}',
+      '"source":{}',
+    ];
+    expect(
+      declined(
+        formatOf('debezium'),
+        ['a'],
+        rows.map((members) => `{"a":1,${members}}`),
+      ),
+    ).to.be.empty;
+  });
+
+  it('declines values that are not the row that they seem to be', () => {
+    const values = [
+      event('{"a":1}', '"op":"c","op":"d"'),
+      event('{"a":1}', '"op":"c","after":{"a":2}'),
+      event('{"a":1}', '"op":"c","\\u0061fter":{"a":2}'),
+      event('{"a":1}', '"op":"C"'),
+      event('null'),
+      '{"a":1,"__deleted":"true"}',
+      '{"a":1,"__deleted":false,"__deleted":true}',
+      '{"ts_ms":5}',
+      '{"a":1,"ddl":"","source":{"connector":"mysql"}}',
+      '{"a":1,"database":"d","table":"t","ts":1,"type":"insert","data":{"a":2}}',
+      '{"payload":{"a":2},"schema":null}',
+    ];
+    expect(declined(formatOf('debezium'), ['a', 'ts_ms'], values)).to.deep.equal(values);
+  });
+});
