@@ -1,6 +1,7 @@
 import { isUtf8 } from 'node:buffer';
 import { MalformedError } from './avro/bounds.ts';
 import type { DeclaredFields } from './declared.ts';
+import type { Field, FieldReader } from './fields/field.ts';
 import { documentOf, isValid } from './json/bytes.ts';
 import { depthMax } from './json/depth.ts';
 import { nestsTooDeep, parseNumbersAsText } from './json/text.ts';
@@ -20,6 +21,13 @@ export interface Codec {
    * default. Absent: `read` does that.
    */
   queried?(bytes: Buffer): string;
+  /**
+   * Returns a reader of what `queried` makes of values with the same head as `bytes`. The reader gets them without that head. Throws a
+   * `MalformedError`.
+   */
+  fieldReader?(root: Field, bytes: Buffer): FieldReader | undefined;
+  /** Returns how many first bytes name the type of a value. Without this method, none do. Throws a `MalformedError`. */
+  headLength?(bytes: Buffer): number;
   /** The bytes for a value in JSON text. Throws a `MismatchError` if it does not fit the schema. */
   write(json: string, as?: WriteAs): Buffer;
   /** The full names of the records or messages that `write` can make. Without a name, it makes the first. */
@@ -35,6 +43,9 @@ export interface Codec {
   /** The same schema, with the logical types that Kafka Connect and Debezium name in it. Absent: this one. */
   forConnect?(): Codec;
 }
+
+/** The JSON of a value repeats the names of its schema, so that a few bytes could become megabytes. */
+export const jsonLengthMaxOf = (bytes: number): number => 64 * 1024 + 64 * bytes;
 
 /** Which JSON to make of a value: that of `Codec.read`, `Codec.comparable` or `Codec.queried`. */
 export type View = 'shown' | 'comparable' | 'queried';

@@ -58,7 +58,7 @@ export function scaledBytes(text: string, scale: number): Buffer | undefined {
 
 /** A `decimal` of a schema. undefined: its precision or scale is invalid, so that the value counts as bytes. */
 export class Decimals {
-  readonly #scale: number;
+  readonly scale: number;
   readonly #limit: bigint;
 
   static of({ precision, scale = 0 }: Readonly<Record<string, unknown>>): Decimals | undefined {
@@ -67,20 +67,20 @@ export class Decimals {
   }
 
   private constructor(precision: number, scale: number) {
-    this.#scale = scale;
+    this.scale = scale;
     this.#limit = 10n ** BigInt(precision);
   }
 
   /** undefined: too long. */
   textOf(bytes: Buffer): string | undefined {
-    return decimalText(bytes, this.#scale);
+    return decimalText(bytes, this.scale);
   }
 
   /** `size`: of a fixed; else the shortest that holds the number. undefined: malformed, or too many digits. */
   bytesOf(text: string, size?: number): Buffer | undefined {
     const [, sign = '', whole, fraction = ''] = /^(-)?(\d{1,300})(?:\.(\d{1,300}))?$/.exec(text) ?? [];
-    if (whole === undefined || /[1-9]/.test(fraction.slice(this.#scale))) return undefined;
-    const value = BigInt(`${sign}${whole}${fraction.slice(0, this.#scale).padEnd(this.#scale, '0')}`);
+    if (whole === undefined || /[1-9]/.test(fraction.slice(this.scale))) return undefined;
+    const value = BigInt(`${sign}${whole}${fraction.slice(0, this.scale).padEnd(this.scale, '0')}`);
     if (value >= this.#limit || value <= -this.#limit) return undefined;
     let length = size ?? 1;
     while (BigInt.asIntN(length * 8, value) !== value) {

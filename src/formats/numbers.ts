@@ -31,8 +31,14 @@ export function queriedFloat(json: string): string {
 
 /** The shortest number that is the same with 32 bits: 0.1, not 0.10000000149011612. */
 export function shortFloat(value: number): number {
-  for (let digits = 6; digits < 9; digits += 1) {
-    const short = Number(value.toPrecision(digits));
+  if (value === 0) return value;
+  const size = Math.abs(value);
+  // A float times a power of ten up to 10^12 is exact, so the usual sizes need no text.
+  let factor = size >= 1e-4 && size < 1e6 && Math.fround(size) === size ? 1 : 0;
+  while (factor > 0 && size * factor < 1e5) factor *= 10;
+  for (let digits = 6; digits < 9; digits += 1, factor *= 10) {
+    const short =
+      factor > 0 ? (Math.sign(value) * Math.round(size * factor)) / factor : Number(value.toPrecision(digits));
     if (Math.fround(short) === value) return short;
   }
   return value;

@@ -1,9 +1,12 @@
 import { BitacoraError } from '../runtime/errors.ts';
 import { type ApicurioManner, apicurioCodec, apicurioFramingBytes } from './apicurio.ts';
-import { attempt, type Codec, MismatchError, type Part } from './codec.ts';
+import { attempt, type Codec, jsonLengthMaxOf, MismatchError, type Part } from './codec.ts';
 import { NoRowError, rowOf } from './connect/change-events.ts';
+import { rowReader } from './connect/event-fields.ts';
 import type { DeclaredFields } from './declared.ts';
 import { type Change, editJson, editWith, notJson } from './edit.ts';
+import type { Field, FieldReader } from './fields/field.ts';
+import { type Framing, framedReader } from './fields/framed.ts';
 import { foreignFraming } from './foreign-framing.ts';
 import {
   type Bytes,
@@ -28,14 +31,13 @@ import { UsedSchemas } from './used-schemas.ts';
 /** Larger values would hold up other requests while they are decoded. */
 export const decodedBytesMax = 1024 * 1024;
 
-/** The JSON of a value repeats the names of its schema, so that a few bytes could become megabytes. */
-export const jsonLengthMaxOf = (bytes: Buffer): number => 64 * 1024 + 64 * bytes.length;
-
 /** A value names its schema and its type within so many bytes. */
 const typeBytesMax = 512;
 /** The title of a JSON Schema may have any length, and each row repeats it. */
 const typeLengthMax = 1_000;
 
+/** A framing begins with a lower byte. */
+const unframedByteMin = 2;
 /** No Protobuf message begins with a lower byte, but the indexes that name a message in Confluent's framing do. */
 const protobufTagMin = 8;
 /** The indexes that name the first message of a file. */
@@ -81,6 +83,11 @@ export class RegistryFormat implements Format {
     comparable: (latin1, contentType) => {
       const found = this.#decode(latin1, contentType, 'queried');
       return typeof found === 'object' ? found.json : undefined;
+    },
+    fieldReader: (root) => {
+      const readerOf = (field: Field): FieldReader =>
+        framedReader(decodedBytesMax, (value, contentType) => this.#framingOf(field, value, contentType));
+      return this.#options.dialect === 'debezium' ? rowReader(root, readerOf) : readerOf(root);
     },
   };
   readonly #options: RegistryFormatOptions;
@@ -164,6 +171,23 @@ export class RegistryFormat implements Format {
       return attempt(() => ask(codec, candidate.data));
     }
     return undefined;
+  }
+
+  /** Only the first candidate counts here, since the others depend on what the registry lacks. */
+  #framingOf(root: Field, value: Buffer, contentType: string | undefined): Framing | undefined {
+    const beginning = value.toString('latin1', 0, typeBytesMax);
+    const [given] = this.#candidates(beginning, contentType);
+    const schema = given && this.schemas.known(given.path);
+    if (schema === undefined || 'problem' in schema) return undefined;
+    const { codec, candidate } = this.#readerOf(given!, schema);
+    const { data, path } = candidate;
+    return attempt(() => {
+      const headLength = beginning.length - data.length + (codec.headLength?.(data) ?? 0);
+      const isBare = path === this.#latest;
+      if (headLength < 0 || (isBare && headLength > 0)) return undefined;
+      const firstByteMin = !isBare ? 0 : schema.type === 'PROTOBUF' ? protobufTagMin : unframedByteMin;
+      return { head: Buffer.from(value.subarray(0, headLength)), firstByteMin, read: codec.fieldReader?.(root, data) };
+    });
   }
 
   /** Like `jsonOf`, but a change event stays whole. */
@@ -367,7 +391,7 @@ export class RegistryFormat implements Format {
         // Protobuf skips unknown fields, so many other bytes would pass for an empty message.
         if (candidate !== given && given.data.length > 0 && (view === 'shown' ? json : codec.read(data)) === '{}')
           throw new Error('it has no framing, and none of its fields is in the first message');
-        const lengthMax = jsonLengthMaxOf(data);
+        const lengthMax = jsonLengthMaxOf(data.length);
         // Queries see every value that reads show, however much the defaults add to it.
         if (json.length > lengthMax && (view === 'shown' || codec.read(data).length > lengthMax))
           throw new Error(`its JSON has ${json.length} bytes`);

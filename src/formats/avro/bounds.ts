@@ -21,6 +21,10 @@ const valuesPerByte = 8;
 const valuesOfSmallest = 64;
 export const depthMax = 64;
 
+export function valuesMaxOf(bytes: number): number {
+  return Math.min(valuesMax, valuesOfSmallest + valuesPerByte * bytes);
+}
+
 /**
  * Checks a value in place, before avsc decodes it. avsc reads past the end of its buffer before it notices, and loops as often as a
  * count says, so that four bytes can block the process forever.
@@ -36,7 +40,7 @@ export class Walk {
   constructor(bytes: Buffer, at: number) {
     this.bytes = bytes;
     this.at = at;
-    this.#valuesMax = Math.min(valuesMax, valuesOfSmallest + valuesPerByte * bytes.length);
+    this.#valuesMax = valuesMaxOf(bytes.length);
   }
 
   /** The number of nested values so far. */

@@ -2,6 +2,7 @@ import { attempt, type Codec, isUnsafeInteger, parseJson } from '../codec.ts';
 import { parseNumbersAsText } from '../json/text.ts';
 import { declaring } from '../schema-fields.ts';
 import { MalformedError, Walk } from './bounds.ts';
+import { avroReader } from './fields.ts';
 import { base64Json, bytesOf, primitives } from './scalars.ts';
 import { Draft, isObject, mismatch, Names, pathTo, type Reading, type Type } from './type.ts';
 import { typeNameOf, typeOf } from './types.ts';
@@ -54,6 +55,10 @@ export function avroCodec(schema: string, references: readonly string[], isConne
     read: reader('shown'),
     comparable: hasChoices ? (bytes) => comparable(asWritten(bytes)) : comparable,
     queried: reader('queried'),
+    fieldReader: (root) => {
+      types.queried ??= compiled('queried');
+      return type === primitives.bytes ? undefined : avroReader(types.queried, root);
+    },
     names: [Array.isArray(parsed) ? 'union' : typeNameOf(parsed, '')],
     typeOf: (bytes) => typeNames[branchOf(bytes)],
     fieldsOf: (bytes, hasEvents) => declared[branchOf(bytes)]?.(hasEvents),

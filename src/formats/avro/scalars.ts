@@ -12,12 +12,14 @@ import { type Json, malformed, mismatch, type Names, refuse, type Type } from '.
 export const primitives = {
   null: {
     label: 'null',
+    layout: { kind: 'null', constants: ['null'] },
     read: () => 'null',
     write: (value, _, path) => void (value === null || mismatch(path, 'null', value)),
     accepts: (value) => value === null,
   },
   boolean: {
     label: 'true or false',
+    layout: { kind: 'boolean', constants: ['false', 'true'] },
     read: (walk) => {
       const byte = walk.byte();
       if (byte > 1) throw new MalformedError('a boolean is neither 0 nor 1');
@@ -35,6 +37,7 @@ export const primitives = {
   double: real(64),
   bytes: {
     label: 'text in base64',
+    layout: { kind: 'bytes' },
     read: (walk) => base64Json(walk.bytes.subarray(walk.lengthPrefixed(), walk.at)),
     write: (value, draft, path) => {
       const bytes = draft.isDefault ? Buffer.from(String(value), 'latin1') : bytesOf(value);
@@ -44,6 +47,7 @@ export const primitives = {
   },
   string: {
     label: 'text',
+    layout: { kind: 'text' },
     read: (walk) => {
       const start = walk.at;
       const from = walk.lengthPrefixed();
@@ -63,6 +67,7 @@ function integer(bits: 32 | 64): Type {
   const label = `a whole number of ${bits} bits`;
   return {
     label,
+    layout: { kind: bits === 32 ? 'int' : 'long' },
     read: bits === 32 ? (walk) => String(walk.int()) : (walk) => longJson(walk),
     write: (value, draft, path) => draft.long(integerOf(value, bits) ?? mismatch(path, label, value)),
     accepts: (value) => integerOf(value, bits) !== undefined,
@@ -92,6 +97,7 @@ function real(bits: 32 | 64): Type {
     notFinite.includes(value as string) || (isNumber(value) && fitsFloat(String(value), bits));
   return {
     label,
+    layout: { kind: 'real', size },
     read: (walk) => {
       const start = walk.at;
       walk.pass(size);
@@ -119,6 +125,7 @@ export function enumeration(symbols: readonly string[]): Type {
   const texts = symbols.map((symbol) => JSON.stringify(symbol));
   return {
     label,
+    layout: { kind: 'enum', constants: texts },
     read: (walk) => texts[walk.long()] ?? malformed('an enum has no such symbol'),
     write: (value, draft, path) => {
       const index = symbols.indexOf(value as string);
@@ -137,6 +144,7 @@ export function fixed(schema: Json, names: Names): Type {
   const accepts = (value: unknown): boolean => bytesOf(value)?.length === size;
   return {
     label,
+    layout: { kind: 'bytes', size },
     read: (walk) => {
       const start = walk.at;
       walk.pass(size);
@@ -157,6 +165,7 @@ export function decimal(decimals: Decimals, size?: number): Type {
     typeof value === 'string' ? decimals.bytesOf(value, size) : undefined;
   return {
     label,
+    layout: { kind: 'decimal', size, scale: decimals.scale },
     read: (walk) => {
       const start = size === undefined ? walk.lengthPrefixed() : walk.at;
       if (size !== undefined) walk.pass(size);
@@ -182,6 +191,7 @@ export function connectDecimal(schema: Json, { reading }: Names): Type {
     bytesOf(value) !== undefined && !/^[-+]?\d+(e[-+]?\d+)?$/i.test(`${value}`);
   return {
     label: `a decimal number as text, with the scale ${scale}`,
+    layout: { kind: 'decimal', scale },
     read: (walk) => type.show(bytes.read(walk), reading === 'named' ? 'shown' : reading),
     write: (value, draft, path) =>
       bytes.write(
@@ -197,8 +207,11 @@ export function connectDecimal(schema: Json, { reading }: Names): Type {
 export function decimalRecord(type: Type, { reading }: Names): Type {
   const stored = (value: unknown, path: string): unknown =>
     JSON.parse(variableDecimal.store(JSON.stringify(value), path));
+  const { names, inner } = type.layout!;
+  const isUsual = String(names) === 'scale,value' && inner![0] === primitives.int && inner![1] === primitives.bytes;
   return {
     label: 'a decimal number as text',
+    layout: isUsual && names!.length === 2 ? { kind: 'variableDecimal' } : undefined,
     read: (walk) => variableDecimal.show(type.read(walk), reading === 'named' ? 'shown' : reading),
     write: (value, draft, path) => type.write(stored(value, path), draft, path),
     accepts: (value) => /^-?\d+(\.\d+)?$/.test(String(value)),
@@ -214,6 +227,7 @@ export function dateOrTime(type: Type, time: NumberedTime, view: View): Type {
   };
   return {
     label,
+    layout: type.layout?.kind === 'union' ? undefined : { ...type.layout!, time },
     read: (walk) => {
       const start = walk.at;
       const json = type.read(walk);
@@ -232,6 +246,7 @@ export function timeText(name: unknown, view: View): Type {
   const { string } = primitives;
   return {
     ...string,
+    layout: { kind: 'timeText' },
     read: (walk) => timeTextJson(string.read(walk), view),
     write: (value, draft, path) => {
       const isKey = draft.key !== undefined && typeof value === 'string';

@@ -1,16 +1,36 @@
 import { type KeyManner, MismatchError, type View } from '../codec.ts';
+import type { NumberedTime } from '../times/numbered.ts';
 import { depthMax, MalformedError, SchemaRefusedError, valuesMax, type Walk } from './bounds.ts';
 
 /** One type of a schema. JSON has one form for each value, so that what was read can be written again. docs/FORMATS.md lists them. */
 export interface Type {
   /** What a value must be, for errors. */
   readonly label: string;
+  /** It is absent if only `read` can read the type. */
+  readonly layout?: Layout | undefined;
   /** The value at `walk.at` as JSON text. Throws a `MalformedError`. */
   read(walk: Walk): string;
   /** Throws a `MismatchError`. `path` leads to the value. */
   write(value: unknown, draft: Draft, path: string): void;
   /** Whether a union takes a value for one of this type. Looks no deeper than the names of an object's members. */
   accepts(value: unknown, isKey?: boolean): boolean;
+}
+
+/** Describes the bytes of a type, for the reader in fields.ts. */
+export interface Layout {
+  readonly kind:
+    | ('null' | 'boolean' | 'enum' | 'int' | 'long' | 'real' | 'text' | 'timeText')
+    | ('bytes' | 'decimal' | 'variableDecimal' | 'record' | 'array' | 'map' | 'union');
+  /** The types of a record's fields, of a union's branches, of an array's items, or of a map's keys and values. */
+  readonly inner?: readonly Type[];
+  /** The names of a record's fields. */
+  readonly names?: readonly string[];
+  /** The JSON of each value of a null, a boolean or an enum. */
+  readonly constants?: readonly string[];
+  /** The number of bytes, if all values have the same. */
+  readonly size?: number | undefined;
+  readonly scale?: number;
+  readonly time?: NumberedTime;
 }
 
 /** How to read values: as a `View`, or with each value of a union as `{"\\0":[NAME,VALUE]}`. */

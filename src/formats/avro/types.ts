@@ -87,6 +87,7 @@ export function typeNameOf(schema: unknown, namespace: string): string {
 function array(item: Type): Type {
   return {
     label: 'an array',
+    layout: { kind: 'array', inner: [item] },
     read: (walk) => {
       const items: string[] = [];
       walk.blocks((each) => items.push(each.nested(item.read)));
@@ -105,6 +106,7 @@ function array(item: Type): Type {
 function map(type: Type): Type {
   return {
     label: 'an object',
+    layout: { kind: 'map', inner: [primitives.string, type] },
     read: (walk) => {
       const members: string[] = [];
       walk.blocks((each) => {
@@ -140,6 +142,7 @@ function union(branches: readonly Type[], names: readonly string[], showsNames: 
   const fitting = (value: unknown): number => branches.findIndex((branch) => branch.accepts(value));
   return {
     label,
+    layout: { kind: 'union', inner: branches },
     read: (walk) => {
       const index = walk.long();
       const json = walk.nested((branches[index] ?? malformed('a union has no such branch')).read);
@@ -174,8 +177,10 @@ function record(schema: Json, names: Names, namespace: string): Type {
   const fields: Field[] = [];
   const fieldNames = new Set<string>();
   const isField = (name: string): boolean => fieldNames.has(name);
+  const layout = { kind: 'record' as const, names: [] as string[], inner: [] as Type[] };
   const type: Type = {
     label: 'an object',
+    layout,
     read: (walk) => {
       let json = '{';
       for (const field of fields) json += field.opening + walk.nested(field.type.read);
@@ -218,6 +223,8 @@ function record(schema: Json, names: Names, namespace: string): Type {
     const opening = `${fields.length === 0 ? '' : ','}${JSON.stringify(name)}:`;
     fieldNames.add(name);
     fields.push({ name, opening, type: typeOf(fieldType, names, inside), default: fallback });
+    layout.names.push(name);
+    layout.inner.push(fields.at(-1)!.type);
   }
   return type;
 }

@@ -15,7 +15,7 @@ function real(bits: 32 | 64): Encoding {
     read: (bytes, view) => {
       if (bytes.length !== size) throw new MalformedError(`it has ${bytes.length} bytes, not ${size}`);
       const value = bits === 32 ? bytes.readFloatBE() : bytes.readDoubleBE();
-      return floatJson(bits === 32 && value !== 0 ? shortFloat(value) : value, view);
+      return floatJson(bits === 32 ? shortFloat(value) : value, view);
     },
     write: (json) => {
       const isWord = /^"(NaN|-?Infinity)"$/.test(json);

@@ -1,8 +1,8 @@
 import { MalformedError } from '../avro/bounds.ts';
-import { attempt, type Part } from '../codec.ts';
+import { attempt, jsonLengthMaxOf, type Part } from '../codec.ts';
 import { editWith } from '../edit.ts';
 import { type Bytes, type Form, type Format, jsonMember, type Likeness, type Misfit } from '../format.ts';
-import { decodedBytesMax, jsonLengthMaxOf } from '../registry-format.ts';
+import { decodedBytesMax } from '../registry-format.ts';
 import { spellingOf } from '../registry-spellings.ts';
 import { written } from '../registry-writer.ts';
 import type { FileType } from './schema-files.ts';
@@ -11,7 +11,7 @@ import type { FileType } from './schema-files.ts';
 export function readAs({ codec }: FileType, bytes: Buffer, view: 'shown' | 'queried' = 'shown'): string {
   if (bytes.length > decodedBytesMax) throw new MalformedError('it is larger than 1 MiB');
   const json = view === 'shown' ? codec.read(bytes) : codec.queried!(bytes);
-  const lengthMax = jsonLengthMaxOf(bytes);
+  const lengthMax = jsonLengthMaxOf(bytes.length);
   // Queries see every value that reads show, however much the defaults add to it.
   if (json.length > lengthMax && (view === 'shown' || codec.read(bytes).length > lengthMax))
     throw new MalformedError(`its JSON has ${json.length} bytes`);
@@ -58,6 +58,10 @@ export function fileFormat(part: Part, type: FileType, misfit: Misfit): Format {
       isAsStored: () => false,
       shown: (latin1) => attempt(() => readAs(type, bytesIn(latin1))),
       comparable: (latin1) => attempt(() => readAs(type, bytesIn(latin1), 'queried')),
+      fieldReader: (root) => {
+        const read = codec.fieldReader?.(root, Buffer.alloc(0));
+        return read && ((bytes, start, end) => end - start <= decodedBytesMax && read(bytes, start, end, undefined));
+      },
     },
     spellings: { of: () => spelling },
   };

@@ -15,6 +15,7 @@ import { zonedKeyJson } from '../times/time.ts';
 import { comparableJson } from './comparable.ts';
 import { comparableConnectType, showConnectType, storeConnectType, useDeclaredNames } from './connect-types.ts';
 import { declaredFields } from './declared.ts';
+import { protobufReader } from './fields.ts';
 import { addKnownTypes } from './known-types.ts';
 import { descriptor, type Protobuf, protobuf, protojson } from './library.ts';
 import { namesOf, type Rewrite, rewritten } from './messages-in-json.ts';
@@ -29,6 +30,9 @@ interface Message {
 type Members = Readonly<Record<string, unknown>>;
 /** A message as the library encodes it. */
 type Fields = Record<string, unknown>;
+
+/** Makes JSON text of what ProtoJSON has for a message. */
+type Text = (type: Protobuf.Type, value: unknown) => string;
 
 interface File {
   readonly package: string;
@@ -82,21 +86,17 @@ export function protobufCodec(schema: string, references: readonly string[], isC
     return root.lookupType(names.filter((name) => name !== '').join('.'));
   };
   const places = new Map(placesOf(file.messages, file.package, []));
-  const decoded = (bytes: Buffer, text: (type: Protobuf.Type, value: unknown) => string): string => {
+  const decoded = (bytes: Buffer, text: Text): string => {
     const walk = new Walk(bytes, 0);
     const type = typeAt(messageIndexes(walk));
-    try {
-      const value = protojson().toJson(type, type.decode(readerOf(bytes.subarray(walk.at))));
-      return text(type, value).replaceAll(negativeZeroJson, '-0');
-    } catch (error) {
-      throw new MalformedError((error as Error).message);
-    }
+    return messageJson(type, bytes.subarray(walk.at), text);
   };
   const hasInherited = hasInheritedName(root);
-  const comparable = (view: 'comparable' | 'queried'): ((bytes: Buffer) => string) => {
+  const comparable = (view: 'comparable' | 'queried'): Text => {
     const manner = { view, rewrite: isConnect ? comparableConnectType(view) : undefined };
-    return (bytes) => decoded(bytes, (type, value) => comparableJson(type, value, manner));
+    return (type, value) => comparableJson(type, value, manner);
   };
+  const [comparableText, queriedText] = [comparable('comparable'), comparable('queried')];
   let forConnect: Codec | undefined;
   const codec: ProtobufCodec = {
     only: (name) => withoutIndexes(codec, typeAt(places.get(name)!), indexBytes(places.get(name)!)),
@@ -109,8 +109,18 @@ export function protobufCodec(schema: string, references: readonly string[], isC
       decoded(bytes, (type, value) =>
         isConnect ? rewritten(type, JSON.stringify(value), showConnectType) : JSON.stringify(value),
       ),
-    comparable: comparable('comparable'),
-    queried: comparable('queried'),
+    comparable: (bytes) => decoded(bytes, comparableText),
+    queried: (bytes) => decoded(bytes, queriedText),
+    headLength: (bytes) => {
+      const walk = new Walk(bytes, 0);
+      messageIndexes(walk);
+      return walk.at;
+    },
+    fieldReader: (field, bytes) =>
+      protobufReader(typeAt(messageIndexes(new Walk(bytes, 0))), field, {
+        isConnect,
+        jsonOf: (type, message) => messageJson(type, message, queriedText),
+      }),
     write(json, { name, like, isEdit, key } = {}) {
       const indexes = name === undefined ? [0] : places.get(name)!;
       const type = typeAt(indexes);
@@ -131,6 +141,14 @@ export function protobufCodec(schema: string, references: readonly string[], isC
   return codec;
 }
 
+function messageJson(type: Protobuf.Type, bytes: Buffer, text: Text): string {
+  try {
+    return text(type, protojson().toJson(type, type.decode(readerOf(bytes)))).replaceAll(negativeZeroJson, '-0');
+  } catch (error) {
+    throw new MalformedError((error as Error).message);
+  }
+}
+
 function withoutIndexes(codec: Codec, type: Protobuf.Type, indexes: Uint8Array): Codec {
   const name = type.fullName.slice(1);
   const indexed = (bytes: Buffer): Buffer => Buffer.concat([indexes, bytes]);
@@ -146,6 +164,7 @@ function withoutIndexes(codec: Codec, type: Protobuf.Type, indexes: Uint8Array):
     names: [name],
     onlyField: onlyFieldOf(type),
     fieldsOf: () => declaredFields(type, false, false),
+    fieldReader: (root) => codec.fieldReader!(root, Buffer.from(indexes)),
     read,
     comparable: (bytes) => {
       // Two keys that differ only in unknown fields would become one row.

@@ -50,7 +50,7 @@ function extensionsOf(members: Readonly<Record<string, unknown>>): string[] {
   return names.map((name) => `${JSON.stringify(name)}:${JSON.stringify(members[name])}`);
 }
 
-function nameOf(field: Protobuf.Field): string {
+export function nameOf(field: Protobuf.Field): string {
   return field.jsonName ?? field.name;
 }
 
@@ -69,7 +69,7 @@ function fieldJson(field: Protobuf.Field, value: unknown, manner: Manner): strin
 }
 
 /** null: the field can be absent. */
-function defaultOf({ resolvedType, type, repeated, map, hasPresence }: Protobuf.Field): unknown {
+export function defaultOf({ resolvedType, type, repeated, map, hasPresence }: Protobuf.Field): unknown {
   if (repeated || map) return repeated ? [] : {};
   if (hasPresence || resolvedType instanceof protobuf().Type) return null;
   if (resolvedType instanceof protobuf().Enum) return resolvedType.valuesById[0] ?? 0;

@@ -85,6 +85,10 @@ function textTypeOf(name: string): TextType | undefined {
   return name.endsWith('.VariableScaleDecimal') ? variableDecimal : textTypes.get(name);
 }
 
+export function isConnectType(name: string): boolean {
+  return textTypeOf(name) !== undefined;
+}
+
 /** Connect names a field as its column: `unit_price`, where ProtoJSON has `unitPrice`. Both can be written. */
 export function useDeclaredNames(object: Protobuf.ReflectionObject): void {
   if (object instanceof protobuf().Type)

@@ -1,0 +1,251 @@
+import { getOrAdd } from '../../runtime/maps.ts';
+import { jsonLengthMaxOf } from '../codec.ts';
+import {
+  afterVarint,
+  close,
+  isText,
+  levelsMax,
+  powersOfTen,
+  putConstant,
+  putDecimal,
+  putJson,
+  putNumber,
+  unscaledAt,
+  varintValue,
+  written,
+} from '../fields/binary.ts';
+import { Field, type FieldReader, holds } from '../fields/field.ts';
+import { viewOf } from '../fields/json-fields.ts';
+import { scratch } from '../fields/scratch.ts';
+import { addTime } from '../fields/times.ts';
+import { shortFloat } from '../numbers.ts';
+import { writeIsoTime } from '../query/types/time-bytes.ts';
+import type { NumberedTime } from '../times/numbered.ts';
+import { valuesMaxOf, Walk } from './bounds.ts';
+import { primitives } from './scalars.ts';
+import type { Layout, Type } from './type.ts';
+
+/** Tells how to read one value. Without a field, the value is only checked. */
+class Step {
+  /** `whole` writes the JSON of an array or object for the field. `unknown` declines the row. */
+  readonly kind: Layout['kind'] | 'whole' | 'unknown';
+  readonly type: Type;
+  readonly field: Field | undefined;
+  readonly size: number;
+  readonly scale: number;
+  readonly time: NumberedTime | undefined;
+  /** The JSON of each value that the type can have, if it has only a few. */
+  readonly constants: readonly Buffer[];
+  /** The most that names, symbols and zeros add to the JSON of the value. */
+  readonly jsonLength: number;
+  /** The steps within this one. They are made when a row needs them, since a type may contain itself. */
+  inner: readonly Step[] | undefined;
+
+  constructor(type: Type, field: Field | undefined) {
+    const { kind, names = [], size = -1, scale = 0, time, constants = [] } = type.layout ?? ({} as Partial<Layout>);
+    // A name with a dot may be a part of a path.
+    const isEntered = kind === 'record' && field?.children && !names.some((name) => /[.\p{Surrogate}]/u.test(name));
+    const isNested = kind === 'record' || kind === 'array' || kind === 'map';
+    this.kind = isNested && !isEntered && field !== undefined && field !== written ? 'whole' : (kind ?? 'unknown');
+    this.type = type;
+    this.field = field;
+    this.size = size;
+    this.scale = scale;
+    this.time = time;
+    this.constants = constants.map((json) => Buffer.from(json));
+    this.jsonLength =
+      JSON.stringify(names).length + constants.reduce((most, { length }) => Math.max(most, length), Math.abs(scale));
+    this.inner = undefined;
+  }
+}
+
+const noField = new Field('');
+const knownSteps = new WeakMap<Field, WeakMap<Type, Step>>();
+
+function stepOf(type: Type, field: Field | undefined): Step {
+  const steps = getOrAdd(knownSteps, field ?? noField, () => new WeakMap());
+  return getOrAdd(steps, type, () => new Step(type, field));
+}
+
+function punctuation(json: string): Step {
+  return new Step({ ...primitives.null, layout: { kind: 'null', constants: [json] } }, written);
+}
+
+function innerOf(step: Step): readonly Step[] {
+  const { kind, type, field } = step;
+  const { inner = [], names = [] } = type.layout!;
+  const member = (each: Type, i: number): Step[] => {
+    if (field === written)
+      return [punctuation(`${JSON.stringify(names[i])}:`), stepOf(each, written), punctuation(',')];
+    const child = field?.child(names[i]!);
+    // The first of two equal names counts.
+    return [stepOf(each, child && names.indexOf(names[i]!) === i ? child : undefined)];
+  };
+  const item = (each: Type, i: number): Step[] =>
+    field === written && kind !== 'union'
+      ? [stepOf(each, written), punctuation(i + 1 < inner.length ? ':' : ',')]
+      : [stepOf(each, field)];
+  step.inner = kind === 'whole' ? [stepOf(type, written)] : inner.flatMap(kind === 'record' ? member : item);
+  return step.inner;
+}
+
+/** The row may have so many more values, and so much more JSON, before the plain decoder might refuse it. */
+const left = { values: 0, jsonLength: 0 };
+/** No byte of a row becomes more JSON than that of a time, apart from `Step.jsonLength`. */
+const jsonPerByteMax = 32;
+const jsonPerValueMax = 4;
+/** Longer decimals are refused. A variable scale up to this one adds no more JSON than its bytes allow. */
+const decimalBytesMax = 128;
+const variableScaleMax = 50;
+const timeBytes = Buffer.alloc(40);
+
+/** Returns a reader for values of a type, which must have been made for the view `queried`. */
+export function avroReader(type: Type, root: Field): FieldReader {
+  const steps = [stepOf(type, root)];
+  return (bytes, start, end) => {
+    left.values = valuesMaxOf(end - start);
+    left.jsonLength = jsonLengthMaxOf(end - start) - jsonPerByteMax * (end - start);
+    return run(steps, bytes, start, end, 0) === end;
+  };
+}
+
+/** Reads one value for each step. Returns the position after them, or -1 to decline the row. */
+function run(steps: readonly Step[], bytes: Buffer, start: number, end: number, level: number): number {
+  let at = start;
+  let values = steps.length;
+  let jsonLength = 0;
+  if (level > levelsMax || values > left.values) return -1;
+  for (let i = 0; i < steps.length; i += 1) {
+    let step = steps[i]!;
+    if (step.kind === 'union') {
+      const branches = step.inner ?? innerOf(step);
+      const byte = at < end ? bytes[at++]! : 1;
+      if ((byte & 0x81) !== 0 || byte >> 1 >= branches.length) return -1;
+      step = branches[byte >> 1]!;
+      values += 1;
+    }
+    const { kind, field } = step;
+    const first = at;
+    jsonLength += step.jsonLength;
+    if (kind === 'text' || kind === 'timeText') {
+      let length = at < end ? bytes[at]! : 1;
+      if ((length & 0x81) === 0) {
+        at += 1;
+        length >>= 1;
+      } else {
+        at = afterVarint(bytes, at, end, true);
+        length = varintValue() === (varintValue() | 0) ? varintValue() | 0 : -1;
+      }
+      if (at < 0 || length < 0 || length > end - at) return -1;
+      at += length;
+      if (field !== undefined && kind === 'text') {
+        if (!field.setText(bytes, at - length, at)) return -1;
+      } else if (!isText(bytes, at - length, at)) return -1;
+      else if (field !== undefined && !putTimeText(field, bytes, at - length, at)) putPlain(step, bytes, first, at);
+    } else if (kind === 'int' || kind === 'long') {
+      at = afterVarint(bytes, at, end, true);
+      const number = varintValue();
+      if (at < 0 || (kind === 'int' && number !== (number | 0))) return -1;
+      if (field !== undefined && !putInteger(field, number, step.time)) putPlain(step, bytes, first, at);
+    } else if (kind === 'null') {
+      if (field !== undefined) putConstant(field, step.constants[0]!);
+    } else if (kind === 'real') {
+      at += step.size;
+      if (at > end) return -1;
+      if (field === undefined) continue;
+      const number = step.size === 8 ? viewOf(bytes).getFloat64(first, true) : viewOf(bytes).getFloat32(first, true);
+      if (!Number.isFinite(number)) putPlain(step, bytes, first, at);
+      else putNumber(field, step.size === 8 ? number : shortFloat(number));
+    } else {
+      at = readOther(step, bytes, at, end, level);
+      if (at < 0) return -1;
+    }
+  }
+  left.values -= values;
+  left.jsonLength -= jsonLength + jsonPerValueMax * values;
+  return left.values < 0 || left.jsonLength < 0 ? -1 : at;
+}
+
+function readOther(step: Step, bytes: Buffer, start: number, end: number, level: number): number {
+  const { kind, field } = step;
+  if (kind === 'boolean' || kind === 'enum') {
+    const at = kind === 'enum' ? afterVarint(bytes, start, end, true) : start + 1;
+    const json = step.constants[kind === 'enum' ? varintValue() : bytes[start]!];
+    if (at > end || json === undefined) return -1;
+    if (field !== undefined) putConstant(field, json);
+    return at;
+  }
+  if (kind === 'bytes' || kind === 'decimal' || kind === 'variableDecimal') return readBytes(step, bytes, start, end);
+  if (kind === 'unknown' || kind === 'union') return -1;
+  const inner = step.inner ?? innerOf(step);
+  const first = scratch.end;
+  const isWritten = field === written;
+  if (isWritten) scratch.addAscii(kind === 'array' ? '[' : '{');
+  const at = (kind === 'array' || kind === 'map' ? readBlocks : run)(inner, bytes, start, end, level + 1);
+  if (isWritten) close(kind === 'array' ? ']' : '}');
+  else if (kind === 'whole') field!.setWritten(first);
+  else if (field !== undefined) field.holds = holds.members;
+  return at;
+}
+
+/** Reads the items of an array or a map, as `Walk.blocks` does. */
+function readBlocks(item: readonly Step[], bytes: Buffer, start: number, end: number, level: number): number {
+  for (let at = start; ; ) {
+    at = afterVarint(bytes, at, end, true);
+    const count = varintValue();
+    if (at < 0 || count === 0) return at;
+    if (count < 0) at = afterVarint(bytes, at, end, true);
+    const blockEnd = at + varintValue();
+    for (let i = Math.abs(count); i > 0 && at >= 0; i -= 1) at = run(item, bytes, at, end, level);
+    if (at < 0 || (count < 0 && at !== blockEnd)) return -1;
+  }
+}
+
+/** Reads bytes or a fixed, and the decimals that are made of them. */
+function readBytes(step: Step, bytes: Buffer, start: number, end: number): number {
+  const { kind, field, size } = step;
+  let { scale } = step;
+  let from = start;
+  if (kind === 'variableDecimal') {
+    from = afterVarint(bytes, from, end, true);
+    scale = varintValue();
+    if (from < 0 || scale < 0 || scale > variableScaleMax) return -1;
+    left.values -= 2;
+  }
+  if (size < 0) from = afterVarint(bytes, from, end, true);
+  const length = size < 0 ? varintValue() : size;
+  if (from < 0 || length < 0 || length > end - from || (kind !== 'bytes' && length > decimalBytesMax)) return -1;
+  const at = (from + length) | 0;
+  if (field !== undefined && (kind === 'bytes' || !putDecimal(field, unscaledAt(bytes, from, at), scale)))
+    putPlain(step, bytes, start, at);
+  return at;
+}
+
+/** Returns false for a value that no double holds, a time of day, or a time beyond the usual years. */
+function putInteger(field: Field, number: number, time: NumberedTime | undefined): boolean {
+  if (!Number.isSafeInteger(number)) return false;
+  if (time === undefined) {
+    putNumber(field, number);
+    return true;
+  }
+  const { form } = time;
+  const perSecond = powersOfTen[time.digits]!;
+  if (form === 'clock' || form === 'zonedClock') return false;
+  const seconds = form === 'date' ? number * 86_400 : Math.floor(number / perSecond);
+  const first = scratch.end;
+  if (!addTime(form, seconds, form === 'date' ? 0 : (number - seconds * perSecond) * (1e9 / perSecond))) return false;
+  field.setWritten(first);
+  return true;
+}
+
+function putTimeText(field: Field, bytes: Buffer, start: number, end: number): boolean {
+  const length = writeIsoTime(bytes, start, end, timeBytes);
+  scratch.addBytes(timeBytes, 0, length);
+  field.setWritten(scratch.end - length);
+  return length > 0;
+}
+
+/** Lets the plain decoder read one rare value, which was checked. */
+function putPlain({ type, field }: Step, bytes: Buffer, start: number, end: number): void {
+  putJson(field!, type.read(new Walk(bytes.subarray(start, end), 0)));
+}

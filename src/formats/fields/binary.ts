@@ -1,0 +1,92 @@
+import { Field } from './field.ts';
+import { viewOf } from './json-fields.ts';
+import { afterCharacter, scratch } from './scratch.ts';
+
+// The readers of Avro and Protobuf share these parts. A function that returns a position returns -1 to decline the row.
+
+/** A value that is given to this field is added to `scratch`, as a part of an array or object. */
+export const written = new Field('');
+
+/** The plain decoders allow at least 64 levels, and count a union or a map as one more. */
+export const levelsMax = 30;
+
+export const powersOfTen: readonly number[] = Array.from({ length: 23 }, (_, power) => Number(`1e${power}`));
+
+/** The two halves of the number that `afterVarint` has read last. */
+const varint = { low: 0, high: 0 };
+
+/** Reads a number of up to 64 bits, for `varintValue`. */
+export function afterVarint(bytes: Buffer, start: number, end: number, isZigzag: boolean): number {
+  let low = 0;
+  let high = 0;
+  for (let at = start, shift = 0; at < end; shift += 7) {
+    const byte = bytes[at++]!;
+    if (shift <= 28) low |= (byte & 0x7f) << shift;
+    if (shift >= 28) high |= shift === 28 ? (byte & 0x7f) >> 4 : (byte & 0x7f) << (shift - 32);
+    if (shift === 63 && byte > 1) return -1;
+    if (byte > 0x7f) continue;
+    const sign = -(low & 1) | 0;
+    varint.low = isZigzag ? ((low >>> 1) | (high << 31)) ^ sign : low;
+    varint.high = isZigzag ? (high >>> 1) ^ sign : high;
+    return at;
+  }
+  return -1;
+}
+
+/** Returns the last varint as a signed number, which is rounded unless it is a safe integer. */
+export function varintValue(): number {
+  const { low, high } = varint;
+  return high === low >> 31 ? low : high * 4_294_967_296 + (low >>> 0);
+}
+
+export function exactVarint(): bigint {
+  return (BigInt(varint.high) << 32n) + BigInt(varint.low >>> 0);
+}
+
+export function isText(bytes: Buffer, start: number, end: number): boolean {
+  const view = viewOf(bytes);
+  let at = start;
+  while (at + 8 <= end && ((view.getInt32(at, true) | view.getInt32(at + 4, true)) & 0x80808080) === 0) at += 8;
+  while (at < end) {
+    at = bytes[at]! < 0x80 ? at + 1 : afterCharacter(bytes, at, end);
+    if (at < 0) return false;
+  }
+  return true;
+}
+
+export function putNumber(field: Field, number: number): void {
+  if (field === written) scratch.addAscii(Object.is(number, -0) ? '-0' : String(number));
+  else field.setNumber(number);
+}
+
+export function putConstant(field: Field, json: Buffer): void {
+  if (field === written) scratch.addBytes(json, 0, json.length);
+  else field.setJson(json, 0, json.length);
+}
+
+/** Takes the JSON that a plain decoder has made of a rare value. */
+export function putJson(field: Field, json: string): void {
+  putConstant(field, Buffer.from(json));
+}
+
+/** Returns the big-endian integer in `bytes[start, end)`. Returns NaN beyond six bytes, which have at most 15 digits. */
+export function unscaledAt(bytes: Buffer, start: number, end: number): number {
+  if (end - start > 6) return Number.NaN;
+  let number = start < end ? (bytes[start]! << 24) >> 24 : 0;
+  for (let at = start + 1; at < end; at += 1) number = 256 * number + bytes[at]!;
+  return number;
+}
+
+/** Returns false if no double stands for the decimal, or if its zeros at the end have to be written. */
+export function putDecimal(field: Field, unscaled: number, scale: number): boolean {
+  const number = field === written ? Number.NaN : unscaled / (powersOfTen[scale] ?? Number.NaN);
+  if (Number.isNaN(number)) return false;
+  field.setNumber(number);
+  return true;
+}
+
+/** Ends the array or object in `scratch`, each of whose items is followed by a comma. */
+export function close(bracket: ']' | '}'): void {
+  if (scratch.bytes[scratch.end - 1] === 0x2c) scratch.end -= 1;
+  scratch.addAscii(bracket);
+}

@@ -1,0 +1,44 @@
+import type { FieldReader } from './field.ts';
+
+/** Tells how to read the values that have one content type and begin with the same bytes. */
+export interface Framing {
+  /** The bytes before the data, which name its schema and its type. */
+  readonly head: Buffer;
+  /** A value that begins with a lower byte may have another framing. */
+  readonly firstByteMin: number;
+  /** It is undefined if only the plain decoder reads this schema. */
+  readonly read: FieldReader | undefined;
+}
+
+/** Values with further framings are declined. */
+const framingsMax = 64;
+
+/** Returns a reader for values that name their schemas. `framingOf` returns undefined for a value whose schema is not here. */
+export function framedReader(
+  bytesMax: number,
+  framingOf: (value: Buffer, contentType: string | undefined) => Framing | undefined,
+): FieldReader {
+  const framings: Framing[] = [];
+  const contentTypes: (string | undefined)[] = [];
+  let last = 0;
+  return (bytes, start, end, contentType) => {
+    if (end - start > bytesMax) return false;
+    for (let tries = framings.length; tries > 0; tries -= 1) {
+      const framing = framings[last]!;
+      if (fits(framing, bytes, start, end) && contentTypes[last] === contentType)
+        return framing.read?.(bytes, start + framing.head.length, end, contentType) ?? false;
+      last = (last + 1) % framings.length;
+    }
+    const framing = framings.length < framingsMax ? framingOf(bytes.subarray(start, end), contentType) : undefined;
+    if (framing === undefined || !fits(framing, bytes, start, end)) return false;
+    last = framings.push(framing) - 1;
+    contentTypes.push(contentType);
+    return framing.read?.(bytes, start + framing.head.length, end, contentType) ?? false;
+  };
+}
+
+function fits({ head, firstByteMin }: Framing, bytes: Buffer, start: number, end: number): boolean {
+  if (start === end || end - start < head.length || bytes[start]! < firstByteMin) return false;
+  for (let i = head.length - 1; i >= 0; i -= 1) if (bytes[start + i] !== head[i]) return false;
+  return true;
+}

@@ -1,0 +1,176 @@
+import { getOrAdd } from '../../runtime/maps.ts';
+import { written } from '../fields/binary.ts';
+import { Field } from '../fields/field.ts';
+import { defaultOf, nameOf } from './comparable.ts';
+import { isConnectType } from './connect-types.ts';
+import { type Protobuf, protobuf } from './library.ts';
+
+/** What plans need of a codec. */
+export interface PlanOptions {
+  readonly isConnect: boolean;
+  /** Returns the JSON that queries see of a message, by the plain decoder. Throws if that refuses the bytes. */
+  jsonOf(type: Protobuf.Type, bytes: Buffer): string;
+}
+
+/** A message is `plain` if only the plain decoder makes its JSON, and `unknown` if only that can check it. */
+type Form = 'members' | 'wrapper' | 'time' | 'decimal' | 'plain' | 'unknown';
+
+export const wires = { varint: 0, fixed64: 1, delimited: 2, fixed32: 5 } as const;
+
+/** The values that the plain decoder takes, or that it makes no long text of, by the name of a type and its field. */
+const ranges: readonly (readonly [name: RegExp, min: number, max: number])[] = [
+  [/^\.google\.protobuf\.Timestamp\.seconds$/, -62_135_596_800, 253_402_300_799],
+  [/^\.google\.protobuf\.Duration\.seconds$/, 0, 315_576_000_000],
+  [/^\.google\.protobuf\.(Timestamp|Duration)\.nanos$/, 0, 999_999_999],
+  [/^\.google\.protobuf\.Value\.numberValue$/, -Number.MAX_VALUE, Number.MAX_VALUE],
+  [/Decimal\.scale$/, -50, 50],
+];
+const booleans: ReadonlyMap<number, Buffer> = new Map(['false', 'true'].map((json, i) => [i, Buffer.from(json)]));
+
+/** Tells how to read one field of a message. Without `field`, the value is only checked. */
+export class Step {
+  kind: 'string' | 'bytes' | 'unscaled' | 'integer' | 'real' | 'symbol' | 'message' | 'unknown';
+  readonly wire: number;
+  readonly isZigzag: boolean;
+  readonly isUnsigned: boolean;
+  min: number;
+  max: number;
+  /** The JSON of each value of a boolean or an enum. */
+  symbols = booleans;
+  /** The most that its name and a symbol add to the JSON of one value. */
+  jsonLength = 0;
+  isRepeated = false;
+  isMap = false;
+  /** A message that has two fields with the same bit is declined, since the later would change the earlier. */
+  bit = 0;
+  field: Field | undefined = undefined;
+  /** The plan of a message is made when a row needs it, since a message may contain itself. */
+  inner: Plan | undefined = undefined;
+  makeInner: (() => Plan) | undefined = undefined;
+
+  constructor(type: string) {
+    const isInteger = /^([su]?int|s?fixed)(32|64)$/.test(type);
+    const isReal = type === 'float' || type === 'double';
+    const isVarint = /^([su]?int\d+|bool)$/.test(type);
+    this.kind = isInteger
+      ? 'integer'
+      : isReal
+        ? 'real'
+        : type === 'bool'
+          ? 'symbol'
+          : type === 'string'
+            ? 'string'
+            : 'bytes';
+    const fixed = /^(float|s?fixed32)$/.test(type) ? wires.fixed32 : wires.fixed64;
+    this.wire = isVarint ? wires.varint : isInteger || isReal ? fixed : wires.delimited;
+    this.isZigzag = type.startsWith('sint');
+    this.isUnsigned = /^(uint|fixed)/.test(type);
+    this.max = type.endsWith('32') ? 2 ** (this.isUnsigned ? 32 : 31) - 1 : Number.POSITIVE_INFINITY;
+    this.min = type.endsWith('32') && this.isUnsigned ? 0 : -this.max - 1;
+  }
+}
+
+/** Tells how to read a message. */
+export class Plan {
+  form: Form;
+  readonly type: Protobuf.Type;
+  readonly options: PlanOptions;
+  /** The steps by the numbers of their fields. */
+  readonly steps: (Step | undefined)[] = [];
+  /** The wanted fields that have a value even if a message leaves them out. */
+  readonly defaults: { readonly field: Field; readonly json: Buffer }[] = [];
+  /** These get the two numbers of a time or a decimal. */
+  readonly parts = [new Field(''), new Field('')] as const;
+  requiredBits = 0;
+
+  constructor(type: Protobuf.Type, form: Form, options: PlanOptions) {
+    this.type = type;
+    this.form = form;
+    this.options = options;
+  }
+}
+
+const noField = new Field('');
+const knownPlans = new WeakMap<Field, WeakMap<Protobuf.Type, Plan>>();
+
+export function planOf(type: Protobuf.Type, field: Field | undefined, options: PlanOptions): Plan {
+  const plans = getOrAdd(knownPlans, field ?? noField, () => new WeakMap());
+  return getOrAdd(plans, type, () => {
+    const own = formOf(type, options.isConnect);
+    const isWhole = (own === 'members' && field?.children === undefined) || (own === 'wrapper' && field === written);
+    const plan = new Plan(type, isWhole ? 'plain' : own, options);
+    const bits = new Map<Protobuf.ReflectionObject, number>();
+    for (const declared of type.fieldsArray) {
+      const step = stepOf(declared, field && fieldFor(declared, field, plan), plan);
+      const { partOf, required, id } = declared;
+      const isMerged = step.field !== undefined && (step.isRepeated || step.kind === 'message');
+      if (required || isMerged || (partOf !== null && partOf.oneof.length > 1))
+        step.bit = getOrAdd(bits, partOf ?? declared, () => 1 << bits.size);
+      if (required) plan.requiredBits |= step.bit;
+      const given = defaultOf(declared);
+      if (step.field !== undefined && given !== null && !plan.parts.includes(step.field))
+        plan.defaults.push({ field: step.field, json: Buffer.from(JSON.stringify(given)) });
+      plan.steps[id] = step;
+    }
+    if (bits.size > 32) plan.form = 'unknown';
+    return plan;
+  });
+}
+
+function formOf({ fullName, fieldsArray }: Protobuf.Type, isConnect: boolean): Form {
+  const names = fieldsArray.map(nameOf);
+  const isOdd = (field: Protobuf.Field): boolean =>
+    field.declaringField !== null || field.name in {} || /^\[|[.\p{Surrogate}]/u.test(nameOf(field));
+  if (new Set(names).size < names.length || fieldsArray.some(isOdd)) return 'unknown';
+  const shape = fieldsArray.map(({ type, name, repeated, map }) => (repeated || map ? '' : `${type} ${name}`)).join();
+  if (isConnect && isConnectType(fullName)) {
+    if (!fullName.endsWith('Decimal')) return 'plain';
+    return /^(int32 scale,bytes value|bytes value,uint32 precision,int32 scale)$/.test(shape) ? 'decimal' : 'unknown';
+  }
+  const name = /^\.google\.protobuf\.(.*)/.exec(fullName)?.[1];
+  if (name === undefined) return 'members';
+  if (shape === 'int64 seconds,int32 nanos') return name === 'Timestamp' ? 'time' : 'plain';
+  if (/^(Struct|Value|ListValue|Empty)$/.test(name)) return 'plain';
+  const isWrapper = /^(Double|Float|U?Int(32|64)|Bool|String|Bytes)Value$/.test(name) && /^\w+ value$/.test(shape);
+  return isWrapper && !fieldsArray[0]!.hasPresence ? 'wrapper' : 'unknown';
+}
+
+function fieldFor(declared: Protobuf.Field, field: Field, { form, parts }: Plan): Field | undefined {
+  if (form === 'members') return field.child(nameOf(declared));
+  if (form === 'wrapper') return field;
+  if (form === 'time') return parts[['seconds', 'nanos'].indexOf(declared.name)];
+  return form === 'decimal' ? parts[['value', 'scale'].indexOf(declared.name)] : undefined;
+}
+
+function stepOf(declared: Protobuf.Field, field: Field | undefined, { form, type, options }: Plan): Step {
+  const { resolvedType, repeated, map } = declared;
+  const step = new Step(resolvedType === null ? declared.type : resolvedType instanceof protobuf().Enum ? 'bool' : '');
+  const [, min = step.min, max = step.max] = ranges.find(([name]) => name.test(declared.fullName)) ?? [];
+  const jsonLength = JSON.stringify(nameOf(declared)).length;
+  Object.assign(step, { min, max, jsonLength, isRepeated: repeated, field: map ? undefined : field });
+  if (form === 'decimal' && declared.name === 'value') step.kind = 'unscaled';
+  if (resolvedType instanceof protobuf().Enum) {
+    const symbols = Object.entries(resolvedType.valuesById);
+    step.symbols = new Map(symbols.map(([id, name]) => [Number(id), Buffer.from(JSON.stringify(name))]));
+    step.jsonLength += symbols.reduce((most, [, { length }]) => Math.max(most, length), 0);
+    const hasOwnJson =
+      (field !== undefined && resolvedType.fullName === '.google.protobuf.NullValue') ||
+      JSON.stringify(resolvedType.valuesOptions ?? {}).includes('enumvalue.json');
+    if (hasOwnJson || (!declared.hasPresence && !repeated && !map && declared.typeDefault !== 0)) step.kind = 'unknown';
+  } else if (resolvedType !== null) {
+    step.kind = declared.delimited ? 'unknown' : 'message';
+    step.makeInner = () => planOf(resolvedType, step.field && repeated ? written : step.field, options);
+  }
+  if (!map) return step;
+  // A map is a list of messages, each with a key and a value.
+  const entry = new Plan(type, 'plain', options);
+  entry.steps.push(undefined, new Step((declared as unknown as Protobuf.MapField).keyType), step);
+  return Object.assign(new Step(''), {
+    kind: 'message',
+    jsonLength,
+    isRepeated: true,
+    isMap: true,
+    field,
+    inner: entry,
+  });
+}

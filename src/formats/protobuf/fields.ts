@@ -1,0 +1,206 @@
+import { valuesMax } from '../avro/bounds.ts';
+import { attempt, jsonLengthMaxOf } from '../codec.ts';
+import {
+  afterVarint,
+  close,
+  exactVarint,
+  isText,
+  levelsMax,
+  putConstant,
+  putDecimal,
+  putJson,
+  putNumber,
+  unscaledAt,
+  varintValue,
+  written,
+} from '../fields/binary.ts';
+import { type Field, type FieldReader, holds } from '../fields/field.ts';
+import { viewOf } from '../fields/json-fields.ts';
+import { scratch } from '../fields/scratch.ts';
+import { addTime } from '../fields/times.ts';
+import { membersOf } from '../json/text.ts';
+import { shortFloat } from '../numbers.ts';
+import { type Plan, type PlanOptions, planOf, Step, wires } from './field-plans.ts';
+import type { Protobuf } from './library.ts';
+
+/** These steps pass over a field that the schema lacks, by its wire type. */
+const unknownSteps = ['int64', 'sfixed64', 'bytes', '', '', 'sfixed32', '', ''].map((type) => new Step(type));
+/** A field takes at least two bytes, so a row of this size has no more fields than the plain decoder reads. */
+const rowBytesMax = 2 * valuesMax;
+/** No byte of a row becomes more JSON than this, apart from `Step.jsonLength`. */
+const jsonPerByteMax = 24;
+/** The row may have so much more JSON before the plain decoder might refuse it. */
+const left = { jsonLength: 0 };
+
+/** Returns a reader for messages of a type, without the indexes that name it. */
+export function protobufReader(type: Protobuf.Type, root: Field, options: PlanOptions): FieldReader | undefined {
+  const plan = planOf(type, root, options);
+  if (plan.form !== 'members') return undefined;
+  return (bytes, start, end) => {
+    left.jsonLength = jsonLengthMaxOf(end - start) - jsonPerByteMax * (end - start);
+    root.holds = holds.members;
+    return end - start <= rowBytesMax && readMessage(plan, bytes, start, end, 0) && left.jsonLength >= 0;
+  };
+}
+
+function readMessage(plan: Plan, bytes: Buffer, start: number, end: number, level: number): boolean {
+  const { steps, defaults } = plan;
+  if (level > levelsMax || plan.form === 'unknown') return false;
+  for (let i = 0; i < defaults.length; i += 1) {
+    const { field, json } = defaults[i]!;
+    if (json[0] === 0x30) field.setNumber(0);
+    else putConstant(field, json);
+  }
+  let bits = 0;
+  // Without a framing, the plain decoder refuses bytes of which it shows no field.
+  let shownId = level === 0 && start < end ? 0 : -1;
+  for (let at = start; at < end; ) {
+    const first = at;
+    let tag = bytes[at++]!;
+    if (tag > 0x7f) {
+      at = afterSize(bytes, first, end);
+      tag = varintValue() | 0;
+    }
+    const id = tag >>> 3;
+    if (at < 0 || id === 0) return false;
+    const known = id < steps.length ? steps[id] : undefined;
+    const step = known ?? unknownSteps[tag & 7]!;
+    const from = at;
+    if (step.isRepeated) at = readItems(step, plan, bytes, first, end, level);
+    else at = (tag & 7) === step.wire ? readValue(step, step.field, bytes, at, end, level) : -1;
+    if (at < 0 || (bits & step.bit) !== 0) return false;
+    bits |= step.bit;
+    if (known !== undefined && (shownId === 0 || shownId === id)) shownId = isZero(bytes, from, at) ? 0 : id;
+  }
+  return shownId !== 0 && (bits & plan.requiredBits) === plan.requiredBits;
+}
+
+/** Reads the items of a list or map that follow each other, from the tag of the first. */
+function readItems(step: Step, parent: Plan, bytes: Buffer, start: number, end: number, level: number): number {
+  const { field } = step;
+  const item = field === undefined || step.isMap ? undefined : written;
+  const first = scratch.end;
+  let at = start;
+  if (item !== undefined) scratch.addAscii('[');
+  for (let firstTag = 0; at < end; ) {
+    const from = afterSize(bytes, at, end);
+    const tag = varintValue();
+    firstTag ||= tag;
+    if (from < 0 || tag !== firstTag) break;
+    const isPacked = (tag & 7) !== step.wire;
+    at = !isPacked ? from : (tag & 7) === wires.delimited ? afterSize(bytes, from, end) : -1;
+    const itemsEnd = isPacked ? at + (varintValue() | 0) : end;
+    if (at < 0 || itemsEnd > end || at === itemsEnd) return -1;
+    do {
+      at = readValue(step, item, bytes, at, itemsEnd, level);
+      if (at < 0) return -1;
+      if (item !== undefined) scratch.addAscii(',');
+    } while (isPacked && at < itemsEnd);
+  }
+  if (field === undefined) return at;
+  if (item !== undefined) {
+    close(']');
+    field.setWritten(first);
+    return at;
+  }
+  const json = plainJson(parent, bytes, start, at);
+  if (json !== undefined) putJson(field, new Map(membersOf(json)).get(field.name)!);
+  return json === undefined ? -1 : at;
+}
+
+function readValue(
+  step: Step,
+  field: Field | undefined,
+  bytes: Buffer,
+  start: number,
+  end: number,
+  level: number,
+): number {
+  const { kind, wire } = step;
+  left.jsonLength -= step.jsonLength;
+  if (start >= end || kind === 'unknown') return -1;
+  if (wire !== wires.delimited) return readNumber(step, field, bytes, start, end);
+  const isShort = bytes[start]! < 0x80;
+  const from = isShort ? start + 1 : afterSize(bytes, start, end);
+  const at = from + (isShort ? bytes[start]! : varintValue() | 0);
+  if (from < 0 || at > end) return -1;
+  if (kind === 'string') return (field ? field.setText(bytes, from, at) : isText(bytes, from, at)) ? at : -1;
+  if (kind === 'message') {
+    step.inner ??= step.makeInner!();
+    return readInner(step.inner, field, bytes, from, at, level + 1) ? at : -1;
+  }
+  if (field === undefined) return at;
+  if (kind === 'unscaled') field.number = unscaledAt(bytes, from, at);
+  else putJson(field, `"${bytes.toString('base64', from, at)}"`);
+  return at;
+}
+
+function readNumber(step: Step, field: Field | undefined, bytes: Buffer, start: number, end: number): number {
+  const { kind, wire, isUnsigned } = step;
+  const at =
+    wire === wires.varint ? afterVarint(bytes, start, end, step.isZigzag) : start + (wire === wires.fixed32 ? 4 : 8);
+  if (at < 0 || at > end) return -1;
+  const number = wire === wires.varint ? varintValue() : fixedAt(step, viewOf(bytes), start);
+  if (!(number >= step.min && number <= step.max) && step.max !== Number.POSITIVE_INFINITY) return -1;
+  if (kind === 'symbol') {
+    const json = step.symbols.get(number);
+    if (json === undefined) return -1;
+    if (field !== undefined) putConstant(field, json);
+  } else if (field === undefined) return at;
+  else if (kind === 'real') {
+    if (!Number.isFinite(number)) return -1;
+    putNumber(field, wire === wires.fixed32 ? shortFloat(number) : number);
+  } else if (Number.isSafeInteger(number) && (number >= 0 || !isUnsigned)) putNumber(field, number);
+  else {
+    const exact = wire === wires.varint ? exactVarint() : viewOf(bytes).getBigInt64(start, true);
+    putJson(field, String(isUnsigned ? BigInt.asUintN(64, exact) : exact));
+  }
+  return at;
+}
+
+function fixedAt({ kind, wire, isUnsigned }: Step, view: DataView, at: number): number {
+  if (kind === 'real') return wire === wires.fixed32 ? view.getFloat32(at, true) : view.getFloat64(at, true);
+  if (wire === wires.fixed32) return isUnsigned ? view.getUint32(at, true) : view.getInt32(at, true);
+  return view.getInt32(at + 4, true) * 4_294_967_296 + view.getUint32(at, true);
+}
+
+/** Reads a message within another. */
+function readInner(
+  plan: Plan,
+  field: Field | undefined,
+  bytes: Buffer,
+  start: number,
+  end: number,
+  level: number,
+): boolean {
+  if (field === undefined) return readMessage(plan, bytes, start, end, level);
+  const { form, parts } = plan;
+  parts[0].number = parts[1].number = 0;
+  if (form === 'members') field.holds = holds.members;
+  if (!readMessage(plan, bytes, start, end, level)) return false;
+  if (form === 'members' || form === 'wrapper') return true;
+  if (form === 'decimal' && putDecimal(field, parts[0].number, parts[1].number)) return true;
+  const first = scratch.end;
+  if (form === 'time' && addTime('zoned', parts[0].number, parts[1].number)) {
+    field.setWritten(first);
+    return true;
+  }
+  const json = plainJson(plan, bytes, start, end);
+  if (json !== undefined) putJson(field, json);
+  return json !== undefined;
+}
+
+function plainJson({ type, options }: Plan, bytes: Buffer, start: number, end: number): string | undefined {
+  return attempt(() => options.jsonOf(type, bytes.subarray(start, end)));
+}
+
+/** Reads a tag or a length, for `varintValue`. No real one has more than four bytes. */
+function afterSize(bytes: Buffer, start: number, end: number): number {
+  return afterVarint(bytes, start, Math.min(end, start + 4), false);
+}
+
+/** Returns true for each value that is the default of its field, and for few others. */
+function isZero(bytes: Buffer, start: number, end: number): boolean {
+  for (let at = start; at < end; at += 1) if ((bytes[at]! & 0x7f) !== 0) return false;
+  return true;
+}
