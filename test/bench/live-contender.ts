@@ -20,6 +20,8 @@ export interface LiveRequest {
   readonly seconds: number;
   /** One of so many writes changes a result. The others match a query too, but are far down in its order. */
   readonly newsEvery: number;
+  /** A round that is only a load for something else leaves out the comparison with new queries. */
+  readonly isUnchecked?: boolean;
 }
 
 export interface LiveRound {
@@ -123,7 +125,7 @@ function percentile(values: readonly number[], part: number): number {
 }
 
 /** Writes at a fixed rate, whether or not the node keeps up. */
-async function measure({ seconds, newsEvery }: LiveRequest): Promise<LiveRound> {
+async function measure({ seconds, newsEvery, isUnchecked }: LiveRequest): Promise<LiveRound> {
   [delaysMs, results] = [[], 0];
   const secondsBefore = await liveSeconds();
   const startMs = performance.now();
@@ -141,7 +143,7 @@ async function measure({ seconds, newsEvery }: LiveRequest): Promise<LiveRound> 
   const tookSeconds = (performance.now() - startMs) / 1_000;
   const share = ((await liveSeconds()) - secondsBefore) / tookSeconds;
   await until(() => followers.every(({ room, seen }) => seen === writesByRoom[room]!.length), { what: 'all results' });
-  await checkResults();
+  if (!isUnchecked) await checkResults();
   return {
     ...{ p50Ms: percentile(delaysMs, 0.5), p99Ms: percentile(delaysMs, 0.99) },
     writeP99Ms: percentile(writeDelaysMs, 0.99),
