@@ -1,8 +1,11 @@
 import { dereference, format, type Schema, type SchemaDraft, Validator } from '@cfworker/json-schema';
 import { attempt, type Codec, isJson, jsonText, MismatchError, type View } from './codec.ts';
-import { type Convert, type Converter, converterOf } from './connect/in-json-schema.ts';
+import { eventJsonReader } from './connect/endings.ts';
+import { type Convert, type Converter, converterOf, typeOfConverter } from './connect/in-json-schema.ts';
+import { conversionOf, type JsonType } from './connect/typed-fields.ts';
+import type { Field, FieldReader } from './fields/field.ts';
 import { declaring } from './schema-fields.ts';
-import { type ConvertTime, withTimes } from './times/in-json-schema.ts';
+import { type ConvertTime, type Resolve, typeWithTimes, withTimes } from './times/in-json-schema.ts';
 import { timeTextJson, zonedKeyJson } from './times/time.ts';
 
 // JSON Schema does not define it, and the library's regular expression for it takes forever on forty characters.
@@ -10,6 +13,8 @@ format.url = format.uri!;
 
 /** The library compares each item with each: a value of one megabyte would block the node for many minutes. */
 const uniqueItemsMax = 1_000;
+/** Decimals with a scale of three digits can make a value's JSON so long that the plain decoder refuses it. */
+const unusualScale = /"scale"\s*:(?!\s*(\{|"?-?\d\d?["\s,}]))/;
 
 export interface Reference {
   /** What the schema calls it. */
@@ -26,16 +31,25 @@ export function jsonSchemaCodec(schema: string, references: readonly Reference[]
   const validator = new Validator(parsed as Schema, draftOf(parsed), false);
   for (const { name, schema: referenced } of references) validator.addSchema(JSON.parse(referenced) as Schema, name);
   const comparesItems = [schema, ...references.map((each) => each.schema)].some((text) => text.includes('uniqueItems'));
-  const times = timesOf(schema, references);
+  const { root, resolve } = schemaWithTimes(schema, references) ?? {};
+  const times: Times = (json, convert) => (resolve === undefined ? json : withTimes(json, [root], resolve, convert));
+  const timesType = resolve && typeWithTimes([root], resolve);
   const viewed = (json: string, view: View): string => times(json, (time) => timeTextJson(time, view));
   const declared = (isConnect: boolean): Pick<Codec, 'fieldsOf'> => {
     const fields = declaring(parsed, () => [], isConnect);
     return { fieldsOf: (_, hasEvents) => fields(hasEvents) };
   };
+  const connectCodec = (converter: Converter | undefined): Codec => ({
+    ...withConnectTypes(codec, converter, viewed),
+    ...declared(true),
+    fieldReader: (fields) =>
+      unusualScale.test(schema) ? undefined : readerOf(fields, timesType, typeOfConverter(converter)),
+  });
   let forConnect: Codec | undefined;
   const codec: Codec = {
     ...declared(false),
-    forConnect: () => (forConnect ??= { ...withConnectTypes(codec, converterOf(parsed), viewed), ...declared(true) }),
+    forConnect: () => (forConnect ??= connectCodec(converterOf(parsed))),
+    fieldReader: (fields) => readerOf(fields, timesType),
     read: jsonText,
     comparable: (bytes) => viewed(jsonText(bytes).trim(), 'comparable'),
     queried: (bytes) => viewed(jsonText(bytes).trim(), 'queried'),
@@ -57,6 +71,12 @@ export function jsonSchemaCodec(schema: string, references: readonly Reference[]
   return codec;
 }
 
+function readerOf(root: Field, times: JsonType | undefined, connectTypes?: JsonType): FieldReader {
+  const read = eventJsonReader(root);
+  const [convertTimes, convertOthers] = [conversionOf(root, times), conversionOf(root, connectTypes)];
+  return (bytes, start, end, contentType) => read(bytes, start, end, contentType) && convertTimes() && convertOthers();
+}
+
 type Times = (json: string, convert: ConvertTime) => string;
 
 /** A key keeps its spaces unless one of its times has to change. */
@@ -66,15 +86,17 @@ function withKeyTimes(json: string, times: Times, convert: ConvertTime): string 
   return converted === times(text, (time) => time) ? json : converted;
 }
 
-/** Returns what converts the times in a value. */
-function timesOf(schema: string, references: readonly Reference[]): Times {
+/** Returns the schema and a way to follow its references, or undefined if none of them has a time. */
+function schemaWithTimes(
+  schema: string,
+  references: readonly Reference[],
+): { root: Schema; resolve: Resolve } | undefined {
   const texts = [schema, ...references.map((each) => each.schema)];
-  if (!texts.some((text) => /"format"\s*:\s*"(date|time)|io\.debezium\.time/.test(text))) return (json) => json;
+  if (!texts.some((text) => /"format"\s*:\s*"(date|time)|io\.debezium\.time/.test(text))) return undefined;
   const root = JSON.parse(schema) as Schema;
   const byUri = dereference(root);
   for (const { name, schema: text } of references) dereference({ ...(JSON.parse(text) as Schema), $id: name }, byUri);
-  return (json, convert) =>
-    withTimes(json, [root], (each) => byUri[String(each.__absolute_ref__ ?? each.$ref)], convert);
+  return { root, resolve: (each) => byUri[String(each.__absolute_ref__ ?? each.$ref)] };
 }
 
 /** Decimals are written as the schema says, unless the present value has them in base64. */

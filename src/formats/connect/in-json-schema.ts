@@ -1,6 +1,7 @@
 import { depthMax } from '../json/depth.ts';
 import { itemsOf, membersOf } from '../json/text.ts';
 import { connectTimes } from '../times/numbered.ts';
+import type { JsonType } from './typed-fields.ts';
 import { type ConnectType, connectType, decimalName, variableDecimalName } from './types.ts';
 
 // Confluent's `JsonSchemaConverter` gives the name of a logical type as the `title` of its schema.
@@ -10,7 +11,22 @@ type Schema = Readonly<Record<string, unknown>>;
 /** What to put in place of a value of a logical type. */
 export type Convert = (type: ConnectType, json: string, path: string) => string;
 /** Converts each value of a logical type in valid JSON, and leaves the rest as it is. */
-export type Converter = (json: string, convert: Convert, path: string) => string;
+export interface Converter {
+  (json: string, convert: Convert, path: string): string;
+  /** The logical type of the whole value, if it has one. */
+  type?: ConnectType;
+  /** The converters of an object's members. */
+  fields?: ReadonlyMap<string, Converter | undefined>;
+}
+
+/** Returns the type that shows values as the converter does. */
+export function typeOfConverter(converter: Converter | undefined): JsonType | undefined {
+  if (converter === undefined || converter.type !== undefined) return converter?.type;
+  return {
+    show: (json, view) => converter(json, (type, each) => type.show(each, view), ''),
+    member: (name) => typeOfConverter(converter.fields?.get(name)),
+  };
+}
 
 /** undefined: the schema has no logical types. It does not follow `$ref`. */
 export function converterOf(given: unknown, depth = 0): Converter | undefined {
@@ -19,7 +35,8 @@ export function converterOf(given: unknown, depth = 0): Converter | undefined {
   if (title === decimalName || title === variableDecimalName || Object.hasOwn(connectTimes, String(title))) {
     const base = Object.hasOwn(connectTimes, String(title)) ? ((given as Schema)['connect.type'] ?? 'int64') : 'bytes';
     const type = connectType({ type: base, name: title, parameters });
-    return (json, convert, path) => (json === 'null' ? json : convert(type, json, path));
+    const whole: Converter = (json, convert, path) => (json === 'null' ? json : convert(type, json, path));
+    return Object.assign(whole, { type });
   }
   if (Array.isArray(oneOf)) {
     // An optional field. JSON does not say which type of any other union it has.
@@ -33,7 +50,7 @@ export function converterOf(given: unknown, depth = 0): Converter | undefined {
   }
   const fields = new Map(Object.entries(properties ?? {}).map(([name, each]) => [name, converterOf(each, depth + 1)]));
   if (![...fields.values()].some((each) => each !== undefined)) return undefined;
-  return (json, convert, path) => {
+  const byMembers: Converter = (json, convert, path) => {
     if (!json.startsWith('{')) return json;
     const texts = membersOf(json).map(([name, value]) => {
       const converted = fields.get(name)?.(value, convert, path === '' ? name : `${path}.${name}`);
@@ -41,4 +58,5 @@ export function converterOf(given: unknown, depth = 0): Converter | undefined {
     });
     return `{${texts.join()}}`;
   };
+  return Object.assign(byMembers, { fields });
 }

@@ -1,5 +1,8 @@
+import { convertTimeText, isNoText, type JsonType } from '../connect/typed-fields.ts';
+import { isNested } from '../json/bytes.ts';
 import { itemsOf, membersOf } from '../json/text.ts';
 import { isTimeText } from './numbered.ts';
+import { timeTextJson } from './time.ts';
 
 type Schema = Readonly<Record<string, unknown>>;
 
@@ -14,9 +17,7 @@ export function withTimes(json: string, given: readonly unknown[], resolve: Reso
   if (given.length === 0 || !/^["[{]/.test(json)) return json;
   const schemas = expanded(given, resolve);
   if (json.startsWith('"')) {
-    const time = schemas.find(
-      ({ format, title }) => /^(date|time|date-time)$/.test(String(format)) || isTimeText(title),
-    );
+    const time = schemas.find(isTime);
     if (time === undefined) return json;
     const takesOtherTexts = schemas.some(({ type, format }) => type === 'string' && format !== 'date-time');
     return convert(json, time.format === 'date-time' && !takesOtherTexts);
@@ -25,13 +26,33 @@ export function withTimes(json: string, given: readonly unknown[], resolve: Reso
     const inner = schemas.flatMap(({ items }) => (isSchema(items) ? [items] : []));
     return `[${itemsOf(json).map((item) => withTimes(item, inner, resolve, convert))}]`;
   }
-  const members = membersOf(json).map(([name, value]) => {
-    const inner = schemas.map(({ properties, additionalProperties }) =>
-      isSchema(properties) && Object.hasOwn(properties, name) ? properties[name] : additionalProperties,
-    );
-    return `${JSON.stringify(name)}:${withTimes(value, inner.filter(isSchema), resolve, convert)}`;
-  });
+  const members = membersOf(json).map(
+    ([name, value]) => `${JSON.stringify(name)}:${withTimes(value, memberSchemas(schemas, name), resolve, convert)}`,
+  );
   return `{${members}}`;
+}
+
+/** Returns the type that gives each time its text in a view, and leaves other values as they are. */
+export function typeWithTimes(given: readonly unknown[], resolve: Resolve): JsonType {
+  const schemas = expanded(given, resolve);
+  const takesTime = schemas.some(isTime);
+  return {
+    show: (json, view) => withTimes(json, given, resolve, (time) => timeTextJson(time, view)),
+    convert: (field) =>
+      isNoText(field) ? !isNested(field.json, field.json.start) : !takesTime || convertTimeText(field),
+    member: (name) => typeWithTimes(memberSchemas(schemas, name), resolve),
+  };
+}
+
+function isTime({ format, title }: Schema): boolean {
+  return /^(date|time|date-time)$/.test(String(format)) || isTimeText(title);
+}
+
+function memberSchemas(schemas: readonly Schema[], name: string): Schema[] {
+  const inner = schemas.map(({ properties, additionalProperties }) =>
+    isSchema(properties) && Object.hasOwn(properties, name) ? properties[name] : additionalProperties,
+  );
+  return inner.filter(isSchema);
 }
 
 /** The schemas, and all others that describe the same value. */

@@ -1,9 +1,11 @@
 import { expect } from 'chai';
+import type { Field } from '../../../src/formats/fields/field.ts';
 import { RowFields } from '../../../src/formats/fields/row-fields.ts';
 import type { Format } from '../../../src/formats/format.ts';
 import { type FormatName, tableFormat } from '../../../src/formats/formats.ts';
 import { missing, skipValue } from '../../../src/formats/json/bytes.ts';
 import { compact, membersOf } from '../../../src/formats/json/text.ts';
+import { jsonSchemaCodec } from '../../../src/formats/json-schema.ts';
 import { plainNumber } from '../../../src/formats/numbers.ts';
 import { DocumentReader } from '../../../src/formats/query/documents.ts';
 import { Path, type Reached } from '../../../src/formats/query/path.ts';
@@ -154,6 +156,53 @@ describe("the field reader for Connect's JSON", () => {
       (value) => fields.read(Buffer.from(value), 0, value.length, undefined) && fields.numberOf(0),
     );
     expect(numbers).to.deep.equal(values.map((_, scale) => Number(`1250e-${scale}`)));
+  });
+
+  it('finds the fields in the end of an event that differs from an earlier one, and notices what is no JSON', () => {
+    const ending = (op: string, lsn: string, db: string): string =>
+      `{"before":null,"after":{"a":1},"source":{"lsn":${lsn},"db":"${db}"},"op":"${op}"}`;
+    const first = ending('c', '1200', 'a\\"\\u00e9b');
+    const valid = [ending('d', '9000', 'x\\"\\u00e9 '), ending('u', '1.25', 'abcdefghij'), first.replace('lsn', 'lsm')];
+    const invalid = [
+      ...['0200', '12a0', '120 0'].map((lsn) => ending('c', lsn, 'a\\"\\u00e9b')),
+      ...['a\\x\\u00e9b', 'a\\"\\u00g9b', 'a\\"\\u00e9\\', 'a\\"\\u00e9\t', '"\\"\\u00e9b'].map((db) =>
+        ending('c', '1200', db),
+      ),
+    ];
+    for (const name of ['connect', 'debezium'] as const)
+      expect(
+        declined(formatOf(name), ['a', 'op', 'source.lsn', 'source.db'], [first, ...valid, ...invalid]),
+      ).to.deep.equal(invalid);
+  });
+
+  it('converts the times and logical types of a JSON Schema', () => {
+    const optional = (type: object): object => ({ oneOf: [{ type: 'null' }, type] });
+    const day = { type: 'integer', title: 'io.debezium.time.Date' };
+    const properties = {
+      at: optional({ $ref: '#/definitions/time' }),
+      price: optional({ title: 'org.apache.kafka.connect.data.Decimal', 'connect.parameters': { scale: '2' } }),
+      days: { type: 'array', items: day },
+      inner: { properties: { day }, additionalProperties: { format: 'date' } },
+    };
+    const codec = jsonSchemaCodec(JSON.stringify({ properties, definitions: { time: { format: 'date-time' } } }), []);
+    const values = [
+      '{"at":"2026-03-01T10:15:30+01:00","price":"BOI=","days":[1,2],"inner":{"day":-3,"other":"2026-03-01"},"text":"2026-03-01"}',
+      ' { "at" : null, "price" : 12.5, "inner" : { "other" : "soon" } } ',
+      '{"at":"2026-03-01 10:15","days":{"0":1},"inner":[{"day":1}]}',
+    ];
+    for (const each of [codec, codec.forConnect!()]) {
+      const comparable = (latin1: string): string => each.queried!(Buffer.from(latin1, 'latin1'));
+      const fieldReader = (root: Field) => each.fieldReader!(root, Buffer.alloc(0));
+      const format = {
+        ...formatOf('json'),
+        documents: { isAsStored: () => false, shown: comparable, comparable, fieldReader },
+      };
+      for (const names of [
+        ['at', 'price', 'days', 'inner', 'text'],
+        ['days.0', 'inner.day', 'inner.other'],
+      ])
+        expect(declined(format, names, values)).to.be.empty;
+    }
   });
 
   it('has null for a placeholder', () => {
