@@ -14,8 +14,7 @@ import {
   searchFor,
   topOf,
 } from './column-questions.ts';
-import type { FormatName } from './query-formats.ts';
-import { type ProductNode, type QueryStage, withProducts } from './query-stage.ts';
+import { type ProductNode, type QueryStage, type StagedFormat, withProducts } from './query-stage.ts';
 import { writeRound, writeRoundMs } from './query-writes.ts';
 import { alternate, ratio } from './rounds.ts';
 
@@ -26,10 +25,10 @@ const writeRounds = 3;
 const queryEveryMs = 1_000;
 const answerWithinMs = 300_000;
 const others = ['DuckDB', 'PostgreSQL', 'MongoDB'] as const;
-const allFormats: readonly FormatName[] = ['JSON', 'Avro', 'Debezium'];
+const allFormats: readonly StagedFormat[] = ['JSON', 'Avro', 'Debezium'];
 
 type Other = (typeof others)[number];
-type Name = FormatName | Other;
+type Name = StagedFormat | Other;
 type Ask = (question: ColumnQuestion) => Promise<{ readonly rows: Rows; readonly ms: number }>;
 /** Returns the time of a result that it has checked. */
 type Time = (name: Name, question: ColumnQuestion) => Promise<number>;
@@ -37,7 +36,7 @@ type Time = (name: Name, question: ColumnQuestion) => Promise<number>;
 interface Load {
   readonly title: string;
   readonly questions: readonly ColumnQuestion[];
-  readonly formats: readonly FormatName[];
+  readonly formats: readonly StagedFormat[];
   readonly aims: Readonly<Partial<Record<Other, Aim>>>;
 }
 
@@ -73,11 +72,7 @@ export async function columnReads(stage: QueryStage): Promise<Measure[]> {
   const expected = judged([firstQuestion, ...loads.flatMap(({ questions }) => questions)], documents);
   const time: Time = async (name, question) => {
     const { rows, ms } = await askers[name](question);
-    // MongoDB adds doubles, so numbers are compared to the cent.
-    const cellOf = (cell: unknown): unknown => (Number.isNaN(Number(cell)) ? cell : Number(Number(cell).toFixed(2)));
-    const found = rows.map((row) => row.slice(0, question.cells).map(cellOf));
-    const message = `${name} has a wrong result for ${JSON.stringify(question.body)}: ${JSON.stringify(found).slice(0, 1_000)}`;
-    deepStrictEqual(found, expected.get(question), message);
+    checkRows(name, question, rows, expected.get(question)!);
     return ms;
   };
   const measures: Measure[] = [];
@@ -95,6 +90,14 @@ export async function columnReads(stage: QueryStage): Promise<Measure[]> {
   }
   await Promise.all([nodes.Avro.end(), nodes.Debezium.end(), stage.duckDb.stop()]);
   return measures;
+}
+
+/** Some databases add doubles, so numbers are compared to the cent. */
+export function checkRows(name: string, question: ColumnQuestion, rows: Rows, expected: Rows): void {
+  const cellOf = (cell: unknown): unknown => (Number.isNaN(Number(cell)) ? cell : Number(Number(cell).toFixed(2)));
+  const found = rows.map((row) => row.slice(0, question.cells).map(cellOf));
+  const message = `${name} has a wrong result for ${JSON.stringify(question.body)}: ${JSON.stringify(found).slice(0, 1_000)}`;
+  deepStrictEqual(found, expected, message);
 }
 
 async function compare({ title, questions, formats, aims }: Load, time: Time): Promise<Measure[]> {
@@ -162,7 +165,7 @@ export async function rowsAt(node: ProductNode, body: object): Promise<Rows> {
   }
 }
 
-async function columnsAt(node: ProductNode): Promise<{ field: string; complete: boolean; bytes: number }[]> {
+export async function columnsAt(node: ProductNode): Promise<{ field: string; complete: boolean; bytes: number }[]> {
   const [table] = (await ask(node, 'GET', '/tables')).json().tables as {
     columns?: { field: string; complete: boolean; bytes: number }[];
   }[];
@@ -173,8 +176,13 @@ export async function whenBuilt(node: ProductNode): Promise<void> {
   while (!(await columnsAt(node)).every(({ complete }) => complete)) await delay(200);
 }
 
-/** It changes the products, and drops the indexes. */
-export async function columnWrites(node: ProductNode): Promise<Measure[]> {
+/**
+ * Warms the node up, and checks that its columns follow writes. Returns functions that run one round and give its writes per second:
+ * with five columns and a query each second, with those columns and no query, and without columns. They change the products, and drop the indexes.
+ */
+export async function columnWriteRounds(
+  node: ProductNode,
+): Promise<Record<'used' | 'idle' | 'none', () => Promise<number>>> {
   const body = { ...groupOf().body, where: { brand: { $ne: 'brand-1' }, name: { $contains: 'uct 1' } } };
   const keepAsking = async (): Promise<void> => {
     const times = Array.from({ length: writeRoundMs / queryEveryMs }, (_, i) => (i + 0.5) * queryEveryMs);
@@ -192,11 +200,11 @@ export async function columnWrites(node: ProductNode): Promise<Measure[]> {
   const afterWrites = await rowsAt(node, body);
   await node.setIndexes(false);
   deepStrictEqual(afterWrites, await rowsAt(node, body), 'columns that have followed writes differ from new ones');
-  const { used, idle, none } = await alternate(writeRounds, {
-    used: () => run(true),
-    idle: () => run(true, false),
-    none: () => run(false),
-  });
+  return { used: () => run(true), idle: () => run(true, false), none: () => run(false) };
+}
+
+export async function columnWrites(node: ProductNode): Promise<Measure[]> {
+  const { used, idle, none } = await alternate(writeRounds, await columnWriteRounds(node));
   return [
     { what: 'writes with five columns, and a query each second', unit: 'per second', rounds: used },
     { what: 'writes without columns', unit: 'per second', rounds: none },

@@ -1,11 +1,13 @@
 import avro from 'avsc';
+import protobuf from 'protobufjs';
+import { registered } from '../support/scripted-registry.ts';
 import type { Product } from './query-documents.ts';
+import { envelopeOf } from './rows-records.ts';
 
 const fieldsOf = (types: Readonly<Record<string, unknown>>) =>
   Object.entries(types).map(([name, type]) => ({ name, type }));
 
-/** It has the id 1. */
-export const productSchema = {
+const avroSchema = {
   type: 'record',
   name: 'Product',
   fields: fieldsOf({
@@ -22,8 +24,52 @@ export const productSchema = {
   }),
 };
 
-const productType = avro.Type.forSchema(productSchema as avro.Schema);
-const frame = Buffer.from([0, 0, 0, 0, 1]);
+const protobufSchema = `syntax = "proto3";
+message Product {
+  string sku = 1; int64 ean = 2; string name = 3; string category = 4; double price = 5; repeated string tags = 6;
+  string brand = 7; int32 stock = 8; Size size = 9; string description = 10;
+  message Size { int32 width = 1; int32 height = 2; }
+}`;
+
+/** The answers of a registry for the formats that need one. */
+export const productSchemas = {
+  'schemas/ids/1': registered(avroSchema),
+  'schemas/ids/2': registered(protobufSchema, { schemaType: 'PROTOBUF' }),
+};
+
+const avroType = avro.Type.forSchema(avroSchema as avro.Schema);
+const avroFrame = Buffer.from([0, 0, 0, 0, 1]);
+const protobufType = protobuf.parse(protobufSchema).root.lookupType('Product');
+/** The last byte selects the schema's first message. */
+const protobufFrame = Buffer.from([0, 0, 0, 0, 2, 0]);
+
+const connectFields = (types: Readonly<Record<string, string | object>>): object[] =>
+  Object.entries(types).map(([field, type]) => ({
+    ...(typeof type === 'string' ? { type } : type),
+    optional: false,
+    field,
+  }));
+const keySchema = JSON.stringify({
+  type: 'struct',
+  fields: connectFields({ sku: 'string' }),
+  optional: false,
+  name: 'shop.public.products.Key',
+});
+const [beforeRow, afterRow] = envelopeOf(
+  'products',
+  connectFields({
+    sku: 'string',
+    ean: 'int64',
+    name: 'string',
+    category: 'string',
+    price: 'double',
+    tags: { type: 'array', items: { type: 'string', optional: true } },
+    brand: 'string',
+    stock: 'int32',
+    size: { type: 'struct', fields: connectFields({ width: 'int32', height: 'int32' }) },
+    description: 'string',
+  }),
+);
 
 /** What follows the row in an event of PostgreSQL's connector. */
 const eventEnd =
@@ -43,13 +89,27 @@ export const productFormats = {
   },
   Avro: {
     environment: { VALUE_FORMAT: 'registry' },
-    recordOf: (product) => [Buffer.from(product.sku), Buffer.concat([frame, productType.toBuffer(product)])],
+    recordOf: (product) => [Buffer.from(product.sku), Buffer.concat([avroFrame, avroType.toBuffer(product)])],
+  },
+  Protobuf: {
+    environment: { VALUE_FORMAT: 'registry' },
+    recordOf: (product) => [
+      Buffer.from(product.sku),
+      Buffer.concat([protobufFrame, protobufType.encode(product).finish()]),
+    ],
   },
   Debezium: {
     environment: { KEY_FORMAT: 'connect', VALUE_FORMAT: 'debezium' },
     recordOf: (product) => [
       Buffer.from(`{"sku":"${product.sku}"}`),
       Buffer.from(`{"before":null,"after":${JSON.stringify(product)}${eventEnd}`),
+    ],
+  },
+  'Debezium with schemas': {
+    environment: { KEY_FORMAT: 'connect', VALUE_FORMAT: 'debezium' },
+    recordOf: (product) => [
+      Buffer.from(`{"schema":${keySchema},"payload":{"sku":"${product.sku}"}}`),
+      Buffer.from(beforeRow + JSON.stringify(product) + afterRow),
     ],
   },
 } as const satisfies Readonly<Record<string, ProductFormat>>;

@@ -8,13 +8,13 @@ import { DuckDb } from '../support/duckdb.ts';
 import type { Kafka } from '../support/kafka/kafka.ts';
 import { createTopic, freshTopicName } from '../support/kafka/topics.ts';
 import { Mongod } from '../support/mongod.ts';
-import { registered, scriptedRegistry } from '../support/scripted-registry.ts';
+import { scriptedRegistry } from '../support/scripted-registry.ts';
 import type { BenchContext } from './bench.ts';
 import { Contender } from './contender.ts';
 import type { Listening } from './http-contender.ts';
 import type { IndexesSet, Profile, QueryNodeTask, SetIndexes } from './query-contender.ts';
 import { productBatches, productIndexes } from './query-documents.ts';
-import { type FormatName, productSchema } from './query-formats.ts';
+import { productSchemas } from './query-formats.ts';
 
 const loadWithinMs = 600_000;
 
@@ -27,10 +27,12 @@ export interface ProductNode {
   end(): Promise<void>;
 }
 
+export type StagedFormat = 'JSON' | 'Avro' | 'Debezium';
+
 /** The same products in each database, with no index but that of their keys. */
 export interface QueryStage {
   readonly documents: number;
-  readonly nodes: Readonly<Record<FormatName, ProductNode>>;
+  readonly nodes: Readonly<Record<StagedFormat, ProductNode>>;
   readonly mongo: { readonly db: Db; readonly port: number };
   readonly postgres: Postgres;
   readonly duckDb: DuckDb;
@@ -52,12 +54,12 @@ export async function withProducts<T>(context: BenchContext, use: (stage: QueryS
     stops.push(() => postgres.stop());
     const duckDb = await DuckDb.launch();
     stops.push(() => duckDb.stop());
-    const registry = await scriptedRegistry({ 'schemas/ids/1': registered(productSchema) });
+    const registry = await scriptedRegistry(productSchemas);
     const folder = await mkdtemp(join(tmpdir(), 'bitacora-products-'));
     stops.push(registry.stop, () => rm(folder, { recursive: true }));
     const mongo = { db: client.db('bench'), port: Number(new URL(mongod.url).port) };
     const kafka = await context.kafka();
-    const start = async (format: FormatName, more = {}): Promise<ProductNode> => {
+    const start = async (format: StagedFormat, more = {}): Promise<ProductNode> => {
       const task = { format, documents, environment: { DATA_DIR: join(folder, format), ...more } };
       return startNode({ ...task, ...(await emptyTopic(kafka)) }, stops, productIndexes, context.profileFolder);
     };

@@ -22,6 +22,16 @@ const event = JSON.parse(recorded.value) as { schema: Schema; payload: { after: 
 
 export const recordedHeaders = recorded.headers;
 
+/** Returns the text before and after a row in the recorded envelope, for a table whose columns have these schemas. */
+export function envelopeOf(table: string, fields: readonly object[]): [before: string, after: string] {
+  const parts = event.schema.fields.map((part) => (/^(before|after)$/.test(part.field!) ? { ...part, fields } : part));
+  const value = JSON.stringify({
+    schema: { ...event.schema, fields: parts },
+    payload: { ...event.payload, after: '@' },
+  });
+  return value.replaceAll(/items(?!":)/g, table).split('"@"') as [string, string];
+}
+
 /**
  * Returns a function that puts a row of another table into the recorded envelope. The table's key is `id`. `columns` names, for each
  * of its columns, the recorded column that has the same type.
@@ -35,12 +45,7 @@ export function recordsOf(
     ...types.find((type) => type.field === like)!,
     field,
   }));
-  const parts = event.schema.fields.map((part) => (/^(before|after)$/.test(part.field!) ? { ...part, fields } : part));
-  const value = JSON.stringify({
-    schema: { ...event.schema, fields: parts },
-    payload: { ...event.payload, after: '@' },
-  });
-  const [before, after] = value.replaceAll('items', table).split('"@"');
+  const [before, after] = envelopeOf(table, fields);
   const key = recorded.key.replaceAll('items', table);
   return (row) => [key.replace('"id":1', `"id":${row.id}`), before + JSON.stringify(row) + after];
 }

@@ -11,7 +11,7 @@ import { bare, buildNames, type PartContext, rounds, withinBuilds } from './part
 export async function* loadPart({
   kafka,
   builds,
-  rows,
+  loadRows: rows,
   folder,
   stops,
   profileFolder,

@@ -9,16 +9,7 @@ import { writeLines } from '../load.ts';
 import { scrambled } from '../query-documents.ts';
 import { emptyTopic, enlarge, type ProductNode, startNode } from '../query-stage.ts';
 import { alternate } from '../rounds.ts';
-import {
-  against,
-  type BuildName,
-  both,
-  countFrom,
-  forBuilds,
-  type PartContext,
-  releaseCommit,
-  rounds,
-} from './part.ts';
+import { against, type BuildName, both, forBuilds, type PartContext, rounds } from './part.ts';
 
 const fillWithinMs = 300_000;
 const checkedPriceBelow = 10;
@@ -36,7 +27,6 @@ function lineAt(i: number): string {
 /** Builds an index on a number with a million values in random order. PostgreSQL may use parallel workers, as by default. */
 export async function* indexPart(context: PartContext): AsyncGenerator<Measure[]> {
   const { indexRows, profileFolder } = context;
-  const releaseRounds = countFrom('BENCH_RELEASE_INDEX_ROUNDS', rounds);
   const path = join(context.folder, 'rows.tsv');
   const startedMs = performance.now();
   await writeLines(path, indexRows, '', lineAt);
@@ -45,28 +35,15 @@ export async function* indexPart(context: PartContext): AsyncGenerator<Measure[]
   let count = 0;
   for (let i = 0; i < indexRows; i += 1) if (priceAt(i) < checkedPriceBelow) count += 1;
 
-  const times: Record<string, number[]> = {};
-  const timed = (name: string, build: () => Promise<number>, roundsMax = rounds) => {
-    const all: number[] = [];
-    times[name] = all;
-    return async (): Promise<void> => {
-      if (all.length >= roundsMax) return;
-      all.push(await build());
-      console.error(`  index: ${name} took ${Math.round(all.at(-1)!)} ms`);
-    };
-  };
-  await alternate(rounds, {
-    ours: timed('this build', () => nodeBuildMs(nodes['this build'], count)),
-    postgres: timed('PostgreSQL', () => postgresBuildMs(postgres, count)),
-    old: timed(releaseCommit, () => nodeBuildMs(nodes[releaseCommit], count), releaseRounds),
+  const times = await alternate(rounds, {
+    ...(await forBuilds((name) => () => nodeBuildMs(nodes[name], count))),
+    PostgreSQL: () => postgresBuildMs(postgres, count),
   });
   const title = `a new index on ${indexRows.toLocaleString('en-US')} keys`;
   const all = Object.entries(times);
   const rates = Object.fromEntries(all.map(([name, rounds]) => [name, rounds.map((ms) => (1_000 * indexRows) / ms)]));
   yield [
-    ...all.map(
-      ([name, rounds]): Measure => ({ what: `${title}: ${name}, median of ${rounds.length}`, unit: 'ms', rounds }),
-    ),
+    ...all.map(([name, rounds]): Measure => ({ what: `${title}: ${name}`, unit: 'ms', rounds })),
     ...against(title, rates, 'PostgreSQL', 1),
   ];
   const node = nodes['this build'];

@@ -4,18 +4,19 @@ import type { Stops } from '../query-stage.ts';
 import { ratio } from '../rounds.ts';
 
 /** `BENCH_BASE` names another commit, to see what a change has cost. */
-export const releaseCommit = (process.env.BENCH_BASE ?? '825b14c0') as 'the base';
+export const releaseCommit = (process.env.BENCH_BASE ?? '5d5a4538') as 'the base';
 export const buildNames = ['this build', releaseCommit] as const;
 export const bare = 'a bare program';
-export const rounds = 5;
+export const rounds = countFrom('BENCH_ROUNDS', 5);
 /** For rounds of about a second, which the machine disturbs most. */
-export const shortRounds = 15;
+export const shortRounds = 3 * rounds;
 
 export type BuildName = (typeof buildNames)[number];
 
 export interface PartContext extends Pick<BenchContext, 'kafka' | 'profileFolder'> {
   readonly builds: Readonly<Record<BuildName, Build>>;
   readonly rows: number;
+  readonly loadRows: number;
   readonly indexRows: number;
   /** These run after the last part of the group. */
   readonly stops: Stops;

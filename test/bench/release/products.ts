@@ -1,9 +1,11 @@
 import { deepStrictEqual, notDeepStrictEqual } from 'node:assert/strict';
 import { execFileSync } from 'node:child_process';
 import { join } from 'node:path';
+import { getOrAdd } from '../../../src/runtime/maps.ts';
 import { Postgres } from '../../support/debezium/postgres.ts';
 import type { Measure } from '../bench.ts';
 import { answerTo } from '../byte-loop.ts';
+import { columnWriteRounds } from '../columns.ts';
 import { checkAnswers, loadsOf, warmedUp } from '../query.ts';
 import { bitacoraAt, type Database, indexPostgres } from '../query-databases.ts';
 import { type Product, productAt, productIndexes } from '../query-documents.ts';
@@ -24,39 +26,48 @@ import {
   withinBuilds,
 } from './part.ts';
 
-type Nodes = Record<BuildName, ProductNode>;
+export type Nodes = Record<BuildName, ProductNode>;
 
 const checkedWrites = 5;
-const started = new WeakMap<Stops, Promise<Nodes>>();
 
-/** Both parts use the same indexed nodes. Each has its own topic, or it would apply the other's writes. */
-function nodesOf({ kafka, builds, rows, folder, stops }: PartContext): Promise<Nodes> {
-  const start = async (name: BuildName): Promise<ProductNode> => {
-    const task = { documents: rows, buildFolder: builds[name].folder, environment: { DATA_DIR: join(folder, name) } };
-    const node = await startNode(
-      { ...task, format: 'JSON', ...(await emptyTopic(await kafka())) },
-      stops,
-      productIndexes,
-    );
-    await node.setIndexes(true);
-    return node;
-  };
-  if (!started.has(stops)) started.set(stops, forBuilds(start));
-  return started.get(stops)!;
+/** Returns a function that calls `make` once for all parts of a group. */
+function shared<T>(make: (context: PartContext) => Promise<T>): (context: PartContext) => Promise<T> {
+  const made = new WeakMap<Stops, Promise<T>>();
+  return (context) => getOrAdd(made, context.stops, () => make(context));
 }
 
-async function startPostgres({ rows, folder, stops }: PartContext): Promise<Database> {
-  const postgres = await Postgres.launch();
-  stops.push(() => postgres.stop());
+/** These nodes have the products as JSON. Each has its own topic, or it would apply the other's writes. */
+export const nodesOf = shared(
+  ({ kafka, builds, rows, folder, stops }): Promise<Nodes> =>
+    forBuilds(async (name) => {
+      const task = { documents: rows, buildFolder: builds[name].folder, environment: { DATA_DIR: join(folder, name) } };
+      return startNode({ ...task, format: 'JSON', ...(await emptyTopic(await kafka())) }, stops, productIndexes);
+    }),
+);
+
+/** Returns the path of a file that has the products as lines of JSON. */
+export const fileOf = shared(async ({ rows, folder }) => {
   const path = join(folder, 'products.jsonl');
   await writeProducts(path, rows);
-  await loadPostgres(postgres, path);
+  return path;
+});
+
+async function startPostgres(context: PartContext): Promise<Database> {
+  const postgres = await Postgres.launch();
+  context.stops.push(() => postgres.stop());
+  await loadPostgres(postgres, await fileOf(context));
   return indexPostgres(postgres);
+}
+
+async function indexedNodesOf(context: PartContext): Promise<Nodes> {
+  const nodes = await nodesOf(context);
+  await forBuilds((name) => nodes[name].setIndexes(true));
+  return nodes;
 }
 
 export async function* queriesPart(context: PartContext): AsyncGenerator<Measure[]> {
   const { rows, stops, profileFolder } = context;
-  const [nodes, PostgreSQL] = await both(nodesOf(context), startPostgres(context));
+  const [nodes, PostgreSQL] = await both(indexedNodesOf(context), startPostgres(context));
   const databases = { ...(await forBuilds((name) => bitacoraAt(nodes[name].port, 'GET'))), PostgreSQL };
   const ours = databases['this build'];
   const [one, top] = loadsOf(rows);
@@ -104,6 +115,19 @@ export async function* writesPart(context: PartContext): AsyncGenerator<Measure[
   const node = nodes['this build'];
   await node.setIndexes(true);
   await node.profile(join(context.profileFolder, 'indexed.cpuprofile'), writeRound(node.port));
+}
+
+export async function* columnsPart(context: PartContext): AsyncGenerator<Measure[]> {
+  const nodes = await nodesOf(context);
+  const prepared = await forBuilds((name) => columnWriteRounds(nodes[name]));
+  const runs: Record<string, () => Promise<number>> = {};
+  for (const name of buildNames) {
+    runs[`${name}, five columns in use`] = prepared[name].used;
+    runs[`${name}, no columns`] = prepared[name].none;
+  }
+  yield withinBuilds('writes', await alternate(rounds, runs), ['five columns in use', 'no columns'], 0.9);
+  if (!context.profileFolder) return;
+  await nodes['this build'].profile(join(context.profileFolder, 'used.cpuprofile'), prepared['this build'].used);
 }
 
 /** Checks that products have changed, and that the index finds them by their new number. */
