@@ -23,9 +23,12 @@ export class Field {
   /** The wanted members. It is undefined if the whole value is wanted. */
   readonly children: readonly Field[] | undefined;
   holds: number = holds.nothing;
+  /** The value as a double, or NaN. The JSON reader gives a short number in both forms. */
   number = Number.NaN;
   /** The value's JSON, which ends where the document does. */
   readonly json: Document = documentOf(noBytes);
+  /** The JSON reader notes here how the last object has spelled its names. */
+  labels = new Int32Array(0);
   readonly #aliases: Field[] = [];
 
   /** Two fields may share their children, as a row and the member `after` of a change event do. */
@@ -55,7 +58,8 @@ export class Field {
   setJson(bytes: Buffer, start: number, end: number): void {
     const { json } = this;
     this.holds = holds.json;
-    json.bytes = bytes;
+    this.number = Number.NaN;
+    if (json.bytes !== bytes) json.bytes = bytes;
     json.start = start;
     json.end = end;
   }
@@ -77,7 +81,12 @@ export class Field {
   clear(): void {
     const { children } = this;
     this.holds = holds.nothing;
-    if (children !== undefined) for (let i = 0; i < children.length; i += 1) children[i]!.clear();
+    if (children === undefined) return;
+    for (let i = 0; i < children.length; i += 1) {
+      const child = children[i]!;
+      if (child.children === undefined) child.holds = holds.nothing;
+      else child.clear();
+    }
   }
 
   /** Lets go of the last row's bytes, which may be a large part of a store. */

@@ -1,7 +1,9 @@
+import { withRoomFor } from '../../runtime/with-room.ts';
 import { afterNumber, areHex, missing, shortEscapes, skipSpace } from '../json/bytes.ts';
 import { depthMax } from '../json/depth.ts';
 import { type Field, type FieldReader, holds } from './field.ts';
-import { afterCharacter } from './scratch.ts';
+import { powersOfTen } from '../query/constant.ts';
+import { afterCharacter, scratch } from './scratch.ts';
 
 /*
  * Checks JSON and finds the wanted fields in the same pass. Each function returns the position after what it has read, or -1 if that is not
@@ -10,6 +12,19 @@ import { afterCharacter } from './scratch.ts';
 
 /** Wrappers put a value some levels deep into a row. The plain decoder judges values that come near the limit. */
 const levelsMax = depthMax - 8;
+
+/**
+ * Rows mostly spell their names as the row before does. So `Field.labels` has a *label* for each member of the last object: its bytes from
+ * the end of the value before it to its own value. A label takes so many words: its length, the index of its child or -1, and its bytes.
+ */
+const labelWords = 16;
+const labelBytesMax = 4 * (labelWords - 2);
+const labelsMax = 128;
+/** Deeper objects get no labels, which bounds the memory for many long paths. */
+const labelLevelsMax = 4;
+const noLabels = new Int32Array(0);
+/** The result of `childNamed` if only `Path` can tell, because of an escape or a dot in the name. */
+const unclear = -2;
 
 const noBytes = Buffer.alloc(0);
 let viewed: Buffer = noBytes;
@@ -24,6 +39,11 @@ export function viewOf(bytes: Buffer): DataView {
     view = new DataView(bytes.buffer, bytes.byteOffset, bytes.length);
   }
   return view;
+}
+
+/** Returns the view of the bytes if one is at hand. */
+export function readyViewOf(bytes: Buffer): DataView | undefined {
+  return bytes === viewed ? view : bytes === scratch.bytes ? scratch.view : undefined;
 }
 
 export function releaseView(): void {
@@ -54,9 +74,9 @@ function readValue(
   if (start >= end) return -1;
   const first = bytes[start]!;
   if (first === 0x7b) return readObject(field, bytes, words, start, end, depth + 1);
+  if (first !== 0x22 && first <= 0x39) return readNumber(field, bytes, start, end);
   let after: number;
   if (first === 0x22) after = afterString(bytes, words, start, end);
-  else if (first <= 0x39) after = afterNumber(bytes, start, end);
   else after = first === 0x5b ? afterArray(bytes, words, start, end, depth + 1) : afterWord(bytes, words, start, end);
   field?.setJson(bytes, start, after);
   return after;
@@ -70,30 +90,44 @@ function readObject(
   end: number,
   depth: number,
 ): number {
-  let children = field?.children;
-  let at = start + 1;
   if (depth > levelsMax) return -1;
-  if (bytes[at] !== 0x22) at = skipSpace(bytes, at, end);
-  if (bytes[at] !== 0x7d) {
-    for (;;) {
+  let children = field?.children;
+  let labels = field?.labels ?? noLabels;
+  let at = start;
+  for (let label = 0; ; label += labelWords) {
+    let index = -1;
+    if (label < labels.length && hasLabel(words, at, end, labels, label)) {
+      at += labels[label]!;
+      index = labels[label + 1]!;
+      if (bytes[at]! <= 0x20) at = skipSpace(bytes, at, end);
+    } else {
+      const first = at;
+      if (bytes[at]! <= 0x20) at = skipSpace(bytes, at, end);
+      if (label > 0 && bytes[at] !== 0x2c) break;
+      if (bytes[++at] !== 0x22) at = skipSpace(bytes, at, end);
+      if (label === 0 && bytes[at] === 0x7d) break;
       if (bytes[at] !== 0x22) return -1;
       hasEscape = false;
       const name = at + 1;
       at = afterString(bytes, words, at, end);
       if (at < 0) return -1;
-      let child = children === undefined ? undefined : childNamed(children, bytes, name, at - 1);
-      // Of two members with one name, `Path` takes the first, and a change event has the last.
-      if (child === null || (child !== undefined && child.holds !== holds.nothing)) child = children = undefined;
+      if (children !== undefined) index = childNamed(children, bytes, name, at - 1);
       if (bytes[at] !== 0x3a) at = skipSpace(bytes, at, end);
-      if (bytes[at++] !== 0x3a) return -1;
+      if (at >= end || bytes[at++] !== 0x3a) return -1;
       if (bytes[at]! <= 0x20) at = skipSpace(bytes, at, end);
-      at = readValue(child, bytes, words, at, end, depth);
-      if (at < 0) return -1;
-      if (bytes[at]! <= 0x20) at = skipSpace(bytes, at, end);
-      if (bytes[at] !== 0x2c) break;
-      at += 1;
-      if (bytes[at] !== 0x22) at = skipSpace(bytes, at, end);
+      if (children !== undefined && depth <= labelLevelsMax) labels = withLabel(field!, label, index, words, first, at);
     }
+    let child = index < 0 ? undefined : children?.[index];
+    // Decoders differ in which of two members with one name counts.
+    if (index === unclear || (child !== undefined && child.holds !== holds.nothing)) child = children = undefined;
+    const value = at;
+    const byte = bytes[at]!;
+    if (byte === 0x22) {
+      at = afterString(bytes, words, value, end);
+      child?.setJson(bytes, value, at);
+    } else if (byte <= 0x39) at = readNumber(child, bytes, value, end);
+    else at = readValue(child, bytes, words, at, end, depth);
+    if (at < 0) return -1;
   }
   if (at >= end || bytes[at] !== 0x7d) return -1;
   if (children !== undefined) field!.holds = holds.members;
@@ -104,10 +138,31 @@ function readObject(
   return at + 1;
 }
 
-/** Finds the child for the name in `bytes[start, end)`. Returns null if only `Path` can tell, because of an escape or a dot in the name. */
-function childNamed(children: readonly Field[], bytes: Buffer, start: number, end: number): Field | undefined | null {
-  if (hasEscape) return null;
-  let found: Field | undefined;
+function hasLabel(words: DataView, at: number, end: number, labels: Int32Array, label: number): boolean {
+  // The last word may overlap the one before it.
+  const last = at + labels[label]! - 4;
+  if (last < at || last + 4 > end) return false;
+  let word = label + 2;
+  for (let next = at; next < last; next += 4) if (words.getInt32(next, true) !== labels[word++]) return false;
+  return words.getInt32(last, true) === labels[word];
+}
+
+/** Notes the label in `[start, end)`, and returns the labels of the field. */
+function withLabel(field: Field, label: number, index: number, words: DataView, start: number, end: number): Int32Array {
+  if (label >= labelsMax * labelWords || end - start > labelBytesMax) return field.labels;
+  const labels = withRoomFor(label + labelWords - 1, field.labels);
+  field.labels = labels;
+  labels[label] = end - start;
+  labels[label + 1] = index;
+  let word = label + 2;
+  for (let at = start; at < end; at += 4) labels[word++] = words.getInt32(Math.min(at, end - 4), true);
+  return labels;
+}
+
+/** Returns the index of the child for the name in `bytes[start, end)`, -1 if there is none, or `unclear`. */
+function childNamed(children: readonly Field[], bytes: Buffer, start: number, end: number): number {
+  if (hasEscape) return unclear;
+  let found = -1;
   for (let i = 0; i < children.length; i += 1) {
     const name = children[i]!.nameBytes;
     const after = start + name.length;
@@ -115,22 +170,48 @@ function childNamed(children: readonly Field[], bytes: Buffer, start: number, en
     let at = start;
     while (at < after && bytes[at] === name[at - start]) at += 1;
     if (at < after) continue;
-    if (after < end) return null;
-    found = children[i];
+    if (after < end) return unclear;
+    found = i;
   }
   return found;
 }
 
+/** A wanted number of up to 15 digits becomes a double here, as in `shortNumberAt`. */
+function readNumber(field: Field | undefined, bytes: Buffer, start: number, end: number): number {
+  const first = bytes[start] === 0x2d ? start + 1 : start;
+  let whole = 0;
+  let point = -1;
+  let at = first;
+  let byte = 0;
+  for (; at < end; at += 1) {
+    byte = bytes[at]!;
+    if (byte >= 0x30 && byte <= 0x39) whole = whole * 10 + (byte - 0x30);
+    else if (byte === 0x2e && point < 0) point = at;
+    else break;
+  }
+  const wholeDigits = (point < 0 ? at : point) - first;
+  if (wholeDigits === 0 || (wholeDigits > 1 && bytes[first] === 0x30) || point === at - 1) return -1;
+  const hasExponent = (byte | 0x20) === 0x65;
+  const after = hasExponent ? afterNumber(bytes, start, end) : at;
+  if (field === undefined) return after;
+  field.setJson(bytes, start, after);
+  if (hasExponent || at - first > 15) return after;
+  const size = point < 0 ? whole : whole / powersOfTen[at - point - 1]!;
+  field.number = first > start ? -size : size;
+  return after;
+}
+
 function afterArray(bytes: Buffer, words: DataView, start: number, end: number, depth: number): number {
-  let at = skipSpace(bytes, start + 1, end);
+  let at = start + 1;
   if (depth > levelsMax) return -1;
+  if (bytes[at]! <= 0x20) at = skipSpace(bytes, at, end);
   if (bytes[at] !== 0x5d) {
     for (;;) {
       at = readValue(undefined, bytes, words, at, end, depth);
       if (at < 0) return -1;
-      at = skipSpace(bytes, at, end);
+      if (bytes[at]! <= 0x20) at = skipSpace(bytes, at, end);
       if (bytes[at] !== 0x2c) break;
-      at = skipSpace(bytes, at + 1, end);
+      if (bytes[++at]! <= 0x20) at = skipSpace(bytes, at, end);
     }
   }
   return at < end && bytes[at] === 0x5d ? at + 1 : -1;
@@ -138,22 +219,32 @@ function afterArray(bytes: Buffer, words: DataView, start: number, end: number, 
 
 function afterString(bytes: Buffer, words: DataView, start: number, end: number): number {
   let at = start + 1;
-  while (at < end) {
-    if (at + 4 <= end) {
-      // This sets the high bit of the first byte that is a quote, a backslash, a control character or beyond ASCII, and of none before it.
-      const word = words.getInt32(at, true);
-      const stops = (word | ((word ^ 0x02020202) - 0x21212121) | ((word ^ 0x5c5c5c5c) - 0x01010101)) & 0x80808080;
-      if (stops === 0) {
-        at += 4;
-        continue;
-      }
-      at += (31 - Math.clz32(stops & -stops)) >> 3;
+  for (const last = end - 8; at <= last; at += 8) {
+    let stops = stopsIn(words.getInt32(at, true));
+    if (stops === 0) {
+      stops = stopsIn(words.getInt32(at + 4, true));
+      if (stops === 0) continue;
+      at += 4;
     }
+    at += (31 - Math.clz32(stops & -stops)) >> 3;
+    break;
+  }
+  return at < end && bytes[at] === 0x22 ? at + 1 : afterRestOfString(bytes, words, at, end);
+}
+
+/** Sets the high bit of the first byte that is a quote, a backslash, a control character or beyond ASCII, and of none before it. */
+function stopsIn(word: number): number {
+  return (word | ((word ^ 0x02020202) - 0x21212121) | ((word ^ 0x5c5c5c5c) - 0x01010101)) & 0x80808080;
+}
+
+function afterRestOfString(bytes: Buffer, words: DataView, start: number, end: number): number {
+  for (let at = start; at >= 0 && at < end; ) {
     const byte = bytes[at]!;
     if (byte === 0x22) return at + 1;
     if (byte > 0x7f) at = afterCharacter(bytes, at, end);
-    else at = byte === 0x5c ? afterEscape(bytes, at) : byte < 0x20 ? -1 : at + 1;
-    if (at < 0) return -1;
+    else if (byte === 0x5c) at = afterEscape(bytes, at);
+    else if (byte < 0x20) return -1;
+    else for (at += 1; at + 4 <= end && stopsIn(words.getInt32(at, true)) === 0; ) at += 4;
   }
   return -1;
 }

@@ -1,5 +1,5 @@
 import type { Format } from '../format.ts';
-import { missing, passingDocumentOf } from '../json/bytes.ts';
+import { type Document, missing, passingDocumentOf } from '../json/bytes.ts';
 import type { Path, Reached } from '../query/path.ts';
 import { type Field, type FieldReader, fieldTree, holds } from './field.ts';
 import { jsonReader, releaseView } from './json-fields.ts';
@@ -13,10 +13,13 @@ export class RowFields {
   /** See `Document`. It tells of the row that was read last. */
   isTyped = false;
   readonly paths: readonly Path[];
-  readonly #format: Format;
+  readonly #documents: Format['documents'];
+  readonly #types: Format['types'];
   readonly #root: Field;
   /** For each path, the fields from the root to the one that has its value. */
   readonly #chains: readonly (readonly Field[])[];
+  /** For each path, the field that has its very value if it holds one. It is undefined if `Path` always has to go on. */
+  readonly #leaves: readonly (Field | undefined)[];
   readonly #asStored: FieldReader;
   readonly #decoding: FieldReader | undefined;
   readonly #reached: Reached;
@@ -24,9 +27,11 @@ export class RowFields {
   constructor(format: Format, paths: readonly Path[]) {
     const root = fieldTree(paths.map(({ parts }) => parts));
     this.paths = paths;
-    this.#format = format;
+    this.#documents = format.documents;
+    this.#types = format.types;
     this.#root = root;
     this.#chains = paths.map(({ parts }) => chainOf(root, parts));
+    this.#leaves = paths.map((path, i) => (path.typeIn(format.types) ? undefined : this.#chains[i]![path.parts.length]));
     this.#asStored = jsonReader(root);
     this.#decoding = format.documents?.fieldReader?.(root);
     this.#reached = { document: root.json, at: missing, depth: 0 };
@@ -34,7 +39,7 @@ export class RowFields {
 
   /** Returns false if only `DocumentReader` can read the row. The values are valid until any `RowFields` reads another. */
   read(bytes: Buffer, start: number, end: number, contentType: string | undefined): boolean {
-    const { documents } = this.#format;
+    const documents = this.#documents;
     this.isTyped = documents !== undefined && !documents.isAsStored(start < end ? bytes[start]! : -1, contentType);
     const reader = this.isTyped ? this.#decoding : this.#asStored;
     if (reader === undefined || !fieldReading.isOn) return false;
@@ -48,32 +53,18 @@ export class RowFields {
 
   /** Returns the value of the path at this index if the reader has it as a double, and otherwise NaN. `reach` works for every value. */
   numberOf(index: number): number {
-    const chain = this.#chains[index]!;
-    const field = chain[chain.length - 1]!;
-    const path = this.paths[index]!;
-    const isOwn = field.holds === holds.number && chain.length > path.parts.length;
-    return isOwn && path.typeIn(this.#format.types) === undefined ? field.number : Number.NaN;
+    const leaf = this.#leaves[index];
+    return leaf === undefined || leaf.holds === holds.nothing ? Number.NaN : leaf.number;
   }
 
   /** Returns what `Path.reach` does for the path at this index. The result is valid until the next call. */
   reach(index: number): Reached {
-    const chain = this.#chains[index]!;
-    const path = this.paths[index]!;
+    const leaf = this.#leaves[index];
+    if (leaf === undefined || leaf.holds !== holds.json) return this.#reachFromField(index);
     const reached = this.#reached;
-    let depth = chain.length - 1;
-    while (depth > 0 && chain[depth]!.holds === holds.nothing) depth -= 1;
-    const field = chain[depth]!;
-    reached.at = missing;
-    if (field.holds !== holds.json && field.holds !== holds.number) return reached;
-    const document = field.holds === holds.json ? field.json : passingDocumentOf(String(field.number));
-    document.isTyped = this.isTyped;
-    document.types = this.#format.types;
-    if (depth === 0) return path.reach(document);
-    if (depth < path.parts.length || document.types !== undefined)
-      return path.reachFrom(document, document.start, depth);
-    reached.document = document;
-    reached.at = document.start;
-    reached.depth = depth;
+    reached.document = this.#typed(leaf.json);
+    reached.at = leaf.json.start;
+    reached.depth = this.paths[index]!.parts.length;
     return reached;
   }
 
@@ -81,6 +72,25 @@ export class RowFields {
   release(): void {
     this.#root.release();
     releaseView();
+  }
+
+  /** Lets the path go on from the deepest of its fields that holds something. */
+  #reachFromField(index: number): Reached {
+    const chain = this.#chains[index]!;
+    const path = this.paths[index]!;
+    let depth = chain.length - 1;
+    while (depth > 0 && chain[depth]!.holds === holds.nothing) depth -= 1;
+    const field = chain[depth]!;
+    this.#reached.at = missing;
+    if (field.holds !== holds.json && field.holds !== holds.number) return this.#reached;
+    const document = this.#typed(field.holds === holds.json ? field.json : passingDocumentOf(String(field.number)));
+    return depth === 0 ? path.reach(document) : path.reachFrom(document, document.start, depth);
+  }
+
+  #typed(document: Document): Document {
+    document.isTyped = this.isTyped;
+    document.types = this.#types;
+    return document;
   }
 }
 

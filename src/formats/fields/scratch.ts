@@ -6,6 +6,7 @@ const escapes: readonly string[] = Array.from({ length: 0x5d }, (_, code) =>
 /** Holds the JSON of values that a row does not have as JSON. Bytes beyond its end are dropped, and `RowFields` then declines the row. */
 class Scratch {
   readonly bytes = Buffer.alloc(64 * 1024);
+  readonly view = new DataView(this.bytes.buffer, this.bytes.byteOffset, this.bytes.length);
   end = 0;
 
   get hasOverflowed(): boolean {

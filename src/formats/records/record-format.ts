@@ -231,7 +231,7 @@ function recordReader(root: Field, keys: TableFormat, values: TableFormat): Fiel
   const [time, partition, offset, key, headers, headerValues] = readMembers.map((name) => own?.child(name));
   const readValue = members.length === 0 ? undefined : valueReader(root, members, values);
   // A query on headers needs the key's schema too.
-  const readKey = (key ?? headers ?? headerValues) && keyReader(key ?? new Field('key', []), keys);
+  const readKey = (key ?? headers ?? headerValues) && keyReader(key ?? root.alias([]), keys);
   return (bytes, start, end, contentType) => {
     const { timeMs, hasKey, keyStart, headersStart, valueStart, isTombstone } = partsAt(bytes, start);
     if (readValue !== undefined && !isTombstone && !readValue(bytes, valueStart, end, contentType)) return false;
@@ -256,11 +256,11 @@ function recordReader(root: Field, keys: TableFormat, values: TableFormat): Fiel
 /** Returns a reader that takes the values of which `hasFields` is true. `members` are the wanted fields of the value. */
 function valueReader(root: Field, members: readonly Field[], values: TableFormat): FieldReader {
   const impostor = new Field('$record');
-  const value = new Field('', [...members, impostor]);
+  const value = root.alias([...members, impostor]);
   const read = partReader(value, values, values.names.value !== 'bytes' && values.names.value !== 'string');
   return (bytes, start, end, contentType) => {
     value.holds = holds.nothing;
-    impostor.holds = holds.nothing;
+    impostor.clear();
     if (!read(bytes, start, end, contentType) || impostor.holds !== holds.nothing) return false;
     if (value.holds !== holds.json) return value.holds !== holds.number;
     root.setJson(value.json.bytes, value.json.start, value.json.end);

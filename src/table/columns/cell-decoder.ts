@@ -13,7 +13,7 @@ export const rowBytesMax = 256 * 1024;
 /** A field reader reads this many bytes while a plain decoder reads one. */
 const readerSpeed = 8;
 /** Rows of one page lack different columns if queries have come to different ones. */
-const plansMax = 16;
+const plansMax = 8;
 
 /** How to decode the rows that lack these columns. */
 interface Plan {

@@ -125,6 +125,7 @@ export class RowPages {
 
   #pageFor(number: number, used: readonly Column[]): RowPage {
     let page = number < this.#pages.length ? this.#pages[number] : undefined;
+    const isNew = page === undefined;
     if (page === undefined) {
       page = new RowPage();
       place(this.#pages, number, page);
@@ -133,6 +134,7 @@ export class RowPages {
     for (const { pages, bit } of used) {
       if (number < pages.length && pages[number] !== undefined) continue;
       place(pages, number, new Cells());
+      if (isNew) continue;
       // A column that was dropped may have had the same bit.
       page.knownToAll = undefined;
       for (let offset = 0; offset < pageRows; offset += 1) page.known[offset]! &= ~bit;
