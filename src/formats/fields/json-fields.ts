@@ -1,8 +1,8 @@
 import { withRoomFor } from '../../runtime/with-room.ts';
 import { afterNumber, areHex, missing, shortEscapes, skipSpace } from '../json/bytes.ts';
 import { depthMax } from '../json/depth.ts';
-import { type Field, type FieldReader, holds } from './field.ts';
 import { powersOfTen } from '../query/constant.ts';
+import { type Field, type FieldReader, holds } from './field.ts';
 import { afterCharacter, scratch } from './scratch.ts';
 
 /*
@@ -148,7 +148,14 @@ function hasLabel(words: DataView, at: number, end: number, labels: Int32Array, 
 }
 
 /** Notes the label in `[start, end)`, and returns the labels of the field. */
-function withLabel(field: Field, label: number, index: number, words: DataView, start: number, end: number): Int32Array {
+function withLabel(
+  field: Field,
+  label: number,
+  index: number,
+  words: DataView,
+  start: number,
+  end: number,
+): Int32Array {
   if (label >= labelsMax * labelWords || end - start > labelBytesMax) return field.labels;
   const labels = withRoomFor(label + labelWords - 1, field.labels);
   field.labels = labels;

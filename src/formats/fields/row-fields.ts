@@ -31,7 +31,9 @@ export class RowFields {
     this.#types = format.types;
     this.#root = root;
     this.#chains = paths.map(({ parts }) => chainOf(root, parts));
-    this.#leaves = paths.map((path, i) => (path.typeIn(format.types) ? undefined : this.#chains[i]![path.parts.length]));
+    this.#leaves = paths.map((path, i) =>
+      path.typeIn(format.types) ? undefined : this.#chains[i]![path.parts.length],
+    );
     this.#asStored = jsonReader(root);
     this.#decoding = format.documents?.fieldReader?.(root);
     this.#reached = { document: root.json, at: missing, depth: 0 };

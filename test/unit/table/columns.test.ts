@@ -216,6 +216,24 @@ describe('columns', () => {
     expect([(await bench.ask({ count: true })).count, reads]).to.deep.equal([52_000, 1]);
   });
 
+  it('are built by a first query on plain JSON if many rows match', async () => {
+    const bench = await new QueryBench().fill(56_000, (a) => ({ a }));
+    expect((await bench.ask({ where: '{"a":{"$gte":6000}}', count: true })).count).to.equal(50_000);
+    expect(bench.columns.all[0]!.isBuilt).to.equal(true);
+  });
+
+  it('give equal texts one code, whatever follows them in their rows', async () => {
+    const bench = await new QueryBench().fill(0, () => 0);
+    const texts = ['', 'a', 'b', 'ab', 'ac', 'abc', 'abd', 'abcd', 'abce', 'abcde'];
+    for (const [i, a] of texts.entries()) {
+      bench.write(`{"id":${i}}`, JSON.stringify({ a }));
+      bench.write(`{"id":${i + 100}}`, JSON.stringify({ a, b: i }));
+    }
+    const { groups } = await bench.ask({ group: byField('a') });
+    expect(groups).to.deep.equal(texts.sort().map((a) => JSON.stringify({ a, n: 2 })));
+    expect(bench.columns.all[0]!.dictionary.misses).to.equal(texts.length);
+  });
+
   it('are built for the settings before the table is ready, and again after it was read again', async () => {
     const bench = new QueryBench();
     bench.columns.set(['a']);
