@@ -60,7 +60,7 @@ export interface LiveParts<Entry> {
 }
 
 const pageOptions = { lengthMax: Number.POSITIVE_INFINITY, showsKeys: false };
-/** All tables of a thread share its quarter. It logs nothing, because errors go to the program. */
+/** All tables of a thread share its time for live results. It logs nothing, because errors go to the program. */
 let results: LiveResults | undefined;
 
 /** Returns each result that differs from the one before. A loop that is slow gets only the latest. */

@@ -18,6 +18,7 @@ const receivedBytesMax = 512 * 1024;
 const socketOptions = {
   noServer: true,
   clientTracking: false,
+  perMessageDeflate: false,
   maxPayload: loginBytesMax + queryBodyLimit.bytesMax,
   maxFragments: 1_024,
   maxBufferedChunks: 1_024,
@@ -27,6 +28,7 @@ const socketOptions = {
   // A client that does not confirm the end must not delay the node's shutdown.
   closeTimeout: 1_000,
 };
+const lastTextFrame = 0x81;
 const normalClosure = 1000;
 const policyViolation = 1008;
 
@@ -97,6 +99,11 @@ export class LiveSocket {
       this.#webSocket.send(bare, { binary: false, fin: i === parts.length - 1 });
   }
 
+  /** Sends a message from `frameOf`. ws holds no frames back, because compression is off, so this keeps their order. */
+  sendFrame({ framed }: Chunk): void {
+    if (this.#webSocket.readyState === this.#webSocket.OPEN) this.#response.req.socket.write(framed);
+  }
+
   refuse({ status, fields, body }: Problem): void {
     this.#response.statusCode = status;
     const retryAfter = /^Retry-After: (\d+)/m.exec(fields)?.[1];
@@ -139,6 +146,14 @@ export class LiveSocket {
     if (lineEnd > 0 || isOtherOrigin) request.headers.authorization = message.toString('utf8', 0, lineEnd);
     request.method = 'POST';
   }
+}
+
+/** Frames a text message of less than 64 KiB, which ws would do anew for each client. See section 5.2 of RFC 6455. */
+export function frameOf(...parts: Buffer[]): Chunk {
+  const length = parts.reduce((sum, part) => sum + part.length, 0);
+  const header = Buffer.from(length < 126 ? [lastTextFrame, length] : [lastTextFrame, 126, length >> 8, length & 0xff]);
+  const framed = Buffer.concat([header, ...parts]);
+  return { framed, bare: framed.subarray(header.length) };
 }
 
 /** Answers the handshake, and takes the connection's bytes away from node:http. Throws `request_malformed`. */

@@ -6,7 +6,7 @@ import { paced } from '../../runtime/turns.ts';
 import type { LiveOutcome, Subscription, TableApi } from '../../table/api/table-api.ts';
 import type { Consistency } from '../../table/table.ts';
 import { invalid, memberTexts, text } from './json-members.ts';
-import { LiveSocket } from './live-socket.ts';
+import { frameOf, LiveSocket } from './live-socket.ts';
 import type { Call } from './operation.ts';
 import { problemOf } from './problem.ts';
 import { objectInBody, pageOptions, queryMembers, responseOf, textsOf } from './query.ts';
@@ -25,10 +25,12 @@ const nameLengthMax = 200;
 const heartbeatEveryMs = 10_000;
 /** A longer result is not copied for each name that clients give it. */
 const copiedBytesMax = 16 * 1024;
+/** A stream adds no further result to a write that has this many bytes. */
+const gatheredBytesMax = 64 * 1024;
 const example = '{"queries":{"cheap":{"where":{"price":5}}}}';
 
-const lines = { contentType: 'application/x-ndjson', start: '', end: '\n', heartbeat: '\n' };
-const serverSentEvents = { contentType: 'text/event-stream', start: 'data: ', end: '\n\n', heartbeat: ':\n\n' };
+const lines = { contentType: 'application/x-ndjson', start: '', tail: '}\n', heartbeat: '\n' };
+const serverSentEvents = { contentType: 'text/event-stream', start: 'data: ', tail: '}\n\n', heartbeat: ':\n\n' };
 
 interface Asked {
   readonly name: string;
@@ -40,16 +42,20 @@ interface Asked {
 interface Feed {
   /** The beginning of its lines, up to the name. */
   readonly head: string;
+  /** Feeds with the same spelling get the same bytes for an outcome. */
+  readonly spelling: string;
   readonly table: TableApi;
   subscription?: Subscription;
+  /** Its subscription may have news, or may be over. */
+  isDue: boolean;
 }
 
 /** An outcome is encoded once, however many clients get it. */
 interface Encoded {
   /** The member `result` or `error`. */
   readonly member: Chunk;
-  /** The whole line as the last client got it. Clients of one query mostly give it the same name. */
-  last?: { readonly head: string; readonly line: Chunk };
+  /** The framed lines by their spelling. They are kept only while clients are being served, because the limit on results does not count them. */
+  readonly lines: Map<string, Chunk>;
 }
 
 const encodings = new WeakMap<LiveOutcome, Encoded>();
@@ -76,8 +82,9 @@ class ResultStream {
   readonly #socket: LiveSocket | undefined;
   readonly #format: typeof lines;
   readonly #feeds: Feed[] = [];
-  /** The feeds that may have news, the one that has waited longest first. */
-  readonly #due = new Set<Feed>();
+  /** A flush begins with the feed at this index, so that one which changes all the time cannot crowd out the others. */
+  #nextFeed = 0;
+  /** It is false again once the stream ends. Asking the signal for each result would be slow. */
   #isOpen = false;
   #cancelHeartbeat: (() => void) | undefined;
 
@@ -93,16 +100,18 @@ class ResultStream {
     if (values.consistency === 'session' && asked.some(({ table }) => table.name !== asked[0]!.table.name))
       throw invalid('Positions belong to one table. With consistency=session, open a stream for each table.');
     const consistency = consistencyOf(values.consistency, request, asked[0]!.table);
+    const common = { consistency, options: pageOptions, gathers: asked.length > 1 };
     const pace = paced();
     const attempts: Promise<unknown>[] = [];
     for (const { name, table, query } of asked) {
-      const feed: Feed = { head: `${this.#format.start}{"name":${JSON.stringify(name)},`, table };
+      const head = `${this.#format.start}{"name":${JSON.stringify(name)},`;
+      const feed: Feed = { head, spelling: `${this.#socket === undefined} ${head}`, table, isDue: true };
       this.#feeds.push(feed);
       const subscribed = (subscription: Subscription): void => {
         feed.subscription = subscription;
       };
       const onNews = this.#notify.bind(this, feed);
-      const subscribing = table.queries.live(api.liveResults, { query, consistency, options: pageOptions, onNews });
+      const subscribing = table.queries.live(api.liveResults, { ...common, query, onNews });
       // All attempts must end before one fails the request, or their subscriptions would stay.
       attempts.push(subscribing.then(subscribed, (error: unknown) => error));
       await pace();
@@ -117,8 +126,11 @@ class ResultStream {
     const { signal } = this.ending;
     // On a socket, an empty line says that the queries are accepted.
     if (this.#socket === undefined) openStream(this.#call, this.#format.contentType);
-    else this.#write(this.#format.heartbeat);
-    this.#isOpen = true;
+    else this.#writeParts(this.#format.heartbeat);
+    this.#isOpen = !signal.aborted;
+    signal.addEventListener('abort', () => {
+      this.#isOpen = false;
+    });
     (response.socket ?? response).on('drain', () => this.#flush());
     this.#beat();
     if (!signal.aborted) await once(signal, 'abort');
@@ -134,10 +146,10 @@ class ResultStream {
 
   /** Also looks at each query, so that a stream without changes ends when its client loses its rights. */
   #beat(): void {
-    for (const feed of this.#feeds) this.#due.add(feed);
+    for (const feed of this.#feeds) feed.isDue = true;
     this.#flush();
     this.#cancelHeartbeat = this.#call.api.clock.after(heartbeatEveryMs, () => {
-      if (this.#mayWrite) this.#write(this.#format.heartbeat);
+      if (this.#mayWrite) this.#writeParts(this.#format.heartbeat);
       this.#beat();
     });
   }
@@ -145,50 +157,62 @@ class ResultStream {
   /** A client that has not read what it got gets nothing more. */
   get #mayWrite(): boolean {
     const { response } = this.#call;
-    return this.#isOpen && !this.ending.signal.aborted && !(response.socket ?? response).writableNeedDrain;
+    return this.#isOpen && !(response.socket ?? response).writableNeedDrain;
   }
 
   #notify(feed: Feed): void {
-    this.#due.add(feed);
+    feed.isDue = true;
     this.#flush();
   }
 
+  /** Sends the news of all feeds in one write, because a system call costs far more than its bytes. */
   #flush(): void {
-    for (const feed of this.#due) {
-      if (!this.#mayWrite) return;
-      this.#due.delete(feed);
-      const outcome = feed.subscription!.take();
+    if (!this.#mayWrite) return;
+    const { response } = this.#call;
+    const sink = response.socket ?? response;
+    response.socket?.cork();
+    for (let left = this.#feeds.length; left > 0 && this.#isOpen; left -= 1) {
+      // The event `drain` comes for the rest.
+      if (sink.writableNeedDrain && sink.writableLength >= gatheredBytesMax) break;
+      const feed = this.#feeds[this.#nextFeed]!;
+      this.#nextFeed = (this.#nextFeed + 1) % this.#feeds.length;
+      const outcome = feed.isDue || feed.subscription!.hasNews() ? feed.subscription!.take() : undefined;
+      feed.isDue = false;
       if (outcome === 'over') this.ending.abort();
       else if (outcome !== undefined) this.#send(feed, outcome);
     }
+    response.socket?.uncork();
   }
 
-  #send({ head, table }: Feed, outcome: LiveOutcome): void {
-    const tail = `}${this.#format.end}`;
-    let encoded = encodings.get(outcome);
-    if (encoded === undefined) {
-      encoded = { member: chunkOf(Buffer.from(memberOf(table, outcome))) };
-      encodings.set(outcome, encoded);
-    }
-    const { member } = encoded;
-    if (member.bare.length <= copiedBytesMax) {
-      if (encoded.last?.head !== head)
-        encoded.last = { head, line: chunkOf(Buffer.concat([Buffer.from(head), member.bare, Buffer.from(tail)])) };
-      this.#write(encoded.last.line);
+  #send({ head, spelling, table }: Feed, outcome: LiveOutcome): void {
+    const { member, lines } = encodings.get(outcome) ?? encode(table, outcome);
+    const { tail } = this.#format;
+    if (member.bare.length > copiedBytesMax) {
+      this.#writeParts(head, member, tail);
       return;
     }
-    this.#write(head, member, tail);
+    let line = lines.get(spelling);
+    if (line === undefined) {
+      if (lines.size === 0) queueMicrotask(() => lines.clear());
+      line = (this.#socket === undefined ? chunkOf : frameOf)(Buffer.from(head), member.bare, Buffer.from(tail));
+      lines.set(spelling, line);
+    }
+    if (this.#socket === undefined) send(this.#call.response, line);
+    else this.#socket.sendFrame(line);
   }
 
   /** Sends the parts of one line. */
-  #write(...parts: (Chunk | string)[]): void {
-    const { response } = this.#call;
+  #writeParts(...parts: (Chunk | string)[]): void {
     const chunks = parts.map((part) => (typeof part === 'string' ? chunkOf(Buffer.from(part)) : part));
-    response.socket?.cork();
-    if (this.#socket === undefined) for (const chunk of chunks) send(response, chunk);
+    if (this.#socket === undefined) for (const chunk of chunks) send(this.#call.response, chunk);
     else this.#socket.send(chunks);
-    response.socket?.uncork();
   }
+}
+
+function encode(table: TableApi, outcome: LiveOutcome): Encoded {
+  const encoded = { member: chunkOf(Buffer.from(memberOf(table, outcome))), lines: new Map() };
+  encodings.set(outcome, encoded);
+  return encoded;
 }
 
 function memberOf(table: TableApi, { page, error }: LiveOutcome): string {

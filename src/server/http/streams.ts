@@ -3,7 +3,7 @@ import type { Call } from './operation.ts';
 
 // Responses that last: watches and live results.
 
-/** Events with the framing of HTTP's chunked encoding, and the same memory without it. */
+/** Events with the framing of HTTP's chunked encoding or of a WebSocket, and the same memory without it. */
 export interface Chunk {
   readonly framed: Buffer;
   readonly bare: Buffer;
@@ -68,9 +68,9 @@ export function sendText(response: ServerResponse, text: string): void {
   if (text !== '') send(response, chunkOf(Buffer.from(text)));
 }
 
-/** `events` must not be empty: an empty chunk ends the response. */
-export function chunkOf(events: Buffer): Chunk {
-  const size = Buffer.from(`${events.length.toString(16)}\r\n`);
-  const framed = Buffer.concat([size, events, chunkEnd]);
+/** The parts must not all be empty, because an empty chunk ends the response. */
+export function chunkOf(...parts: Buffer[]): Chunk {
+  const size = Buffer.from(`${parts.reduce((sum, { length }) => sum + length, 0).toString(16)}\r\n`);
+  const framed = Buffer.concat([size, ...parts, chunkEnd]);
   return { framed, bare: framed.subarray(size.length, -chunkEnd.length) };
 }

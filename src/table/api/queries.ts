@@ -76,12 +76,12 @@ export class QueryApi extends ApiGroup {
     const includes = this.#includes(query.texts.include);
     const release = this.rights.client?.hold?.('live');
     try {
-      const { take, close } = await results.subscribe(this.rights, { ...request, query }, includes);
+      const { close, ...subscription } = await results.subscribe(this.rights, { ...request, query }, includes);
       const leave = (): void => {
         release?.();
         close();
       };
-      return { take, close: leave };
+      return { ...subscription, close: leave };
     } catch (error) {
       release?.();
       throw error;

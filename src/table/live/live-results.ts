@@ -56,7 +56,7 @@ export class LiveResults {
     metrics?.counter('bitacora_live_runs_total', 'Runs of live queries.', () => scheduler.runs);
     metrics?.counter(
       'bitacora_live_seconds_total',
-      'Time spent on keeping results live. If it grows by 0.25 a second, results come less often than they change.',
+      'Time spent on keeping results live. If it grows by 0.25 a second or more, results may come less often than they change.',
       () => scheduler.usedMs / 1_000,
     );
   }
@@ -67,7 +67,7 @@ export class LiveResults {
    */
   async subscribe(rights: Rights, request: LiveRequest, includes?: Includes): Promise<Subscription> {
     const [{ table }, haveRightsChanged] = [rights, rights.watch()];
-    const { query, options, onNews } = request;
+    const { query, options } = request;
     const needsRun = request.consistency.level !== 'local';
     const isWhole = table.shard === undefined;
     const first = timed(request.consistency, table);
@@ -98,7 +98,7 @@ export class LiveResults {
     const isOver = (): boolean =>
       lives.some(({ isWithdrawn }) => isWithdrawn) || haveRightsChanged() || haveIncludesChanged?.() === true;
     this.#shares.count(charge, user, 1);
-    return shared.join(onNews, needsRun, isOver, () => this.#release(lives, name, user));
+    return shared.join(request, needsRun, isOver, () => this.#release(lives, name, user));
   }
 
   #admit(lives: readonly LiveTable[], name: string, user: User): void {

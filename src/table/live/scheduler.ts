@@ -1,8 +1,14 @@
 import { type Clock, DeadlineTimer, workMs } from '../../runtime/clock.ts';
 import { nextTurn, stepUnits, WorkBudget } from '../../runtime/turns.ts';
 
-/** The part of the main thread that all accounts together get. */
+/** All accounts together get this part of the main thread, however busy it is. */
 const share = 0.25;
+/** The quickest lane also uses idle time while a job has waited in it for longer than this. */
+const lateMs = 25;
+/** This part of a pause does not count as idle, because clients that wait for each response leave such gaps. */
+const idleReserve = 0.2;
+/** A millisecond of idle time pays for this many of work. */
+const idleWorth = 3;
 /** An account may owe this much and still work, so that a burst of changes or a garbage collection delays nobody. */
 const debtMsMax = 25;
 /** Quick jobs follow each other within one turn of the event loop for this long. */
@@ -25,6 +31,8 @@ export class Job {
   isRunning = false;
   /** It is to run, or to run again when it has ended. */
   isDue = false;
+  /** The time at which it entered its queue. */
+  queuedMs = 0;
 
   constructor(work: () => Promise<boolean>) {
     this.work = work;
@@ -40,15 +48,17 @@ interface Lane extends Account {
   readonly boundMs: number;
   readonly queue: Set<Job>;
   running: number;
+  /** So many of the running jobs wait in `letOthersRun`. */
+  yielding: number;
   lastStartMs: number;
 }
 
 /**
- * Keeps live queries within a quarter of the main thread. Each lane pays for its runs afterwards, and rests while it owes too much. The lanes
- * that owe share the quarter equally, so slow queries cannot starve quick ones. See docs/adr/0032-live-results.md.
+ * Keeps live queries within a quarter of a busy main thread. Each lane pays for its runs afterwards, and rests while it owes too much. The lanes
+ * that owe share the quarter equally, so slow queries cannot starve quick ones. Late quick ones also use idle time. See docs/adr/0032-live-results.md.
  */
 export class Scheduler {
-  /** The time that has counted towards the quarter. */
+  /** The time that accounts have been charged. */
   usedMs = 0;
   runs = 0;
   readonly #clock: Clock;
@@ -56,12 +66,17 @@ export class Scheduler {
   /** A first run costs nothing, because the client could as well send an ordinary query. */
   readonly #first = newLane(firstBoundMs);
   readonly #paying = laneBoundsMs.map(newLane);
+  readonly #quickest = this.#paying[0]!;
   readonly #lanes = [this.#first, ...this.#paying];
   /** Pays for finding out which queries a change concerns. */
   readonly #sifting: Account = { debtMs: 0 };
   readonly #accounts = [this.#sifting, ...this.#paying];
   readonly #timer: DeadlineTimer;
   #repaidMs: number;
+  /** The busy time at `#repaidMs`. */
+  #repaidBusyMs: number;
+  /** It is false while other nodes do the work of the quickest lane, because they may have no idle time. */
+  #usesIdleTime = true;
   #turn!: WorkBudget;
   #waitsForTurn = false;
   #lastLane = 0;
@@ -73,6 +88,7 @@ export class Scheduler {
     this.#clock = clock;
     this.#busyMs = busyMs;
     this.#repaidMs = clock.monotonicMs();
+    this.#repaidBusyMs = busyMs();
     this.#timer = new DeadlineTimer(clock, () => {
       this.#wake();
       return Number.POSITIVE_INFINITY;
@@ -83,13 +99,25 @@ export class Scheduler {
   request(job: Job): void {
     job.isDue = true;
     if (job.isRunning) return;
-    this.#laneOf(job).queue.add(job);
+    this.#enqueue(job);
     this.#wake();
   }
 
   cancel(job: Job): void {
     job.isDue = false;
     this.#laneOf(job).queue.delete(job);
+  }
+
+  /** A running job calls this to let the jobs that are due run first, as far as they fit into this turn without a wait. */
+  async letOthersRun(job: Job): Promise<void> {
+    if (!this.#turn.spend(stepUnits)) return;
+    const lane = this.#laneOf(job);
+    // A tick comes when no microtask is left, so when each of those jobs has come here too, has ended, or waits.
+    const tick = new Promise((resolve) => process.nextTick(resolve));
+    lane.yielding += 1;
+    this.#startNext();
+    await tick;
+    lane.yielding -= 1;
   }
 
   /** Whether there is time left to look at changes one by one. */
@@ -112,6 +140,12 @@ export class Scheduler {
     return this.#paying.find(({ boundMs }) => expectedMs <= boundMs) ?? this.#paying.at(-1)!;
   }
 
+  #enqueue(job: Job): void {
+    const { queue } = this.#laneOf(job);
+    if (!queue.has(job)) job.queuedMs = this.#clock.monotonicMs();
+    queue.add(job);
+  }
+
   #wake(): void {
     if (this.#waitsForTurn) return;
     this.#waitsForTurn = true;
@@ -131,7 +165,8 @@ export class Scheduler {
       const lane = this.#lanes[at]!;
       if (lane.queue.size === 0) continue;
       // A run that takes longer than expected, or waits for a registry, must not block its lane.
-      const blockedMs = lane.running === 0 ? 0 : lane.lastStartMs + lane.running * lane.boundMs - nowMs;
+      const blocking = lane.running - lane.yielding;
+      const blockedMs = blocking === 0 ? 0 : lane.lastStartMs + blocking * lane.boundMs - nowMs;
       const restMs = Math.max(blockedMs, (lane.debtMs - debtMsMax) / share);
       if (restMs <= 0) {
         this.#lastLane = at;
@@ -160,6 +195,7 @@ export class Scheduler {
     const costMs = countsWaits ? workMs(this.#clock) - beforeMs : busyMs;
     // All jobs wait together for a node that restarts. If each paid for that in full, results would stand still for minutes.
     const chargedMs = countsWaits ? Math.min(costMs, Math.max(usualWaitMsMax, 2 * job.expectedMs)) : costMs;
+    if (lane === this.#quickest) this.#usesIdleTime = !countsWaits;
     lane.running -= 1;
     job.isRunning = false;
     job.runs += 1;
@@ -170,7 +206,7 @@ export class Scheduler {
       this.#laneOf(job).debtMs += chargedMs;
       this.usedMs += chargedMs;
     }
-    if (job.isDue) this.#laneOf(job).queue.add(job);
+    if (job.isDue) this.#enqueue(job);
     if (goesOn) this.#startNext();
     else this.#wake();
   }
@@ -186,9 +222,15 @@ export class Scheduler {
 
   /** Divides the time that has been earned among the accounts. One that needs less than its part leaves the rest to the others. Returns the time. */
   #repay(): number {
-    const nowMs = this.#clock.monotonicMs();
-    let earnedMs = (nowMs - this.#repaidMs) * share;
+    const [nowMs, busyMs] = [this.#clock.monotonicMs(), this.#busyMs()];
+    const passedMs = nowMs - this.#repaidMs;
+    let earnedMs = passedMs * share;
+    const spareMs = passedMs * (1 - idleReserve) - (busyMs - this.#repaidBusyMs);
+    const [oldest] = this.#quickest.queue;
+    if (this.#usesIdleTime && spareMs > 0 && oldest !== undefined && nowMs - oldest.queuedMs > lateMs)
+      this.#quickest.debtMs = Math.max(0, this.#quickest.debtMs - idleWorth * spareMs);
     this.#repaidMs = nowMs;
+    this.#repaidBusyMs = busyMs;
     const owing = this.#accounts.filter(({ debtMs }) => debtMs > 0).sort((a, b) => a.debtMs - b.debtMs);
     for (const [i, account] of owing.entries()) {
       const partMs = Math.min(account.debtMs, earnedMs / (owing.length - i));
@@ -200,7 +242,7 @@ export class Scheduler {
 }
 
 function newLane(boundMs: number): Lane {
-  return { boundMs, queue: new Set(), debtMs: 0, running: 0, lastStartMs: 0 };
+  return { boundMs, queue: new Set(), debtMs: 0, running: 0, yielding: 0, lastStartMs: 0 };
 }
 
 /** A time in ms that stands still while the event loop is idle. */

@@ -1,4 +1,4 @@
-import { createHash } from 'node:crypto';
+import { hash } from 'node:crypto';
 import type { Place } from '../../formats/query/order.ts';
 import { queryAt } from '../../formats/query/query.ts';
 import { Backoff } from '../../runtime/clock.ts';
@@ -28,6 +28,8 @@ export interface Subscription {
    * changed, so the client has to ask again.
    */
   take(): LiveOutcome | 'over' | undefined;
+  /** Returns whether there is an outcome to take. It costs much less than `take`, because it does not check the rights. */
+  hasNews(): boolean;
   close(): void;
 }
 
@@ -38,9 +40,11 @@ export interface LiveRequest {
   readonly options: PageOptions;
   /** Called when the subscription may have something to take. It may have something from the beginning, too. It must not throw. */
   readonly onNews: () => void;
+  /** The client has further queries, and takes the outcomes of all of them when it hears of one. */
+  readonly gathers?: boolean;
 }
 
-export interface SharedQueryParts extends Omit<LiveRequest, 'onNews'> {
+export interface SharedQueryParts extends Omit<LiveRequest, 'onNews' | 'gathers'> {
   readonly table: Table;
   readonly concerns: Concerns;
   readonly includes: LiveIncludes | undefined;
@@ -78,6 +82,7 @@ export class SharedQuery implements Kept {
   /** A client has come since the last run began, and waits for its first result. */
   #hasNewcomers = false;
   #hasWithheld = false;
+  #gatheringClients = 0;
   #isStopped = false;
   #cancelTimer: (() => void) | undefined;
   readonly #parts: SharedQueryParts;
@@ -96,7 +101,7 @@ export class SharedQuery implements Kept {
   }
 
   /** The client gets only results with all writes before this call. `needsRun`: they must also have the present positions. `left` is called when it closes. */
-  join(onNews: () => void, needsRun: boolean, isOver: () => boolean, left: () => void): Subscription {
+  join({ onNews, gathers }: LiveRequest, needsRun: boolean, isOver: () => boolean, left: () => void): Subscription {
     const { table, concerns, includes } = this.#parts;
     const { page, error } = this.#outcome ?? {};
     // Hints depend on rows that do not match, also on those of included tables.
@@ -107,17 +112,22 @@ export class SharedQuery implements Kept {
     // Two clients may pass the same function.
     const listener = (): void => onNews();
     this.listeners.add(listener);
+    if (gathers) this.#gatheringClients += 1;
     const version = this.#version;
     let takenDigest: string | undefined;
+    const hasNews = (): boolean => this.#outcomeVersion >= version && this.#outcome?.digest !== takenDigest;
     return {
+      hasNews,
       take: () => {
         if (!this.listeners.has(listener) || isOver()) return 'over';
-        if (this.#outcomeVersion < version || this.#outcome?.digest === takenDigest) return undefined;
+        if (!hasNews()) return undefined;
         takenDigest = this.#outcome?.digest;
         return this.#outcome;
       },
       close: () => {
-        if (this.listeners.delete(listener)) left();
+        if (!this.listeners.delete(listener)) return;
+        if (gathers) this.#gatheringClients -= 1;
+        left();
       },
     };
   }
@@ -171,6 +181,7 @@ export class SharedQuery implements Kept {
     this.#planNextRun(outcome);
     if (outcome !== before || this.#hasNewcomers) {
       const pace = paced();
+      if (this.#gatheringClients > 0) await this.#parts.scheduler.letOthersRun(this.#job);
       for (const listener of this.listeners) {
         listener();
         const turn = pace();
@@ -192,8 +203,10 @@ export class SharedQuery implements Kept {
     this.#hasWithheld = isShort && this.#isOutdated && !this.#hasWithheld;
     if (this.#hasWithheld) return undefined;
     const inclusion = await includes?.begin(deadline);
+    // This lists the members, because a spread takes a twentieth of a quick run.
+    const { lengthMax, showsKeys } = options;
     const page = await inSteps(
-      cutPage(table, query, result, { ...options, explains: false, isLive: true, deadline }, inclusion),
+      cutPage(table, query, result, { lengthMax, showsKeys, isLive: true, deadline }, inclusion),
     );
     const digest = digestOf(table, query, page, options);
     if (digest === this.#outcome?.digest && !renews) return this.#outcome;
@@ -202,6 +215,7 @@ export class SharedQuery implements Kept {
     if (page.entries.length > 0) {
       const unmatched = inclusion && query.after === undefined ? await inSteps(inclusion.hints()) : [];
       const ofTypes = query.after === undefined ? typeHints(table, query, result.examined) : [];
+      if (ofTypes.length + unmatched.length === 0) return { digest, page };
       return { digest, page: { ...page, hints: [...page.hints, ...ofTypes, ...unmatched] } };
     }
     return {
@@ -271,7 +285,7 @@ function digestOf(
     text += `\n${version} ${name.length} ${json.length} ${name}${json}`;
     if (included !== undefined) text += ` ${included.cut.join()} ${included.json.length} ${included.json}`;
   }
-  return createHash('sha256').update(text).digest('base64');
+  return hash('sha256', text, 'base64');
 }
 
 /** JSON counts twice, because a door keeps it encoded. */

@@ -2,11 +2,14 @@ import { expect } from 'chai';
 import type { Clock } from '../../../src/runtime/clock.ts';
 import { Job, Scheduler } from '../../../src/table/live/scheduler.ts';
 import { settled } from '../../support/fake-clock.ts';
+import { until } from '../../support/until.ts';
 
-/** A main thread on which time passes only by work, or while nothing is to be done. */
+/** A main thread on which time passes only by jobs, or while no job can run. */
 class Thread implements Clock {
   timeMs = 0;
   busyMs = 0;
+  /** Other requests take this part of the time that jobs leave. */
+  load = 0;
   readonly scheduler = new Scheduler(this, () => this.busyMs);
   readonly #timers = new Set<{ readonly atMs: number; readonly callback: () => void }>();
   #endMs = 0;
@@ -26,14 +29,14 @@ class Thread implements Clock {
   }
 
   /** Adds a job that is outdated as soon as it begins. Returns the times at which it began. */
-  restless(costMs: number): number[] {
+  restless(costMs: number, isRemote = false): number[] {
     const startsMs: number[] = [];
     const job = new Job(async () => {
       startsMs.push(this.timeMs);
       if (this.timeMs < this.#endMs) this.scheduler.request(job);
       this.timeMs += costMs;
       this.busyMs += costMs;
-      return false;
+      return isRemote;
     });
     this.scheduler.request(job);
     return startsMs;
@@ -47,6 +50,7 @@ class Thread implements Clock {
       const [next] = [...this.#timers].sort((a, b) => a.atMs - b.atMs);
       if (this.busyMs > busyMs || next === undefined) continue;
       this.#timers.delete(next);
+      this.busyMs += this.load * Math.max(0, next.atMs - this.timeMs);
       this.timeMs = Math.max(this.timeMs, next.atMs);
       next.callback();
     }
@@ -55,17 +59,55 @@ class Thread implements Clock {
 
 describe('the scheduler of live queries', () => {
   for (const costsMs of [[1], [200], [1, 1, 1, 20, 20, 200, 200]]) {
-    it(`gives a quarter of the time to jobs of ${costsMs.join(', ')} ms that are always due`, async () => {
+    it(`gives a quarter of a busy thread to jobs of ${costsMs.join(', ')} ms that are always due`, async () => {
       const thread = new Thread();
-      for (const costMs of costsMs) thread.restless(costMs);
+      thread.load = 1;
+      const jobs = costsMs.map((costMs) => thread.restless(costMs));
       await thread.runFor(20_000);
-      const firstRunsMs = costsMs.reduce((sum, each) => sum + each);
-      expect((thread.busyMs - firstRunsMs) / thread.timeMs).to.be.within(0.23, 0.27);
+      const laterRunsMs = jobs.reduce((sum, { length }, i) => sum + (length - 1) * costsMs[i]!, 0);
+      expect(laterRunsMs / thread.timeMs).to.be.within(0.23, 0.27);
     });
   }
 
+  for (const { what, count = 50, costMs = 2, isRemote, load = 0, share } of [
+    { what: 'quick jobs that are late on an idle thread', share: 0.78 },
+    { what: 'quick jobs that are late while others take half of the rest', load: 0.5, share: 0.6 },
+    { what: 'quick jobs that are late while others leave only gaps', load: 0.8, share: 0.25 },
+    { what: 'a quick job that is not late', count: 1, share: 0.25 },
+    { what: 'slow jobs on an idle thread', count: 5, costMs: 20, share: 0.25 },
+    { what: 'quick jobs that other nodes work on', isRemote: true, share: 0.25 },
+  ]) {
+    it(`gives ${share} of the time to ${what}`, async () => {
+      const thread = new Thread();
+      // The idle time before the jobs must not be saved up.
+      thread.timeMs = 60_000;
+      thread.load = load;
+      for (let i = 0; i < count; i += 1) thread.restless(costMs, isRemote);
+      await thread.runFor(3_000);
+      expect(thread.scheduler.usedMs / 3_000).to.be.closeTo(share, 0.04);
+    });
+  }
+
+  it('lets a job go on after the others that are due, and does not wait for one that waits', async () => {
+    const { scheduler } = new Thread();
+    const steps: string[] = [];
+    for (const name of ['a', 'b']) {
+      const job: Job = new Job(async () => {
+        steps.push(`${name} begins`);
+        await scheduler.letOthersRun(job);
+        steps.push(`${name} ends`);
+        return false;
+      });
+      scheduler.request(job);
+    }
+    scheduler.request(new Job(() => new Promise(() => steps.push('c waits'))));
+    await until(() => steps.length === 5, { what: 'all steps' });
+    expect(steps).to.deep.equal(['a begins', 'b begins', 'c waits', 'a ends', 'b ends']);
+  });
+
   it('runs a quick job while slow ones rest, and gives both kinds the same time', async () => {
     const thread = new Thread();
+    thread.load = 1;
     const slow = [thread.restless(400), thread.restless(400), thread.restless(400)];
     const quick = thread.restless(2);
     await thread.runFor(20_000);

@@ -1,3 +1,5 @@
+import { Socket } from 'node:net';
+import { mock } from 'node:test';
 import { expect } from 'chai';
 import { tableFormat } from '../../../../src/formats/formats.ts';
 import { parseQuery } from '../../../../src/formats/query/query.ts';
@@ -59,6 +61,7 @@ describe('POST /rpc/live', () => {
   }
 
   afterEach(async () => {
+    mock.restoreAll();
     for (const end of ends.splice(0)) await end();
     expect(node.complaints.filter((line) => line.includes('failed'))).to.deep.equal([]);
   });
@@ -101,6 +104,28 @@ describe('POST /rpc/live', () => {
     await until(() => events.lines.includes(':') && lines.lines.includes(''), { what: 'heartbeats' });
     expect(events.response.headers['content-type']).to.equal('text/event-stream');
     expect(events.lines[events.lines.findIndex((line) => line.startsWith('data: {')) + 1]).to.equal('');
+  });
+
+  it('sends the results of one change to a socket in one write', async () => {
+    await start();
+    const queries = { a: { count: true }, b: { limit: 1 }, c: { limit: 2 } };
+    const streams = [await open(queries), await open(queries)];
+    await until(() => streams.every(({ events }) => events.length === 3), { what: 'the first results' });
+    const writes = mock.method(Socket.prototype as Required<Socket>, '_writev');
+    await produce('a', { n: 1 });
+    await until(() => streams.every(({ events }) => events.length === 6), { what: 'the next results' });
+    expect(writes.mock.calls.map(({ arguments: [chunks] }) => chunks.length)).to.deep.equal([3, 3]);
+  });
+
+  it('sends all results of one change if they do not fit into one write', async () => {
+    await start();
+    const names = [...'abcdefgh'];
+    const stream = await open(Object.fromEntries(names.map((name) => [name, {}])));
+    await until(() => stream.events.length === names.length, { what: 'the first results' });
+    const writes = mock.method(Socket.prototype as Required<Socket>, '_writev');
+    await produce('a', { text: 'x'.repeat(15_000) });
+    for (const name of names) await stream.until(name, has('a'));
+    expect(writes.mock.calls.map(({ arguments: [chunks] }) => chunks.length)).to.deep.equal([5, 3]);
   });
 
   it('shares equal queries, runs only those that a change may concern, and forgets them', async () => {

@@ -64,6 +64,24 @@ describe('live results over a WebSocket', () => {
     await until(async () => (await watchers()) === '0');
   });
 
+  it('frames a shared result for each kind of client, on both sides of 126 bytes', async () => {
+    await start();
+    const queries = Object.fromEntries(Array.from({ length: 32 }, (_, i) => ['n'.repeat(20 + i), { count: true }]));
+    const sockets = [await open(`\n${JSON.stringify({ queries })}`), await open(`\n${JSON.stringify({ queries })}`)];
+    const stream = await LiveStream.open(node.port, queries);
+    const events = await LiveStream.open(node.port, queries, { headers: { Accept: 'text/event-stream' } });
+    await until(() => sockets.every(({ messages }) => messages.length > 32) && stream.events.length === 32);
+    await put('a', {});
+    const changed = (lines: string[]) => lines.filter((line) => line.includes('"count":1,')).sort();
+    const received = [stream.lines, events.lines, ...sockets.map(({ messages }) => messages)];
+    await until(() => received.every((lines) => changed(lines).length === 32));
+    const expected = changed(stream.lines).map((line) => `${line}\n`);
+    expect(expected.map(({ length }) => length)).to.include.members([125, 126, 127]);
+    for (const { messages } of sockets) expect(changed(messages)).to.deep.equal(expected);
+    expect(changed(events.lines)).to.deep.equal(expected.map((line) => `data: ${line.trimEnd()}`));
+    for (const each of [stream, events]) each.close();
+  });
+
   it('logs in by the first line, and by the handshake only for pages of its own origin', async () => {
     access = new AccessFile({ reader: ['read'], writer: ['write'] });
     await start({ accessFile: access.path });
