@@ -8,6 +8,7 @@ import type { IdHeaders } from './id-headers.ts';
 import type { Document } from './json/bytes.ts';
 import type { KeyValues } from './key-values.ts';
 import type { Path } from './query/path.ts';
+import type { Sought, WordBytes } from './query/sought.ts';
 import type { FieldType } from './query/types/field-type.ts';
 import type { Spellings } from './spelling.ts';
 import type { UsedSchemas } from './used-schemas.ts';
@@ -57,6 +58,8 @@ export interface Format {
   readonly documents?: Documents | undefined;
   /** Returns the parts of a stored value that `$search` reads. Without it, a search reads the row's key and its whole value. */
   searchedParts?(bytes: Buffer, start: number, end: number, contentType: string | undefined): ShownPart[];
+  /** Whether the stored bytes prove that a row lacks the text. A format with `searchedParts` needs this too. */
+  surelyLacks?(sought: Sought, stored: WordBytes, start: number, end: number, type: string | undefined): boolean;
   /** Whether a schema may make the field a time. Without this method, that is so in each format with `documents`. */
   mayHaveTimes?(path: Path): boolean;
   /** The table's setting `types`. It is absent if that is empty. */

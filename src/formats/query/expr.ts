@@ -87,9 +87,9 @@ export function needsShownRow(expr: Expr): boolean {
   );
 }
 
-/** Returns the texts that every match has. */
-export function soughtByAll(expr: Expr): Sought[] {
-  return expr.op === 'search' ? [expr.sought] : expr.op === 'and' ? expr.args.flatMap(soughtByAll) : [];
+/** Returns the searches and tests that every match passes. */
+export function neededBy(expr: Expr): (Test | RowSearch)[] {
+  return expr.op === 'search' || expr.op === 'test' ? [expr] : expr.op === 'and' ? expr.args.flatMap(neededBy) : [];
 }
 
 export function not(expr: Expr): Expr {

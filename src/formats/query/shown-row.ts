@@ -72,18 +72,6 @@ export class ShownRow {
     return bytes;
   }
 
-  /** Whether the stored bytes prove that a search fails. This takes less time than `has`, and decodes nothing. */
-  surelyLacks(sought: Sought): boolean {
-    const { chunk, keyStart, keyEnd, valueStart, valueEnd } = this.#at;
-    return (
-      this.#format.view === undefined &&
-      hasVerbatimKeys(this.#format) &&
-      showsStored(this.#format.value, valueStart < valueEnd ? chunk.bytes[valueStart]! : -1, this.#contentType) &&
-      !sought.mayBeIn(chunk.bytes, keyStart, keyEnd) &&
-      !sought.mayBeIn(chunk.bytes, valueStart, valueEnd)
-    );
-  }
-
   has(sought: Sought): boolean {
     const parts = this.#allParts();
     for (let i = 0; i < parts.length; i += 1) {
@@ -144,7 +132,8 @@ export class ShownRow {
   }
 }
 
-function hasVerbatimKeys({ names, key }: RowFormat): boolean {
+/** Whether all that reads show of a key is in its bytes. */
+export function hasVerbatimKeys({ names, key }: RowFormat): boolean {
   return key === plain.key || names.key === 'string' || names.key === 'json';
 }
 

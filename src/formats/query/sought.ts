@@ -9,15 +9,38 @@ const escapes: ReadonlyMap<number, number> = new Map(
 /** Caches the folded text of each character below U+10000. */
 let foldedByCode: (string | undefined)[] | undefined;
 
-/** The folded text of a `$search`. */
+// These two are constants, because V8 would check in each round of a loop that a declared function is still the same.
+
+/** Whether the word has a byte beyond ASCII or a backslash. The subtraction sets the top bit of a backslash. */
+const isUnusual = (word: number): boolean => ((word | ((word ^ 0x5c5c5c5c) - 0x01010101)) & 0x80808080) !== 0;
+/** Hashes the first bytes of a word to 14 bits, whatever their letter case. `shift` drops the bits of the other bytes. */
+const gramSlot = (word: number, shift: number): number => Math.imul((word | 0x20202020) << shift, 0x1e3779b1) >>> 18;
+
+/** Gives the same bytes one by one and four at a time. */
+export interface WordBytes {
+  readonly bytes: Buffer;
+  readonly view: DataView;
+}
+
+/** The folded text of a `$search` or a `$contains`. */
 export class Sought {
   readonly text: string;
+  /** It is set for `$contains`, which reads only fields of the value, and also those of JSON inside a text. */
+  readonly isInField: boolean;
   /** For each `slotOf` a character, the places in the end of the text that it fits, as bits. */
   readonly #places = new Int32Array(256);
   readonly #lastPlace: number;
+  /** A gram is a part of the text with up to four characters. Any match has a whole gram at a multiple of `#stride`. */
+  readonly #gramLength: number;
+  readonly #stride: number;
+  /** Has 1 at the `gramSlot` of each gram. The first scan of stored rows makes it. */
+  #grams: Uint8Array | undefined;
 
-  constructor(text: string) {
+  constructor(text: string, isInField = false) {
     this.text = text;
+    this.isInField = isInField;
+    this.#gramLength = Math.min(4, (text.length >> 1) + 1);
+    this.#stride = Math.min(4, text.length - this.#gramLength + 1);
     const end = text.slice(-bitsMax);
     this.#lastPlace = 1 << (end.length - 1);
     for (let place = 0; place < end.length; place += 1) {
@@ -41,6 +64,34 @@ export class Sought {
     return false;
   }
 
+  /** Works like `mayBeIn`, but passes over ASCII without escapes in words of four bytes. */
+  mayBeInWords({ bytes, view }: WordBytes, start: number, end: number): boolean {
+    const { length } = this.text;
+    if (length === 0) return true;
+    this.#grams ??= this.#allGrams();
+    const grams = this.#grams;
+    const stride = this.#stride;
+    const shift = 32 - 8 * this.#gramLength;
+    const last = (end - 4) | 0;
+    let at = start | 0;
+    for (; at <= last; at = (at + stride) | 0) {
+      const word = view.getInt32(at, true);
+      if (isUnusual(word)) break;
+      if (grams[gramSlot(word, shift)] === 0) continue;
+      if (this.mayBeIn(bytes, Math.max(start, at - length), Math.min(end, at + length))) return true;
+    }
+    const isDone = start <= last && at > last && at + this.#gramLength > end && !isUnusual(view.getInt32(last, true));
+    return !isDone && this.mayBeIn(bytes, Math.max(start, at - length), end);
+  }
+
+  #allGrams(): Uint8Array {
+    const grams = new Uint8Array(2 ** 14);
+    const bytes = Buffer.from(`${this.text}   `, 'latin1');
+    for (let at = 0; at + this.#gramLength <= this.text.length; at += 1)
+      grams[gramSlot(bytes.readInt32LE(at), 32 - 8 * this.#gramLength)] = 1;
+    return grams;
+  }
+
   /** A backslash begins an escape in JSON, but is a character in plain text. So the bytes are read in both ways at once. */
   #mayBeInRest(bytes: Buffer, start: number, end: number, matched: number): boolean {
     let asText = matched;
@@ -52,6 +103,8 @@ export class Sought {
         const isLong = bytes[at + 1] === 0x75;
         escapeEnd = at + (isLong ? 6 : 2);
         const meant = isLong ? Number(`0x${bytes.toString('latin1', at + 2, escapeEnd)}`) : escapes.get(bytes[at + 1]!);
+        // JSON inside a text has escapes of its own.
+        if (meant === backslash && this.isInField) return true;
         asJson = this.#after(asJson, meant ?? Number.NaN);
       } else if (at >= escapeEnd) asJson = this.#after(asJson, code);
       if (((asText | asJson) & this.#lastPlace) !== 0) return true;

@@ -32,9 +32,13 @@ import {
 } from '../json/bytes.ts';
 import type { Path } from '../query/path.ts';
 import { showsStored } from '../query/shown-row.ts';
+import type { Sought, WordBytes } from '../query/sought.ts';
 import { withTypes } from '../query/types/types.ts';
 import { comparableTimeJson } from '../times/time.ts';
 import {
+  headBytes,
+  headersBytesAt,
+  keyBytesAt,
   noRowKey,
   offsetAt,
   partitionAt,
@@ -154,6 +158,23 @@ class RecordFormat implements Format {
     }
     if (!isTombstone) parts.push(shownPart(this.#values, bytes, valueStart, end, contentType, false));
     return parts;
+  }
+
+  surelyLacks(sought: Sought, stored: WordBytes, start: number, end: number, type: string | undefined): boolean {
+    const { bytes } = stored;
+    const keyStart = start + headBytes;
+    const keyBytes = keyBytesAt(stored.view, start);
+    const headersStart = keyStart + Math.max(0, keyBytes);
+    const valueStart = headersStart + headersBytesAt(stored.view, start);
+    const hasKey = keyBytes >= 0;
+    if (!isVerbatim(this.#values, bytes, valueStart, end, type)) return false;
+    // A hint has to tell of a value that is cut off.
+    if (sought.isInField && (bytes[valueStart] !== openBrace || bytes[end - 1] !== closeBrace)) return false;
+    if (sought.mayBeInWords(stored, valueStart, end)) return false;
+    if (sought.isInField) return true;
+    if (hasKey && !isVerbatim(this.#keys, bytes, keyStart, headersStart, undefined)) return false;
+    if (hasKey && sought.mayBeInWords(stored, keyStart, headersStart)) return false;
+    return headersStart === valueStart || !sought.mayBeInWords(stored, headersStart, valueStart);
   }
 
   #text(latin1: string, contentType: string | undefined, view: View): string | undefined {
@@ -338,8 +359,11 @@ function shownPart(
     if (!isBytes && isUtf8(stored)) return documentOf(JSON.stringify(stored.toString()));
     return isKey ? documentOf(`"${stored.toString('base64')}"`) : undefined;
   };
-  const isVerbatim = !isBytes && showsStored(format.value, start < end ? bytes[start]! : -1, contentType);
-  return { bytes, start, end, isVerbatim, read };
+  return { bytes, start, end, isVerbatim: isVerbatim(format, bytes, start, end, contentType), read };
+}
+
+function isVerbatim(format: TableFormat, bytes: Buffer, start: number, end: number, type: string | undefined): boolean {
+  return format.names.value !== 'bytes' && showsStored(format.value, start < end ? bytes[start]! : -1, type);
 }
 
 function jsonOf({ bytes, start, end }: Document): string {

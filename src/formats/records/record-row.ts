@@ -65,6 +65,15 @@ export function partsAt(bytes: Buffer, start: number): RecordParts {
   };
 }
 
+/** Returns -1 for a record without a key. A scan that needs only the sizes saves the time of `partsAt`. */
+export function keyBytesAt(view: DataView, start: number): number {
+  return view.getInt32(start + keyLengthAt, true);
+}
+
+export function headersBytesAt(view: DataView, start: number): number {
+  return view.getInt32(start + headersLengthAt, true);
+}
+
 /** Whether the record's own key begins with one of the prefixes, none of which is empty. */
 export function hasRecordKey(bytes: Buffer, start: number, prefixes: readonly Buffer[]): boolean {
   const keyLength = bytes.readInt32LE(start + keyLengthAt);

@@ -21,6 +21,8 @@ const separator = '\xff';
 /** Searches the texts of a dictionary many at a time. It is made at the first search, and covers the chunks that are full. */
 export class FoldedTexts {
   bytes = 0;
+  /** Whether a query has asked to search the column. */
+  isWanted = false;
   readonly #dictionary: Dictionary;
   readonly #parts: Part[] = [];
 
@@ -47,6 +49,14 @@ export class FoldedTexts {
       if (isMatch && unfound[entry] === verdicts.fails) byCode[firstCode + entry] = verdicts.passes;
       at = texts.indexOf(needle, isMatch ? ends[entry] : at + 1);
     }
+  }
+
+  /** Prepares one more chunk for the next search. Returns false if none is left, or no query has asked for a search. */
+  foldSome(): boolean {
+    const chunk = this.#parts.length;
+    if (!this.isWanted || chunk >= this.#dictionary.chunks.length - 1) return false;
+    this.#parts[chunk] = this.#fold(chunk);
+    return true;
   }
 
   #fold(chunk: number): Part {

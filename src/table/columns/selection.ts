@@ -78,6 +78,7 @@ export class ColumnTest implements Selector {
   constructor(test: Test, column: Column) {
     this.column = column;
     this.#test = test;
+    column.texts.isWanted ||= test.sought !== undefined;
     this.#points = test.numbers.length > 1 ? new Map(test.numbers.map((number) => [number, -1])) : undefined;
     this.#fullChunks = test.sought === undefined ? 0 : Math.max(0, column.dictionary.chunks.length - 1);
   }

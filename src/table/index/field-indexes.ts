@@ -348,7 +348,8 @@ export function shownRowIn(format: RowFormat, reader: DocumentReader, entry: Ent
   return new ShownRow(format, entry, typeFor(reader, entry));
 }
 
-function typeFor({ decodes }: DocumentReader, entry: EntryCursor): string | undefined {
+/** Returns the content type of the entry, if the reader needs it. */
+export function typeFor({ decodes }: DocumentReader, entry: EntryCursor): string | undefined {
   if (!decodes || !entry.hasContentType) return undefined;
   return entry.chunk.bytes.toString('latin1', entry.contentTypeStart, entry.contentTypeEnd);
 }

@@ -2,7 +2,7 @@ import { hasInflatedMuch } from '../../formats/encodings/gzip.ts';
 import { plain } from '../../formats/format.ts';
 import type { Document } from '../../formats/json/bytes.ts';
 import { awaitSchema, DocumentReader, type NoDocument } from '../../formats/query/documents.ts';
-import { holdsInSteps, soughtByAll } from '../../formats/query/expr.ts';
+import { holdsInSteps, neededBy } from '../../formats/query/expr.ts';
 import { type Filter, searchBytesPerTurn } from '../../formats/query/filter.ts';
 import { type RowFormat, ShownRow } from '../../formats/query/shown-row.ts';
 import { Sieve } from '../../formats/query/sieve.ts';
@@ -25,12 +25,13 @@ import { throughIndexes } from './paths/indexes.ts';
 import { throughAllRows } from './paths/rows.ts';
 import { cheapest, pays, walkOf } from './planner.ts';
 import type { QueryResult } from './result.ts';
-import { type AccessPath, type Offer, type QueryParts, rowOf, type Search } from './search.ts';
+import { type AccessPath, costs, type Offer, type QueryParts, rowOf, type Search } from './search.ts';
 import type { Best } from './sinks/best.ts';
 import { CountSink } from './sinks/count.ts';
 import { GroupSink, type GroupsEnd } from './sinks/groups.ts';
 import { PageSink } from './sinks/page.ts';
 import type { Sink } from './sinks/sink.ts';
+import { TextSieve } from './text-sieve.ts';
 
 /** A query keeps the event loop for this long at a time. */
 const sliceMs = 2;
@@ -99,7 +100,11 @@ class Run<Result> implements Search {
   readonly #rowFormat: RowFormat;
   /** With `inner` paths, it is only the client's filter. That reads cut rows, and the view's filter reads whole ones. */
   readonly #filter: Filter;
+  /** The texts of the searches that every match passes. */
   readonly #sought: readonly Sought[];
+  readonly #textSieve: TextSieve | undefined;
+  /** The run does without the columns of this scan, because its sieve takes less time than making them. */
+  #postponed: ColumnScan | undefined;
   /** How often a row may be searched. */
   readonly #passes: number;
   #offer: Offer | undefined;
@@ -141,7 +146,8 @@ class Run<Result> implements Search {
     const view = named && { shown: named.definition.shown, cutsDocument };
     this.#rowFormat = { names, key, value: parts.format, view };
     this.#filter = cutsDocument ? query.filter.second! : query.filter;
-    this.#sought = soughtByAll(query.filter.expr);
+    this.#sought = neededBy(query.filter.expr).flatMap((each) => (each.op === 'search' ? each.sought : []));
+    this.#textSieve = TextSieve.of(query.filter, this.#rowFormat, this.#reader);
     this.#passes = query.filter.passes + (query.grouping === undefined ? 0 : groupPasses);
     this.#moment =
       sink.remove === undefined
@@ -184,7 +190,7 @@ class Run<Result> implements Search {
       result = this.#result();
     } finally {
       stopListening?.();
-      if (this.#scan?.isBuilding) this.parts.columns!.build(this.#scan.used.map(({ path }) => path.name));
+      if (this.#unbuilt !== undefined) this.parts.columns!.build(this.#unbuilt.used.map(({ path }) => path.name));
     }
     return await result;
   }
@@ -213,6 +219,8 @@ class Run<Result> implements Search {
     // A search reads its matches from rows, so columns only serve the other conditions.
     if (filter.hasSearch && tested.length === 0) return undefined;
     this.#scan = this.parts.columns?.scan(filter.expr, tested, filter.hasSearch ? [] : this.#sink.paths);
+    if (!this.hasColumns && this.#textSieve?.beatsNewColumns(this.parts.rows))
+      [this.#postponed, this.#scan] = [this.#scan, undefined];
     // A count of all rows has no column that could be built later.
     if (this.#scan?.used.length && grouping === undefined) this.#scan.storedRowsLeft = storedRowsMax;
     return this.#scan;
@@ -247,10 +255,13 @@ class Run<Result> implements Search {
     const cure = indexAdvice(wantedIndexes(this.query), this.parts.indexes.all).advice;
     const name = this.#offer?.index;
     const how = name === undefined ? 'without an index' : `with the index on ${name}`;
-    const hope = this.#scan?.isBuilding
-      ? ' Its columns are being built, and that goes on: try again in some seconds.'
-      : '';
+    const hope = this.#unbuilt ? ' Its columns are being built, and that goes on: try again in some seconds.' : '';
     return new BitacoraError('query_too_slow', `The query did not end within ${timeoutMs} ms ${how}.${hope} ${cure}`);
+  }
+
+  /** The scan whose columns have to be built when the run has ended. */
+  get #unbuilt(): ColumnScan | undefined {
+    return this.#scan?.isBuilding ? this.#scan : this.examined > costs.fewRows ? this.#postponed : undefined;
   }
 
   #begin(offer: Offer): void {
@@ -322,17 +333,16 @@ class Run<Result> implements Search {
     if (block !== undefined && (block.count === 0 || sink.addCells(scan!, block, entry) === 0)) return;
     const isIndexed = first !== undefined && !indexes.mayBeOutdated(id);
     if (isIndexed && sink.addIndexed?.(id, entry, first, indexes)) return;
+    if (this.#textSieve?.rulesOut(entry)) return;
     const row = this.query.filter.needsShownRow ? shownRowIn(this.#rowFormat, this.#reader, entry) : undefined;
     if (this.#sought.length === 0 || !this.#isRuledOut(row!, entry))
       this.#judge(id, documentIn(this.#reader, entry), entry, row);
   }
 
-  /** Whether a search fails on the row, which then need not be decoded for the other conditions and the sink. */
+  /** Whether a search fails on a record, which then need not be decoded for the other conditions and the sink. */
   #isRuledOut(row: ShownRow, entry: EntryCursor): boolean {
-    if (entry.bytes * this.#passes > searchBytesPerTurn) return false;
     // A table of records has no value that is not JSON. Other tables have to count those.
-    if (this.parts.format.searchedParts === undefined)
-      return this.#sought.some((sought) => row.surelyLacks(sought)) && documentIn(this.#reader, entry) !== 'not JSON';
+    if (this.parts.format.searchedParts === undefined || entry.bytes * this.#passes > searchBytesPerTurn) return false;
     const isSmall = row.bytes * this.#passes <= searchBytesPerTurn;
     return isSmall && this.#sought.some((sought) => !row.has(sought)) && !row.hasUnread;
   }

@@ -1,0 +1,81 @@
+import type { DocumentReader } from '../../formats/query/documents.ts';
+import { neededBy } from '../../formats/query/expr.ts';
+import { type Filter, searchBytesPerTurn } from '../../formats/query/filter.ts';
+import { hasVerbatimKeys, type RowFormat, showsStored } from '../../formats/query/shown-row.ts';
+import { Sought } from '../../formats/query/sought.ts';
+import { isValueField } from '../../formats/records/undecoded.ts';
+import type { EntryCursor } from '../../store/entry-layout.ts';
+import type { Rows } from '../../store/rows.ts';
+import { documentIn, typeFor } from '../index/field-indexes.ts';
+import { costs } from './search.ts';
+
+const sampledRows = 32;
+/** A sample reads no row that is larger. */
+const sampledBytesMax = 8 * 1024;
+/** The multiples of this fraction spread evenly, whatever period the rows have. */
+const goldenRatio = 0.618_033_988_75;
+
+/** Rules out rows whose stored bytes lack the text of a `$search` or a `$contains` that every match passes. It decodes nothing. */
+export class TextSieve {
+  readonly #sought: readonly Sought[];
+  readonly #format: RowFormat;
+  readonly #reader: DocumentReader;
+  readonly #hasVerbatimKeys: boolean;
+  /** The run searches a larger row in steps. */
+  readonly #rowBytesMax: number;
+
+  /** Returns undefined if the filter needs no text, or reads the rows through a named view. */
+  static of({ expr, passes }: Filter, format: RowFormat, reader: DocumentReader): TextSieve | undefined {
+    const sought = neededBy(expr).flatMap((each) => {
+      if (each.op === 'search') return each.sought;
+      const isStored = isValueField(each.path) && each.path.typeIn(format.value.types) === undefined;
+      return isStored && each.sought !== undefined ? new Sought(each.sought, true) : [];
+    });
+    if (sought.length === 0 || format.view !== undefined) return undefined;
+    return new TextSieve(sought, format, reader, searchBytesPerTurn / passes);
+  }
+
+  private constructor(sought: Sought[], format: RowFormat, reader: DocumentReader, rowBytesMax: number) {
+    // A longer text is rarer, and takes less time.
+    this.#sought = sought.sort((a, b) => b.text.length - a.text.length);
+    this.#format = format;
+    this.#reader = reader;
+    this.#hasVerbatimKeys = hasVerbatimKeys(format);
+    this.#rowBytesMax = rowBytesMax;
+  }
+
+  rulesOut(entry: EntryCursor): boolean {
+    if (entry.bytes > this.#rowBytesMax) return false;
+    const type = typeFor(this.#reader, entry);
+    for (let i = 0; i < this.#sought.length; i += 1) if (this.#lacks(this.#sought[i]!, entry, type)) return true;
+    return false;
+  }
+
+  /** Whether the table is large, and the sieve rules out most of a sample. A pass over the rows then takes less time than making columns. */
+  beatsNewColumns(rows: Rows): boolean {
+    if (rows.idEnd <= costs.fewRows) return false;
+    let score = 0;
+    for (let i = 1; i <= sampledRows; i += 1) {
+      const entry = rows.currentOf(Math.floor(((i * goldenRatio) % 1) * rows.idEnd));
+      if (entry !== undefined) score += entry.bytes <= sampledBytesMax && this.rulesOut(entry) ? 1 : -3;
+    }
+    return score > 0;
+  }
+
+  #lacks(sought: Sought, entry: EntryCursor, type: string | undefined): boolean {
+    const { value } = this.#format;
+    const { chunk, keyStart, valueStart, valueEnd } = entry;
+    if (value.surelyLacks !== undefined) return value.surelyLacks(sought, chunk, valueStart, valueEnd, type);
+    const firstByte = valueStart < valueEnd ? chunk.bytes[valueStart]! : -1;
+    const isStored = sought.isInField
+      ? value.documents?.isAsStored(firstByte, type) !== false
+      : this.#hasVerbatimKeys && showsStored(value, firstByte, type);
+    return (
+      isStored &&
+      !sought.mayBeInWords(chunk, valueStart, valueEnd) &&
+      (sought.isInField || !sought.mayBeInWords(chunk, keyStart, valueStart)) &&
+      // The result has to count the values that are not JSON.
+      documentIn(this.#reader, entry) !== 'not JSON'
+    );
+  }
+}
