@@ -77,12 +77,23 @@ export function unscaledAt(bytes: Buffer, start: number, end: number): number {
   return number;
 }
 
-/** Returns false if no double stands for the decimal, or if its zeros at the end have to be written. */
+/** Returns false if no double stands for the decimal. */
 export function putDecimal(field: Field, unscaled: number, scale: number): boolean {
-  const number = field === written ? Number.NaN : unscaled / (powersOfTen[scale] ?? Number.NaN);
+  const number = unscaled / (powersOfTen[scale] ?? Number.NaN);
   if (Number.isNaN(number)) return false;
-  field.setNumber(number);
+  if (field === written) addDecimal(unscaled, scale);
+  else field.setNumber(number);
   return true;
+}
+
+/** Writes all digits after the point, also zeros at the end. */
+function addDecimal(unscaled: number, scale: number): void {
+  const digits = String(Math.abs(unscaled));
+  if (unscaled < 0) scratch.addByte(0x2d);
+  for (let place = Math.max(digits.length, scale + 1); place > 0; place -= 1) {
+    if (place === scale) scratch.addByte(0x2e);
+    scratch.addByte(place > digits.length ? 0x30 : digits.charCodeAt(digits.length - place));
+  }
 }
 
 /** Ends the array or object in `scratch`, each of whose items is followed by a comma. */

@@ -24,8 +24,8 @@ export class RowFields {
   readonly #decoding: FieldReader | undefined;
   readonly #reached: Reached;
 
-  constructor(format: Format, paths: readonly Path[]) {
-    const root = fieldTree(paths.map(({ parts }) => parts));
+  /** With a `root` that has no children, it reads whole rows for `decoded`. */
+  constructor(format: Format, paths: readonly Path[], root = fieldTree(paths.map(({ parts }) => parts))) {
     this.paths = paths;
     this.#documents = format.documents;
     this.#types = format.types;
@@ -51,6 +51,16 @@ export class RowFields {
     if (isTaken) fieldReading.taken += 1;
     else fieldReading.declined += 1;
     return isTaken;
+  }
+
+  /** Returns the JSON of a whole row that is not stored as JSON, or undefined if only `DocumentReader` can make it. See `read`. */
+  decoded(bytes: Buffer, start: number, end: number, contentType: string | undefined): Document | undefined {
+    const { json } = this.#root;
+    const isStored = this.#format.documents?.isAsStored(start < end ? bytes[start]! : -1, contentType) ?? true;
+    if (isStored || !this.read(bytes, start, end, contentType)) return undefined;
+    json.isTyped = true;
+    json.types = this.#format.types;
+    return this.#root.holds === holds.json && json.bytes === scratch.bytes ? json : undefined;
   }
 
   /** Returns the value of the path at this index if the reader has it as a double, and otherwise NaN. `reach` works for every value. */

@@ -245,8 +245,9 @@ class RecordFormat implements Format {
 
 /** Returns a reader for the fields that `RecordFormat.#row` makes. The value and the key are read only if a path leads into them. */
 function recordReader(root: Field, keys: TableFormat, values: TableFormat): FieldReader | undefined {
+  if (root.children === undefined) return undefined;
   const own = root.child('$record');
-  const members = root.children!.filter((child) => child !== own);
+  const members = root.children.filter((child) => child !== own);
   const hasOthers = own !== undefined && !own.children?.every(({ name }) => readMembers.includes(name));
   if (hasOthers || members.some(({ name }) => ownName.test(name))) return undefined;
   const [time, partition, offset, key, headers, headerValues] = readMembers.map((name) => own?.child(name));

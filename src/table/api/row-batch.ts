@@ -1,5 +1,7 @@
 import { isUtf8 } from 'node:buffer';
 import type { DeclaredFields } from '../../formats/declared.ts';
+import { Field } from '../../formats/fields/field.ts';
+import { RowFields } from '../../formats/fields/row-fields.ts';
 import type { Bytes, Format, TableFormat } from '../../formats/format.ts';
 import { type Document, documentOf, openBrace } from '../../formats/json/bytes.ts';
 import { DocumentReader, isJson } from '../../formats/query/documents.ts';
@@ -51,6 +53,7 @@ const keyOpening = '"key":"';
 export class BatchWriter {
   readonly #format: TableFormat;
   readonly #reader: DocumentReader;
+  readonly #fields: RowFields;
   readonly #view: BoundView | undefined;
   readonly #lists: Omit<RowBatch, 'bytes'> = {
     ...{ ids: [], forms: [], schemas: [], partitions: [], offsets: [] },
@@ -63,6 +66,7 @@ export class BatchWriter {
     this.#view = view;
     this.#format = format;
     this.#reader = new DocumentReader(format.value);
+    this.#fields = new RowFields(format.value, [], new Field(''));
   }
 
   get byteLength(): number {
@@ -70,6 +74,7 @@ export class BatchWriter {
   }
 
   get batch(): RowBatch {
+    this.#fields.release();
     return { ...this.#lists, bytes: this.#bytes.subarray(0, this.#end) };
   }
 
@@ -80,7 +85,8 @@ export class BatchWriter {
     const { bytes } = row.chunk;
     if (keys.lacksSchema?.(keyText)) return [keys, { latin1: keyText, contentType: undefined }];
     const copy = (): Bytes => ({ latin1: bytes.toString('latin1', start, end), contentType });
-    const read = this.#reader.read(bytes, start, end, contentType);
+    const read =
+      this.#fields.decoded(bytes, start, end, contentType) ?? this.#reader.read(bytes, start, end, contentType);
     if (read === 'lacking') return [values, copy()];
     let document: Document | undefined = read === 'not JSON' ? undefined : read;
     const view = this.#view;

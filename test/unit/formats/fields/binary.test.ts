@@ -1,5 +1,6 @@
 import { expect } from 'chai';
 import { avroCodec } from '../../../../src/formats/avro/codec.ts';
+import { Field } from '../../../../src/formats/fields/field.ts';
 import { RowFields } from '../../../../src/formats/fields/row-fields.ts';
 import type { Format } from '../../../../src/formats/format.ts';
 import { type FormatName, SchemaFiles, tableFormat } from '../../../../src/formats/formats.ts';
@@ -41,9 +42,16 @@ function comparing(format: Format, names: readonly string[]): (row: Buffer, cont
   const paths = names.map((name) => Path.of(name));
   const fields = new RowFields(format, paths);
   const plain = new DocumentReader(format);
+  const whole = names.length === 0 ? new RowFields(format, [], new Field('')) : undefined;
   return (row, contentType) => {
     // A reader must not take the bytes after the row for a part of it.
     const bytes = Buffer.concat([hex('ff'), row, hex('0000 0000 0000 0000')]);
+    const decoded = whole?.decoded(bytes, 1, 1 + row.length, contentType);
+    if (decoded !== undefined) {
+      // SQL's copy needs the same spelling too, because the digits of a decimal decide its type.
+      const wanted = format.documents!.comparable(row.toString('latin1'), contentType);
+      expect(decoded.bytes.toString('utf8', decoded.start, decoded.end), row.toString('hex')).to.equal(wanted);
+    }
     if (!fields.read(bytes, 1, 1 + row.length, contentType)) return false;
     const found = paths.map((_, i) => meaningOf(fields.reach(i)));
     const document = plain.read(bytes, 1, 1 + row.length, contentType);
