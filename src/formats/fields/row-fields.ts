@@ -56,10 +56,10 @@ export class RowFields {
   /** Returns the JSON of a whole row that is not stored as JSON, or undefined if only `DocumentReader` can make it. See `read`. */
   decoded(bytes: Buffer, start: number, end: number, contentType: string | undefined): Document | undefined {
     const { json } = this.#root;
-    const isStored = this.#format.documents?.isAsStored(start < end ? bytes[start]! : -1, contentType) ?? true;
+    const isStored = this.#documents?.isAsStored(start < end ? bytes[start]! : -1, contentType) ?? true;
     if (isStored || !this.read(bytes, start, end, contentType)) return undefined;
     json.isTyped = true;
-    json.types = this.#format.types;
+    json.types = this.#types;
     return this.#root.holds === holds.json && json.bytes === scratch.bytes ? json : undefined;
   }
 
