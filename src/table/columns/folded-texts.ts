@@ -16,7 +16,7 @@ interface Part {
 }
 
 /** UTF-8 does not have this byte. */
-const separator = '\xff';
+const separator = 0xff;
 
 /** Searches the texts of a dictionary many at a time. It is made at the first search, and covers the chunks that are full. */
 export class FoldedTexts {
@@ -44,7 +44,7 @@ export class FoldedTexts {
       const end = at + needle.length;
       const isMatch =
         bytes[end]! < 0x80 ||
-        bytes[end] === 0xff ||
+        bytes[end] === separator ||
         isBoundary(sought + bytes.toString('utf8', end, end + 4), sought.length);
       if (isMatch && unfound[entry] === verdicts.fails) byCode[firstCode + entry] = verdicts.passes;
       at = texts.indexOf(needle, isMatch ? ends[entry] : at + 1);
@@ -64,19 +64,40 @@ export class FoldedTexts {
     const { firstCode } = dictionary.chunks[chunk]!;
     const count = dictionary.chunks[chunk + 1]!.firstCode - firstCode;
     const [ends, unfound] = [new Uint32Array(count), new Uint8Array(count)];
-    let texts = '';
+    // A text of ASCII keeps its length, and each entry has a head that leaves room for its separator.
+    const roomBytes = dictionary.chunks[chunk]!.bytes.length;
+    let texts = Buffer.allocUnsafe(2 * roomBytes);
+    let end = 0;
     for (let entry = 0; entry < count; entry += 1) {
       const { document, at } = dictionary.read(firstCode + entry);
       if (kindAt(document, at) === kinds.string && timeMarkAt(document, at) === 0) {
-        texts += utf8Of(foldedAt(document, at));
+        const after = copySmall(document.bytes, at + 1, texts, end);
+        if (after >= 0) end = after;
+        else {
+          const text = foldedAt(document, at);
+          const bytesMax = end + 3 * text.length + roomBytes;
+          if (bytesMax > texts.length) texts = Buffer.concat([texts], 2 * bytesMax);
+          end += texts.write(text, end);
+        }
         unfound[entry] = verdicts.fails;
       }
-      texts += separator;
-      ends[entry] = texts.length;
+      texts[end++] = separator;
+      ends[entry] = end;
     }
-    this.bytes += texts.length + ends.byteLength + unfound.byteLength;
-    return { bytes: Buffer.from(texts, 'latin1'), ends, unfound };
+    this.bytes += end + ends.byteLength + unfound.byteLength;
+    return { bytes: Buffer.from(texts.subarray(0, end)), ends, unfound };
   }
+}
+
+/** Copies a string up to its closing quote in small letters, and returns the end of the copy. Returns -1 at an escape or a byte beyond ASCII. */
+function copySmall(from: Buffer, start: number, to: Buffer, first: number): number {
+  let end = first;
+  for (let at = start; from[at] !== 0x22; at += 1) {
+    const byte = from[at]!;
+    if (!(byte < 0x80) || byte === 0x5c) return -1;
+    to[end++] = byte >= 0x41 && byte <= 0x5a ? byte | 0x20 : byte;
+  }
+  return end;
 }
 
 /** One character for each byte. */
