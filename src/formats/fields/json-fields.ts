@@ -27,8 +27,9 @@ const noLabels = new Int32Array(0);
 const unclear = -2;
 
 const noBytes = Buffer.alloc(0);
+const noView = new DataView(new ArrayBuffer(0));
 let viewed: Buffer = noBytes;
-let view: DataView = new DataView(new ArrayBuffer(0));
+let view: DataView = noView;
 /** Whether a string has had an escape since this was last reset. */
 let hasEscape = false;
 
@@ -46,8 +47,10 @@ export function readyViewOf(bytes: Buffer): DataView | undefined {
   return bytes === viewed ? view : bytes === scratch.bytes ? scratch.view : undefined;
 }
 
+/** Lets go of the bytes that were viewed last. */
 export function releaseView(): void {
-  viewOf(noBytes);
+  viewed = noBytes;
+  view = noView;
 }
 
 /** Returns a reader for values that are stored as JSON. */

@@ -6,13 +6,13 @@ import { isUndecoded, isValueField } from '../../formats/records/undecoded.ts';
 import { getOrAdd } from '../../runtime/maps.ts';
 import type { EntryCursor } from '../../store/entry-layout.ts';
 import { documentIn } from '../index/field-indexes.ts';
-import { type Cells, type Column, pageBits, pageRows } from './column.ts';
+import { type Column, pageBits, pageRows } from './column.ts';
 
 /** A larger row gets no cells. */
 export const rowBytesMax = 256 * 1024;
 /** A field reader reads this many bytes while a plain decoder reads one. */
 const readerSpeed = 8;
-/** Rows of one page lack different columns if queries have come to different ones. */
+/** Each set of columns that a row lacks has a plan, and this many are kept. */
 const plansMax = 8;
 
 /** How to decode the rows that lack these columns. */
@@ -24,7 +24,7 @@ interface Plan {
 
 /** Makes the cells of rows, with a field reader where that takes the row. See docs/adr/0049-field-readers.md. */
 export class CellDecoder {
-  /** The work since `end`, in bytes of a plain decoder. */
+  /** The work since `begin`, in bytes of a plain decoder. */
   work = 0;
   /** How many of the rows that it has decoded were stored as JSON. */
   rowsAsStored = 0;
@@ -33,7 +33,7 @@ export class CellDecoder {
   /** The plans by their bits. */
   readonly #plans = new Map<number, Plan>();
   #plan: Plan | undefined;
-  /** The bits of the columns that have the current page. It is undefined after `end`. */
+  /** The bits of the columns that have the current page. It is undefined until the block decodes a row. */
   #pageBits: number | undefined;
   #contentType = '';
 
@@ -42,9 +42,15 @@ export class CellDecoder {
     this.#reader = new DocumentReader(format);
   }
 
+  /** Begins a block. */
+  begin(): void {
+    this.work = 0;
+    this.#pageBits = undefined;
+  }
+
   /**
    * Puts the row into those of `all` that have its page and are not among the bits `known`. Returns the bits of all columns that have its
-   * cell then, or why it has no cells. Until `end`, all rows must be of one page.
+   * cell then, or why it has no cells. All rows of a block must be of one page.
    */
   decode(entry: EntryCursor, id: number, all: readonly Column[], known: number): number | NoDocument | 'large' {
     const page = id >>> pageBits;
@@ -59,7 +65,7 @@ export class CellDecoder {
     let bits = known;
     for (let i = 0; i < columns.length; i += 1) {
       const column = columns[i]!;
-      const cells: Cells = column.pages[page]!;
+      const cells = column.pages[page]!;
       if (
         column.putNumber(cells, offset, fields.numberOf(i), fields.isTyped) ||
         column.put(cells, offset, fields.reach(i))
@@ -72,8 +78,6 @@ export class CellDecoder {
   /** Ends a block, and lets go of its bytes. */
   end(): void {
     if (this.#pageBits === undefined) return;
-    this.work = 0;
-    this.#pageBits = undefined;
     this.#reader.release();
     for (const { fields } of this.#plans.values()) fields.release();
   }

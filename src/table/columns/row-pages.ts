@@ -93,6 +93,7 @@ export class RowPages {
     const { states, known } = page;
     const { offsets, others } = block;
     others.length = 0;
+    decoder.begin();
     let [count, offset, end] = [0, from - base, to - base];
     const isWhole = end - offset === pageRows && flags === undefined;
     const isKnown = flags === undefined && page.knownToAll !== undefined && (page.knownToAll & needed) === needed;

@@ -237,10 +237,18 @@ describe('columns', () => {
   it('search texts of ASCII beside those that folding makes much longer', async () => {
     const rowOf = (i: number) => ({ a: [`@AZ[ ${i}`, `"az ${i}`, `${'\ufdf2'.repeat(300)}AZ[ ${i}`][i % 3] });
     const bench = await new QueryBench().fill(600, rowOf);
-    for (const [text, count] of [['az[ 1', 72], ['@az[', 200], ['`az{', 0], ['"AZ', 200]] as const) {
+    for (const [text, count] of [
+      ['az[ 1', 72],
+      ['@az[', 200],
+      ['`az{', 0],
+      ['"AZ', 200],
+    ] as const) {
       const where = JSON.stringify({ a: { $contains: text } });
       const query = parseQuery({ where, count: true });
-      expect([(await bench.run(query, {})).count, (await bench.askRows(query)).count], text).to.deep.equal([count, count]);
+      expect([(await bench.run(query, {})).count, (await bench.askRows(query)).count], text).to.deep.equal([
+        count,
+        count,
+      ]);
     }
     expect(bench.columns.all[0]!.texts.bytes).to.be.above(256 * 1024);
   });
