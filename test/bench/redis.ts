@@ -23,13 +23,15 @@ export const valueBytes = 100;
 const rounds = 5;
 const fillKeysAtOnce = 1_000;
 
+const pipelinedSet = { command: 'SET', requests: 160_000, pipeline: 16, connections: 50, keys, valueBytes } as const;
 const loads = {
   'pipelined GET': { command: 'GET', requests: 300_000, pipeline: 16, connections: 50, keys, valueBytes },
   'single GET': { command: 'GET', requests: 40_000, pipeline: 1, connections: 50, keys, valueBytes },
-  'pipelined SET': { command: 'SET', requests: 160_000, pipeline: 16, connections: 50, keys, valueBytes },
+  'pipelined SET': pipelinedSet,
   SET: { command: 'SET', requests: 25_000, pipeline: 1, connections: 50, keys, valueBytes },
   // These come last: from the first counter on, all writes go through the owner.
   INCR: { command: 'INCR', requests: 25_000, pipeline: 1, connections: 50, keys, valueBytes },
+  'pipelined SET with owners': pipelinedSet,
   // One hash of ten fields.
   HSET: { command: 'HSET', requests: 15_000, pipeline: 1, connections: 50, keys: 10, valueBytes: 20 },
   HGET: { command: 'HGET', requests: 40_000, pipeline: 1, connections: 50, keys: 10, valueBytes: 20 },
@@ -93,8 +95,13 @@ export async function startRedisNode(program?: readonly string[]): Promise<Serve
   return { port, pid: node.pid, stop };
 }
 
-export async function redisRound(programs: RedisPrograms, name: LoadName, server: Server): Promise<Round> {
-  const { command, ...load } = loads[name];
+export async function redisRound(
+  programs: RedisPrograms,
+  name: LoadName,
+  server: Server,
+  requests: number = loads[name].requests,
+): Promise<Round> {
+  const { command, ...load } = { ...loads[name], requests };
   const before = useOf(server.pid).processorUs;
   const { perSecond, processorUs } = await redisBenchmark(programs, server.port, command, load);
   const usedUs = useOf(server.pid).processorUs - before;
@@ -116,7 +123,8 @@ export async function fillRedisPort(port: number, keys: number, valueBytes: numb
 const aims: Readonly<Partial<Record<LoadName, Aim>>> = {
   'pipelined GET': { atLeast: 0.9 },
   'single GET': { atLeast: 0.7 },
-  'pipelined SET': { atLeast: 0.5 },
+  'pipelined SET': { atLeast: 0.6 },
+  'pipelined SET with owners': { atLeast: 0.6 },
   SET: { atLeast: 0.33 },
   INCR: { atLeast: 0.3 },
   HSET: { atLeast: 0.25 },

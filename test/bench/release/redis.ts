@@ -2,15 +2,19 @@ import { join } from 'node:path';
 import { createClient } from 'redis';
 import type { Measure } from '../bench.ts';
 import { profileFlags } from '../contender.ts';
-import { findRedis, Redis, redisKeyAt } from '../peers/redis.ts';
+import { findRedis, Redis, redisCounter, redisKeyAt } from '../peers/redis.ts';
 import { fillRedisPort, keys, type Round, redisRound, type Server, startRedisNode, valueBytes } from '../redis.ts';
 import { alternate } from '../rounds.ts';
 import { startBare } from './bare.ts';
-import { against, bare, forBuilds, type Part, type PartContext, shortRounds } from './part.ts';
+import { against, bare, buildNames, forBuilds, type Part, type PartContext, shortRounds } from './part.ts';
 
 const value = 'v'.repeat(valueBytes);
 const checkedKeys = 1_000;
 const profiledRounds = 3;
+/** SET has six contenders, so its rounds are fewer and shorter than those of GET. */
+const setRounds = 7;
+const setRequests = 64_000;
+const withOwners = ' with owners';
 
 export const getPart: Part = (context) => compare(context, 'pipelined GET');
 export const setPart: Part = (context) => compare(context, 'pipelined SET');
@@ -26,34 +30,44 @@ async function* compare(context: PartContext, load: 'pipelined GET' | 'pipelined
     if (isRead) await fillRedisPort(server.port, keys, valueBytes);
     return server;
   };
-  const servers = {
-    ...(await forBuilds((name) => startRedisNode(builds[name].program).then(prepared))),
+  const startNodes = () => forBuilds((name) => startRedisNode(builds[name].program).then(prepared));
+  const servers: Record<string, Server> = {
+    ...(await startNodes()),
     Redis: await Redis.start(programs, { isSynced: true }).then(prepared),
   };
+  if (!isRead)
+    for (const [name, node] of Object.entries(await startNodes())) servers[name + withOwners] = await giveOwners(node);
   const bareTask = isRead
     ? { linesPerRequest: 5, answer: `$${valueBytes}\r\n${value}\r\n` }
     : { linesPerRequest: 7, answer: '+OK\r\n', logPath: join(folder, 'bare.log') };
-  const contenders = Object.fromEntries(
-    Object.entries({ ...servers, [bare]: await startBare(bareTask, stops) }).map(([name, server]) => [
-      name,
-      () => redisRound(programs, load, server),
-    ]),
-  );
-  await alternate(1, contenders);
-  const results = Object.entries(await alternate(shortRounds, contenders));
+  const everyServer = Object.entries({ ...servers, [bare]: await startBare(bareTask, stops) });
+  const contenders = (requests?: number) =>
+    Object.fromEntries(everyServer.map(([name, server]) => [name, () => redisRound(programs, load, server, requests)]));
+  await alternate(1, contenders());
+  const byName = await (isRead ? alternate(shortRounds, contenders()) : alternate(setRounds, contenders(setRequests)));
   for (const [name, server] of Object.entries(servers)) await checkValues(name, server);
   const title = isRead ? load : `durable ${load}`;
   const column = (all: readonly Round[], figure: keyof Round): number[] => all.map((round) => round[figure]);
-  const rates = Object.fromEntries(results.map(([name, all]) => [name, column(all, 'perSecond')]));
+  const ratesOf = (names: readonly string[], ending = '') =>
+    Object.fromEntries(names.map((name) => [name, column(byName[name + ending] ?? byName[name]!, 'perSecond')]));
   yield [
-    ...against(title, rates, 'Redis', isRead ? 1 : 0.5),
-    ...results.map(([name, all]): Measure => {
+    ...against(title, ratesOf([...buildNames, 'Redis', bare]), 'Redis', isRead ? 1 : 0.6),
+    ...(isRead ? [] : against(title + withOwners, ratesOf([...buildNames, 'Redis'], withOwners), 'Redis', 0.6)),
+    ...Object.entries(byName).map(([name, all]): Measure => {
       return { what: `${title}: ${name}, processor time a request`, unit: 'µs', rounds: column(all, 'serverUs') };
     }),
   ];
   if (!profileFolder) return;
   const node = await startRedisNode([...profileFlags(profileFolder), ...builds['this build'].program]).then(prepared);
+  if (!isRead) await giveOwners(node);
   for (let round = 0; round < profiledRounds; round += 1) await redisRound(programs, load, node);
+}
+
+/** One counter gives a table owners for good. */
+async function giveOwners(node: Server): Promise<Server> {
+  const client = await createClient({ url: `redis://127.0.0.1:${node.port}` }).connect();
+  await client.incr(redisCounter).finally(() => client.destroy());
+  return node;
 }
 
 async function checkValues(name: string, { port }: Server): Promise<void> {
