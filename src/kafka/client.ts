@@ -33,7 +33,7 @@ import { OwnBatches } from './read/own-batches.ts';
 import { ReaderStats, TopicReader, type TopicReaderOptions } from './read/reader.ts';
 import { registerReaderMetrics } from './read/reader-metrics.ts';
 import { type ListedTopic, listTopics } from './topic-list.ts';
-import { type AppendOutcome, appendEach } from './write/appends.ts';
+import { Append, type OnAppended } from './write/appends.ts';
 import { GroupCommit } from './write/group-commit.ts';
 import { Lease, successorWaitMs } from './write/lease.ts';
 import type { QueueBudget } from './write/pending-writes.ts';
@@ -244,9 +244,9 @@ class KafkaTopic implements Log {
     return traced('PRODUCER', `send ${this.#topic}`, attributes, () => writer.append(record, deadlineMs));
   }
 
-  appendEach(records: readonly AppendRecord[]): Promise<readonly AppendOutcome[]> {
-    const { clock, writeTimeoutMs } = this.#options;
-    return appendEach(records, clock.monotonicMs() + writeTimeoutMs, this);
+  beginAppend(record: AppendRecord, deadlineMs: number, onSettled: OnAppended): void {
+    if (isTracing()) this.append(record, deadlineMs).then(onSettled, onSettled);
+    else this.submit(record.partition, new Append(record, deadlineMs, onSettled));
   }
 
   submit(partition: number, write: QueuedWrite): void {

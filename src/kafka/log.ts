@@ -2,12 +2,12 @@ import { BitacoraError } from '../runtime/errors.ts';
 import type { Service } from '../runtime/lifecycle.ts';
 import type { Throttled } from './connection/throttles.ts';
 import type { HeaderList } from './protocol/batch-encoder.ts';
-import type { Appended, AppendOutcome, AppendRecord } from './write/appends.ts';
+import type { Appended, AppendRecord, OnAppended } from './write/appends.ts';
 import type { BatchSender, QueuedWrite } from './write/batch.ts';
 import type { ProducerEpoch } from './write/coordinator.ts';
 
 export { type HeaderList, recordBytesMax } from './protocol/batch-encoder.ts';
-export type { Appended, AppendOutcome, AppendRecord } from './write/appends.ts';
+export type { Appended, AppendRecord, OnAppended } from './write/appends.ts';
 export type {
   AppendedBatch,
   Batch,
@@ -77,8 +77,8 @@ export interface Log extends Service {
    */
   append(record: AppendRecord, deadlineMs?: number): Promise<Appended>;
 
-  /** Like `append` for each record, with one promise and one deadline. Each succeeds or fails by itself. */
-  appendEach(records: readonly AppendRecord[]): Promise<readonly AppendOutcome[]>;
+  /** Like `append`, but calls back. A promise for each record would take a large part of a batch's time. */
+  beginAppend(record: AppendRecord, deadlineMs: number, onSettled: OnAppended): void;
 
   /** Puts a write into the queue that `append` uses. It settles with the same errors, or with those of its composer. */
   submit(partition: number, write: QueuedWrite): void;

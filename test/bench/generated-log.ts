@@ -125,7 +125,7 @@ export class GeneratedLog implements Log {
     return this.#end;
   }
 
-  appendEach(): never {
+  beginAppend(): never {
     return this.submit();
   }
 

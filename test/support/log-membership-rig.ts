@@ -24,7 +24,7 @@ function mutable(inner: Log): Mutable {
     transactionHolders: (partitions) => inner.transactionHolders(partitions),
     firstOffsetsSince: (timesMs) => inner.firstOffsetsSince(timesMs),
     append: (record) => (muted ? new Promise(() => {}) : inner.append(record)),
-    appendEach: (records) => inner.appendEach(records),
+    beginAppend: (...append) => inner.beginAppend(...append),
     highWatermark: (partition) => inner.highWatermark(partition),
     submit: (partition, write) => inner.submit(partition, write),
     checkTakeOver: () => inner.checkTakeOver(),

@@ -6,6 +6,7 @@ import type {
   KeyedRecord,
   Log,
   LogReader,
+  OnAppended,
   PartitionEnds,
   QueuedWrite,
   ReadFrom,
@@ -142,8 +143,8 @@ export class MemoryLog implements Log {
     });
   }
 
-  appendEach(records: readonly AppendRecord[]) {
-    return Promise.all(records.map((record) => this.append(record).catch((error: BitacoraError) => error)));
+  beginAppend(record: AppendRecord, deadlineMs: number, onSettled: OnAppended): void {
+    (this as Log).append(record, deadlineMs).then(onSettled, onSettled);
   }
 
   readonly queues = new MemoryQueues();

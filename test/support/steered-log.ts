@@ -5,6 +5,7 @@ import type {
   HeaderList,
   Log,
   LogReader,
+  OnAppended,
   PartitionEnds,
   QueuedWrite,
   ReadFrom,
@@ -107,8 +108,8 @@ export class SteeredLog implements Log {
     return this.#inner.append(record);
   }
 
-  appendEach(records: readonly AppendRecord[]) {
-    return Promise.all(records.map((record) => this.append(record).catch((error: BitacoraError) => error)));
+  beginAppend(record: AppendRecord, deadlineMs: number, onSettled: OnAppended): void {
+    (this as Log).append(record, deadlineMs).then(onSettled, onSettled);
   }
 
   readonly queues = new MemoryQueues();

@@ -12,27 +12,8 @@ export interface Appended {
   readonly timestampMs: number;
 }
 
-export type AppendOutcome = Appended | BitacoraError;
-
-/** Puts each record into the queue of its partition, and resolves when all have their outcome. */
-export function appendEach(
-  records: readonly AppendRecord[],
-  deadlineMs: number,
-  queues: { submit(partition: number, write: QueuedWrite): void },
-): Promise<AppendOutcome[]> {
-  return new Promise((resolve) => {
-    const outcomes = new Array<AppendOutcome>(records.length);
-    let left = records.length;
-    const settled = (outcome: AppendOutcome, place: number): void => {
-      outcomes[place] = outcome;
-      left -= 1;
-      if (left === 0) resolve(outcomes);
-    };
-    if (left === 0) resolve(outcomes);
-    for (let i = 0; i < records.length; i += 1)
-      queues.submit(records[i]!.partition, new Append(records[i]!, deadlineMs, settled, settled, i));
-  });
-}
+/** Gets the outcome of an append, possibly before the call that began it returns. It must not throw. */
+export type OnAppended = (outcome: Appended | BitacoraError) => void;
 
 const composer: Composer<Append> = { begin: (room) => new AppendBatch(room) };
 
@@ -44,29 +25,17 @@ export class Append implements QueuedWrite {
   readonly deadlineMs: number;
   state: QueuedWrite['state'] = 'queued';
   appended: Appended | undefined;
-  readonly #resolve: (appended: Appended, place: number) => void;
-  readonly #reject: (error: BitacoraError, place: number) => void;
-  readonly #place: number;
+  readonly #onSettled: OnAppended;
 
-  /** Several may share their callbacks, and differ by `place`. */
-  constructor(
-    record: AppendRecord,
-    deadlineMs: number,
-    resolve: (appended: Appended, place: number) => void,
-    reject: (error: BitacoraError, place: number) => void,
-    place = 0,
-  ) {
+  constructor(record: AppendRecord, deadlineMs: number, onSettled: OnAppended) {
     this.record = record;
     this.bytes = recordBytesMax(record);
     this.deadlineMs = deadlineMs;
-    this.#resolve = resolve;
-    this.#reject = reject;
-    this.#place = place;
+    this.#onSettled = onSettled;
   }
 
   settle(error?: BitacoraError): void {
-    if (error === undefined) this.#resolve(this.appended!, this.#place);
-    else this.#reject(error, this.#place);
+    this.#onSettled(error ?? this.appended!);
   }
 }
 

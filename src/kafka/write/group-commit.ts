@@ -1,7 +1,7 @@
 import { Backoff, type Clock, pause } from '../../runtime/clock.ts';
 import { BitacoraError, outcomeUnknown } from '../../runtime/errors.ts';
 import { Throttled } from '../connection/throttles.ts';
-import { Append, type Appended, type AppendRecord } from './appends.ts';
+import { Append, type Appended, type AppendRecord, type OnAppended } from './appends.ts';
 import type { AppendedBatch, Batch, BatchSender, Composer, QueuedWrite, SendOutcome } from './batch.ts';
 import { PendingWrites, type QueueBudget } from './pending-writes.ts';
 
@@ -87,7 +87,8 @@ export class GroupCommit {
   append(record: AppendRecord, deadlineMs?: number): Promise<Appended> {
     const { clock, writeTimeoutMs } = this.#options;
     return new Promise((resolve, reject) => {
-      this.submit(new Append(record, deadlineMs ?? clock.monotonicMs() + writeTimeoutMs, resolve, reject));
+      const settled: OnAppended = (outcome) => (outcome instanceof BitacoraError ? reject(outcome) : resolve(outcome));
+      this.submit(new Append(record, deadlineMs ?? clock.monotonicMs() + writeTimeoutMs, settled));
     });
   }
 

@@ -86,7 +86,7 @@ export class Connection implements Session {
   #isBusy = false;
   readonly #changes = new SideBySide(() => this.#endChanges());
   /** The last commands, if they only set keys. They begin together, before any other and before `#pump` returns. */
-  #sets: { readonly writes: PlainWrite[]; readonly changes: Change[] } | undefined;
+  #sets: { readonly writes: PlainWrite[]; readonly changes: Change[]; readonly writesMax: number } | undefined;
   /** A request that has to wait until the changes have ended. */
   #next: readonly Buffer[] | undefined;
   /** No more commands are taken: the connection closes after the last reply. */
@@ -321,13 +321,17 @@ export class Connection implements Session {
   /** Returns false if the command has to run by itself. */
   #addSet({ command, index, plainWriteOf }: Served, key: number, args: readonly Buffer[]): boolean {
     if (plainWriteOf === undefined || this.pending.queue !== undefined || isTracing()) return false;
-    if (this.#sets === undefined && !this.#options.tables.named(undefined, 'nothing').writes.setsQuickly) return false;
+    if (this.#sets !== undefined && this.#sets.writes.length >= this.#sets.writesMax) return false;
     if (this.#sets === undefined && this.#options.access?.limitsRequests(this.#credentials)) return false;
     const isWhole = this.#reader.excess === undefined && fits(command, args);
     const write = isWhole ? plainWriteOf(args, this.#options.shared.clock) : undefined;
     if (write === undefined) return false;
     this.#options.counts[index]! += 1;
-    this.#sets ??= { writes: [], changes: [] };
+    this.#sets ??= {
+      writes: [],
+      changes: [],
+      writesMax: this.#options.tables.named(undefined, 'nothing').writes.atOnceMax,
+    };
     this.#sets.writes.push(write);
     this.#sets.changes.push(this.#changes.add(key, args));
     return true;

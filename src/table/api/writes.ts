@@ -1,13 +1,14 @@
 import { patchText } from '../../formats/edit.ts';
 import { valueReading } from '../../formats/format.ts';
-import { BitacoraError, orError } from '../../runtime/errors.ts';
-import type { FoundRows, RowChange, RowRequest } from '../keys/keys.ts';
+import { BitacoraError, knownError, orError } from '../../runtime/errors.ts';
+import { paced } from '../../runtime/turns.ts';
+import type { DirectPut, FoundRows, RowChange, RowRequest } from '../keys/keys.ts';
 import type { Key, Row } from '../keys/row.ts';
 import { ambiguous, type WritePlan } from '../keys/write-plan.ts';
 import { checkTakesWrites } from '../kind.ts';
 import type { Condition, Operation, OwnedWrite, WrittenRecord } from '../protocol/operation.ts';
 import type { Rights } from '../rights.ts';
-import { beginInSlices, errorAsAnswer } from '../slices.ts';
+import { errorAsAnswer } from '../slices.ts';
 import { type Executed, type Wait, type WriteOutcome, type Written, writtenOf } from '../write/after-append.ts';
 import { expireOperation } from '../write/operations.ts';
 import { patchOperation } from '../write/patch.ts';
@@ -37,6 +38,8 @@ export type OnWritten = (record: Pick<WrittenRecord, 'key' | 'partition' | 'offs
 type Request<T> = Omit<RowRequest<T>, 'view' | 'author' | 'check'> & Partial<Pick<RowRequest<T>, 'check'>>;
 
 const noKeys: readonly Buffer[] = [];
+/** Limits the writes that begin at once if each has to plan its row, or to ask other nodes about its key. */
+const costlyWritesMax = 32;
 
 /** Writes rows. The public methods reject, and the private ones may also throw. */
 export class WriteApi extends ApiGroup {
@@ -84,23 +87,30 @@ export class WriteApi extends ApiGroup {
   async each(given: readonly Write[], wait: Wait): Promise<(Written | Failed)[]> {
     const writes = await encodeAll(this.rights, given);
     const rows = await this.#rowsOf(writes);
-    const outcomes = await (this.#append(writes, wait, rows) ?? this.#inSlices(writes, wait, rows));
-    return outcomes.map((outcome, i) => {
+    const runs: Promise<readonly WriteOutcome[]>[] = [];
+    const pace = paced();
+    for (const run of this.#beginRuns(writes, wait, rows)) {
+      // The caller gets the rejection below. Until then it must not count as unhandled, which would end the process.
+      run.catch(() => {});
+      if (runs.push(run) > 1) await pace();
+    }
+    return (await joined(runs)).map((outcome, i) => {
       if (!(outcome instanceof BitacoraError)) return outcome;
       return { key: rows[i]!.isRefused ? undefined : rows[i]!.key, error: outcome };
     });
   }
 
-  /** false: each write needs a plan for its row, so `setEach` could keep other requests waiting. */
-  get setsQuickly(): boolean {
-    return this.table.keys.areBytes;
+  /** How many writes may begin at once, as those of `setEach` do, without keeping other requests waiting. */
+  get atOnceMax(): number {
+    const { keys, shard } = this.table;
+    return keys.areBytes && shard === undefined ? Number.POSITIVE_INFINITY : costlyWritesMax;
   }
 
   /** Like `one` for each, in one call. The keys must differ. All have begun when it returns, so later writes cannot overtake them. */
   async setEach(writes: readonly PlainWrite[], wait: Wait): Promise<readonly WriteOutcome[]> {
     const { kind } = this.table;
     if (kind.refusesRequests) checkTakesWrites(kind);
-    const outcomes = await (this.#append(writes, wait) ?? Promise.all(writes.map((each) => this.#outcome(each, wait))));
+    const outcomes = await joined([...this.#beginRuns(writes, wait)]);
     if (this.#onWritten) for (const each of outcomes) if (!(each instanceof BitacoraError)) this.#onWritten(each);
     return outcomes;
   }
@@ -172,25 +182,54 @@ export class WriteApi extends ApiGroup {
     return keys.write(request, found);
   }
 
-  /** Hands the writes to Kafka in one call. undefined: each needs a plan for its row, or an owner, or has to wait. */
-  #append(all: readonly EncodedWrite[], wait: Wait, rows?: readonly Row[]): Promise<WriteOutcome[]> | undefined {
+  /**
+   * Begins the writes in their order, and yields the outcomes of each run of them. A run is one call for all writes that need only their own
+   * record, or else one write that needs more, such as the deletion of a row with several spellings.
+   */
+  *#beginRuns(
+    all: readonly EncodedWrite[],
+    wait: Wait,
+    found?: readonly Row[],
+  ): Generator<Promise<readonly WriteOutcome[]>> {
     const { keys, writes } = this.table;
-    if (!keys.areBytes || !writes.canAppend(all)) return undefined;
-    const records = all.map((write, i) => orError(() => this.#plainRecord(write, rows?.[i]?.key)));
-    return writes.appendEach(records, wait);
-  }
-
-  #inSlices(writes: readonly EncodedWrite[], wait: Wait, rows: readonly Row[]): Promise<WriteOutcome[]> {
     const begun = new Set<string>();
-    return beginInSlices([...rows.entries()], ([i, row]) => {
+    for (let at = 0; at < all.length; ) {
+      const end = Math.min(all.length, at + this.atOnceMax);
+      const records: (OwnedWrite | BitacoraError)[] = [];
+      const rows: Row[] = [];
+      for (; at < end; at += 1) {
+        const write = all[at]!;
+        let key = found?.[at]?.key;
+        let beatsMs: number | undefined;
+        if (!keys.areBytes) {
+          const direct = this.#planDirectPut(write, found?.[at]);
+          if (direct === undefined || !isFirst(direct.row, begun)) break;
+          rows.push(direct.row);
+          ({ key, beatsMs } = direct.plan);
+        }
+        try {
+          records.push(this.#plainRecord(write, key, beatsMs));
+        } catch (error) {
+          records.push(knownError(error));
+        }
+      }
+      if (records.length > 0) {
+        yield keys.takeTurn(rows, () => writes.writeEach(records, wait));
+        continue;
+      }
+      const [write, row] = [all[at]!, found?.[at]];
+      at += 1;
       // An earlier write may have changed the row since it was found.
-      const mayBeOld = row.value !== undefined && begun.size === begun.add(row.value).size;
-      return this.#outcome(writes[i]!, wait, { rows: [row], mayBeOld });
-    }).results;
+      const known = row && { rows: [row], mayBeOld: !isFirst(row, begun) };
+      yield errorAsAnswer(() => this.#one(write, wait, known)).then((outcome) => [outcome]);
+    }
   }
 
-  #outcome(write: EncodedWrite, wait: Wait, found?: FoundRows): Promise<WriteOutcome> {
-    return errorAsAnswer(() => this.#one(write, wait, found));
+  #planDirectPut({ key, value, onlyIf, keepsHeaders }: EncodedWrite, found: Row | undefined): DirectPut | undefined {
+    if (value === null || onlyIf !== undefined || keepsHeaders) return undefined;
+    const direct = orError(() => this.table.keys.planDirectPut(key, this.rights.view('write'), found));
+    // The write meets the error again when it runs by itself.
+    return direct instanceof BitacoraError ? undefined : direct;
   }
 
   #rowsOf(writes: readonly EncodedWrite[]): Promise<readonly Row[]> {
@@ -236,12 +275,12 @@ export class WriteApi extends ApiGroup {
     return finder?.haveSpellings && writes.some(({ value }) => value === null) ? 'applied' : wait;
   }
 
-  /** For a table whose keys are their bytes. */
-  #plainRecord(write: EncodedWrite, found?: Buffer): OwnedWrite {
+  /** Returns the record of a write that needs no other. Throws if the client may not write it. */
+  #plainRecord(write: EncodedWrite, found?: Buffer, beatsMs?: number): OwnedWrite {
     if (write.isRefused) throw this.rights.refusal('write');
     const key = found ?? this.table.keys.bytesOf(write.key);
     this.rights.check('write', key);
-    return this.#recordOf(write, { key, onlyIf: write.onlyIf, beatsMs: undefined });
+    return this.#recordOf(write, { key, onlyIf: write.onlyIf, beatsMs });
   }
 
   /** Names each field, because a spread is slow. */
@@ -261,4 +300,13 @@ export class WriteApi extends ApiGroup {
 
 function changeOf({ key, value, onlyIf }: EncodedWrite): RowChange {
   return { key, effect: value === null ? 'delete' : 'put', onlyIf };
+}
+
+/** Notes that a write to the row begins. Returns false if an earlier one of the same batch has. */
+function isFirst({ value }: Row, begun: Set<string>): boolean {
+  return value === undefined || begun.size < begun.add(value).size;
+}
+
+function joined(runs: readonly Promise<readonly WriteOutcome[]>[]): Promise<readonly WriteOutcome[]> {
+  return runs.length === 1 ? runs[0]! : Promise.all(runs).then((all) => all.flat());
 }

@@ -44,6 +44,12 @@ export interface FoundRows {
   readonly mayBeOld: boolean;
 }
 
+/** A put that needs only its own record, and waits for no other write. */
+export interface DirectPut {
+  readonly row: Row;
+  readonly plan: WritePlan;
+}
+
 /** The rows to read, and what is left to wait for. */
 export interface RowsToRead {
   readonly rows: readonly Row[];
@@ -121,6 +127,19 @@ export class Keys {
     const rows = changes.map(({ key }) => rowOfBytes(this.bytesOf(key)));
     check(rows);
     return make(rows.map((row, i) => planWrite(row, changes[i]!)));
+  }
+
+  /**
+   * Plans a put without a condition. The caller has to begin it with `takeTurn` before anything else happens. Returns undefined if the put
+   * has to go through `write`.
+   */
+  planDirectPut(_key: Key, _view: View, _found?: Row): DirectPut | undefined {
+    return undefined;
+  }
+
+  /** Runs the direct puts to these different rows at once. Later writes to the rows stay behind them. */
+  takeTurn<T>(_rows: readonly Row[], run: () => Promise<T>): Promise<T> {
+    return run();
   }
 
   /** Like `write`, for changes that may be too many for one turn. */

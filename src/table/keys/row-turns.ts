@@ -30,6 +30,12 @@ export interface Work<T> {
 export class RowTurns {
   readonly #turns = new Map<string, Turn>();
 
+  /** Whether a write of one record to the row's bytes would begin at once. */
+  isOpen({ key, value }: Row): boolean {
+    const earlier = value === undefined ? undefined : this.#turns.get(value);
+    return earlier === undefined || (earlier.begun === undefined && earlier.key?.equals(key) === true);
+  }
+
   take<T>({ rows, needsRowsAlone, mayBeOld = false, find, run }: Work<T>): Promise<T> {
     const named = rows.filter(({ value }) => value !== undefined);
     if (named.length === 0) return run(rows, false);

@@ -7,11 +7,11 @@ import { fitOneSlice, inSlicesOfBytes } from '../slices.ts';
 import { View } from '../view.ts';
 import { notAllDeleted, type Written } from '../write/after-append.ts';
 import { KeyFinder, type KeyFinderOptions, type Purpose } from './key-finder.ts';
-import { type FoundRows, Keys, type RowChange, type RowRequest } from './keys.ts';
+import { type DirectPut, type FoundRows, Keys, type RowChange, type RowRequest } from './keys.ts';
 import { type Key, lengthOf, type Row } from './row.ts';
 import { expireRow, type RowParts } from './row-expiry.ts';
 import { RowTurns } from './row-turns.ts';
-import { leftoversOf, planWrite, tombstoneIfUnchanged, type WritePlan } from './write-plan.ts';
+import { type Intent, leftoversOf, planWrite, tombstoneIfUnchanged, type WritePlan } from './write-plan.ts';
 
 type Manner = Pick<RowRequest<unknown>, 'wait' | 'author'>;
 
@@ -26,6 +26,7 @@ interface Made<T> {
 
 const nothingBuried: ReadonlySet<string> = new Set();
 const attemptsMax = 8;
+const put: Intent = { effect: 'put' };
 
 /** Carries out the plans of all writes to a table whose rows may have several spellings. */
 export abstract class RowWrites extends Keys {
@@ -57,6 +58,18 @@ export abstract class RowWrites extends Keys {
     const ended = begun.then(end, end);
     this.#finding = ended;
     return begun.then(({ result }) => result);
+  }
+
+  override planDirectPut(key: Key, view: View, found?: Row): DirectPut | undefined {
+    const canFind = Buffer.isBuffer(key) && this.#finding === undefined;
+    const row = found ?? (canFind ? this.finder.rowAtOnce(key, view) : undefined);
+    if (row === undefined || row.isRefused || !this.#turns.isOpen(row)) return undefined;
+    const plan = planWrite(row, put);
+    return needsMore(plan, put) ? undefined : { row, plan };
+  }
+
+  override takeTurn<T>(rows: readonly Row[], run: () => Promise<T>): Promise<T> {
+    return this.#turns.take({ rows, needsRowsAlone: () => false, find: async () => rows, run });
   }
 
   /** One row for each change. */
@@ -104,14 +117,7 @@ export abstract class RowWrites extends Keys {
     const { clock, writeTimeoutMs } = this.#options;
     const deadlineMs = clock.monotonicMs() + writeTimeoutMs;
     const needsRowsAlone = (found: readonly Row[]): boolean =>
-      found.some((row, i) => {
-        if (row.spellings.length === 0) return false;
-        const change = changes[i]!;
-        const { before, after, onlyIf, refusal } = planWrite(row, change);
-        // An earlier write that is under way may change what the condition has to be.
-        const dependsOnRow = refusal !== undefined || onlyIf !== change.onlyIf;
-        return dependsOnRow || before.length > 0 || (after.length > 0 && change.effect === 'delete');
-      });
+      found.some((row, i) => row.spellings.length > 0 && needsMore(planWrite(row, changes[i]!), changes[i]!));
     const find = async (): Promise<readonly Row[]> => {
       if (clock.monotonicMs() < deadlineMs) return this.#find(changes, view);
       const detail = 'Earlier writes to the same row took too long. Nothing was written. Try again.';
@@ -231,6 +237,13 @@ export abstract class RowWrites extends Keys {
     const distinct = new Map(spellings.map((each) => [each.key.toString('latin1'), each]));
     return Promise.all([...distinct.values()].map((each) => bury(each).catch(unlessChanged)));
   }
+}
+
+/** Whether the write needs more than its own record, as the client has asked for it. */
+function needsMore({ before, after, onlyIf, refusal }: WritePlan, intent: Intent): boolean {
+  // An earlier write that is under way may change what the condition has to be.
+  const dependsOnRow = refusal !== undefined || onlyIf !== intent.onlyIf;
+  return dependsOnRow || before.length > 0 || (after.length > 0 && intent.effect === 'delete');
 }
 
 function hasMoved(before: Row, now: Row): boolean {

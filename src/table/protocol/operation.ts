@@ -10,6 +10,8 @@ export interface Operation<Args = never, Result = unknown> {
   readonly name: string;
   /** Decides the partition and the rights. `reads` are the keys whose values the result may show; `run` may look at both kinds. */
   keys(args: Args): OperationKeys;
+  /** Returns about the size of the arguments, faster than a walk through all their members would. */
+  bytesOf?(args: Args): number;
   /** Whether `run` looks at no key. It then need not wait until the owner has read the partition. */
   isBlind?(args: Args): boolean;
   /** Whether a write of `run` may have `keepsHeaders`. The owner then fetches the headers first. */

@@ -85,13 +85,20 @@ export class SideRecords {
   readonly idChecks = new Map<string, IdCheck>();
   #entryCount = 0;
   readonly #byTopicId = new Map<string, TableSide>();
+  /** Caches the last result of `of`. Each write asks several times, and the map compares the ids by their characters. */
+  #last: TableSide | undefined;
+  #lastTopicId: string | undefined;
 
   get isEmpty(): boolean {
     return this.#byTopicId.size === 0;
   }
 
   of(topicId: string | undefined): TableSide | undefined {
-    return this.#byTopicId.get(topicId ?? '-');
+    if (this.#last === undefined || this.#lastTopicId !== topicId) {
+      this.#lastTopicId = topicId;
+      this.#last = this.#byTopicId.get(topicId ?? '-');
+    }
+    return this.#last;
   }
 
   applied(key: string, value: Buffer, place: Pick<Fence, 'offset' | 'timestampMs'>): void {
@@ -141,6 +148,7 @@ export class SideRecords {
 
   #sideOf(topicId: string): TableSide {
     const side = getOrAdd(this.#byTopicId, topicId, () => new TableSide());
+    this.#last = undefined;
     if (this.#byTopicId.size > topicIdsMax) this.#byTopicId.delete(this.#byTopicId.keys().next().value!);
     return side;
   }

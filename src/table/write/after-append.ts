@@ -45,12 +45,6 @@ export function startAt({ replica }: WriteParts, partition: number, deadlineMs: 
   return { deadlineMs, topic: replica.topic, partition, position: replica.position(partition), author };
 }
 
-/** Completes a write of one record. */
-export function afterOne(parts: WriteParts, record: WrittenRecord, wait: Wait, start: Start): Soon<Written> {
-  const seen = afterAppend(parts, [record], wait, start);
-  return seen instanceof Promise ? seen.then((visibility) => writtenOf(record, visibility)) : writtenOf(record, seen);
-}
-
 /** Returns a promise only if something is left to do. Most records are applied when Kafka acknowledges them. */
 export function afterAppend(parts: WriteParts, records: Records, wait: Wait, start: Start): Soon<Visibility> {
   const { replica, holders } = parts;

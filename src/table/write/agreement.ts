@@ -48,12 +48,12 @@ export class Agreement {
   }
 
   get active(): Generation | undefined {
-    return this.#side?.active;
+    return this.#side()?.active;
   }
 
   /** A key whose spelling all nodes give to new keys. undefined: each spells them like the newest key that it has. */
   get spelling(): Buffer | undefined {
-    return this.#side?.spelling;
+    return this.#side()?.spelling;
   }
 
   /** Proposes the spelling of this key, unless there is an agreement, or none can be kept. */
@@ -69,7 +69,7 @@ export class Agreement {
   get terms(): object | undefined {
     const { homes, replica, side } = this.#options;
     const old = homes.records.homes;
-    const { active, pending } = this.#side ?? {};
+    const { active, pending } = this.#side() ?? {};
     const writesOldRecords = this.whyOldRecords !== undefined;
     const isAgreed = (writesOldRecords ? old : active) !== undefined && pending === undefined && !side.records.hasNewer;
     if (!isAgreed || !side.isKnown || (old ?? active)!.partitions > (replica.partitions ?? 0)) return undefined;
@@ -89,7 +89,7 @@ export class Agreement {
   /** The node that took the partition over last, as far as this one has heard. */
   ownerOf(partition: number): Fence | undefined {
     const fence = this.#options.homes.records.fence(partition);
-    const hint = this.#side?.owners.get(partition);
+    const hint = this.#side()?.owners.get(partition);
     return hint === undefined ? fence : laterOwner(fence, hint);
   }
 
@@ -125,7 +125,8 @@ export class Agreement {
     await this.#activate();
   }
 
-  get #side(): TableSide | undefined {
+  /** This is no getter, because V8 is slow to call a private one, and each write comes here. */
+  #side(): TableSide | undefined {
     const { side, replica } = this.#options;
     return side.records.of(replica.topic?.topicId);
   }
@@ -138,7 +139,8 @@ export class Agreement {
       throw new BitacoraError('topic_unusable', detail);
     }
     if (this.terms !== undefined) return;
-    if (this.#side?.pending !== undefined) return this.#awaitPending(this.#side.pending);
+    const pending = this.#side()?.pending;
+    if (pending !== undefined) return this.#awaitPending(pending);
     // The choice of the partitioner needs the keys.
     if (!replica.hasCaughtUp) throw notCaughtUp('It cannot own a partition yet.');
     const { active } = this;
@@ -193,19 +195,19 @@ export class Agreement {
     const { clock } = this.#options;
     const untilMs = clock.monotonicMs() + pendingMs + pending.partitions * pendingMsPerPartition;
     const backoff = new Backoff(5, 100);
-    while (this.#side?.pending === pending && clock.monotonicMs() < untilMs) await pause(clock, backoff.nextMs());
-    if (this.#side?.pending === pending) await this.#activate();
+    while (this.#side()?.pending === pending && clock.monotonicMs() < untilMs) await pause(clock, backoff.nextMs());
+    if (this.#side()?.pending === pending) await this.#activate();
   }
 
   /** Fences the owners of all partitions. An owner that takes over after that reads of the pending generation before it writes. */
   async #activate(): Promise<void> {
     const { log, clock, writeTimeoutMs } = this.#options;
-    const pending = this.#side?.pending;
+    const pending = this.#side()?.pending;
     if (pending === undefined) return;
     const mark = async (partition: number): Promise<number | undefined> => {
       const deadlineMs = clock.monotonicMs() + writeTimeoutMs;
       const backoff = new Backoff(20, 500);
-      for (; this.#side?.pending === pending; await pause(clock, backoff.nextMs())) {
+      for (; this.#side()?.pending === pending; await pause(clock, backoff.nextMs())) {
         try {
           return (await log.takeOver(partition, this.ownerOf(partition)?.producerId)).end;
         } catch (error) {

@@ -6,6 +6,12 @@ import type { ShownTicket } from '../protocol/tickets.ts';
 
 /** Room for the lengths, deltas and headers of a record. */
 const frameBytes = 64;
+const noRecords: readonly WrittenRecord[] = [];
+
+/** Gets the outcome of a call, possibly before the method that began it returns. It must not throw. */
+export type Resolve = (outcome: Outcome) => void;
+/** Gets the error of a call, as `Resolve` gets its outcome. */
+export type Reject = (error: unknown) => void;
 
 /** An operation with its arguments, on its way to the owner. */
 export class Call {
@@ -14,8 +20,6 @@ export class Call {
   readonly declared: OperationKeys;
   /** All declared keys; those that it writes come first. */
   readonly keys: readonly Buffer[];
-  /** The keys, with one character for each byte. */
-  readonly names: readonly string[];
   /** About the size of the arguments. */
   readonly bytes: number;
   /** By the monotonic clock. A ticket may shorten it. */
@@ -29,6 +33,7 @@ export class Call {
   onlyFollows = false;
   /** Later writes of its key need not wait for it, because they make its condition false. */
   mayBeOvertaken = false;
+  #names: readonly string[] | undefined;
 
   constructor(operation: Operation, args: unknown, deadlineMs: number, author?: string) {
     this.author = author;
@@ -37,11 +42,16 @@ export class Call {
     this.declared = operation.keys(this.args);
     const { reads, writes } = this.declared;
     this.keys = reads.length === 0 || reads === writes ? writes : [...writes, ...reads];
-    this.names = this.keys.map((key) => key.toString('latin1'));
-    this.bytes = bytesIn(args) + this.keys.length * frameBytes;
+    this.bytes = (operation.bytesOf?.(this.args) ?? bytesIn(args)) + this.keys.length * frameBytes;
     this.deadlineMs = deadlineMs;
     const beatsMs = (args as { readonly beatsMs?: number } | null | undefined)?.beatsMs;
     this.beatsMs = Number.isSafeInteger(beatsMs) ? beatsMs : undefined;
+  }
+
+  /** The keys, with one character for each byte. Most plain writes never need them. */
+  get names(): readonly string[] {
+    this.#names ??= this.keys.map((key) => key.toString('latin1'));
+    return this.#names;
   }
 
   /** Has the operation prepare for the values. undefined: there is nothing to wait for. */
@@ -80,16 +90,16 @@ export class Job implements QueuedWrite {
   count = 0;
   /** Whether it has read a write of the same batch. */
   hasReadPending = false;
-  records: readonly WrittenRecord[] = [];
-  readonly #resolve: (outcome: Outcome) => void;
-  readonly #reject: (error: BitacoraError) => void;
+  records = noRecords;
+  readonly #resolve: Resolve;
+  readonly #reject: Reject;
 
   constructor(
     composer: Composer,
     call: Call,
     { terms, elsewhere }: Pick<Job, 'terms' | 'elsewhere'>,
-    resolve: (outcome: Outcome) => void,
-    reject: (error: BitacoraError) => void,
+    resolve: Resolve,
+    reject: Reject,
   ) {
     this.composer = composer;
     this.call = call;

@@ -2,12 +2,12 @@ import { Backoff, type Clock, pause } from '../../runtime/clock.ts';
 import { hasCode, ownerChanged } from '../../runtime/errors.ts';
 import { getOrAdd } from '../../runtime/maps.ts';
 import type { Outcome } from '../protocol/operation.ts';
-import type { Call } from './call.ts';
+import type { Call, Reject, Resolve } from './call.ts';
 
-/** One try to run a call. Tries at the same node keep their order. */
+/** The way to the node that is to run a call. Tries at the same node keep their order. */
 export interface Try {
   readonly node: unknown;
-  run(): Promise<Outcome>;
+  run(call: Call, resolve: Resolve, reject: Reject): void;
 }
 
 export interface LaneOptions {
@@ -27,11 +27,12 @@ export interface LaneOptions {
 interface Turn {
   readonly call: Call;
   readonly number: number;
+  readonly resolve: Resolve;
+  readonly reject: Reject;
   error?: unknown;
   failingSinceMs?: number;
   /** A later call for one of its keys may have been written. */
   isOvertaken?: boolean;
-  resume?(outcome: Promise<Outcome>): void;
 }
 
 /** Calls whose time ends this soon fail together. */
@@ -57,40 +58,49 @@ export class Lane {
     this.#options = options;
   }
 
-  /** Throws or rejects. */
-  run(call: Call): Promise<Outcome> {
+  run(call: Call, resolve: Resolve, reject: Reject): void {
     this.#count += 1;
-    return this.#try({ call, number: this.#count });
+    this.#try({ call, number: this.#count, resolve, reject });
   }
 
-  #try(turn: Turn): Promise<Outcome> {
-    const planned = this.#held.length === 0 ? this.#options.plan(turn.call) : undefined;
-    if (planned === undefined || (this.#underWay > 0 && planned.node !== this.#node)) return this.#hold(turn);
-    const running = planned.run();
+  #try(turn: Turn): void {
+    let planned: Try | undefined;
+    try {
+      planned = this.#held.length === 0 ? this.#options.plan(turn.call) : undefined;
+    } catch (error) {
+      turn.reject(error);
+      return;
+    }
+    if (planned === undefined || (this.#underWay > 0 && planned.node !== this.#node)) {
+      this.#hold(turn);
+      return;
+    }
     this.#node = planned.node;
     this.#underWay += 1;
-    return running.then(
-      (outcome) => {
-        if (this.#held.length === 0) this.#backoff.reset();
-        this.#end(turn, true);
-        return outcome;
-      },
-      (error: unknown) => this.#afterError(turn, error),
-    );
+    const succeed = (outcome: Outcome): void => {
+      if (this.#held.length === 0) this.#backoff.reset();
+      this.#end(turn, true);
+      turn.resolve(outcome);
+    };
+    planned.run(turn.call, succeed, (error) => this.#afterError(turn, error));
   }
 
-  #afterError(turn: Turn, error: unknown): Promise<Outcome> {
-    const { mayRetry, fail, clock } = this.#options;
+  #afterError(turn: Turn, error: unknown): void {
+    const { mayRetry, clock } = this.#options;
     turn.failingSinceMs ??= clock.monotonicMs();
     if (!mayRetry(turn.call, error, turn.failingSinceMs)) {
       this.#end(turn, hasCode(error, 'write_outcome_unknown'));
-      return fail(turn.call, error);
+      this.#fail(turn, error);
+      return;
     }
     turn.error = error;
     for (const name of turn.call.names) getOrAdd(this.#failed, name, () => []).push(turn);
-    const outcome = this.#hold(turn);
+    this.#hold(turn);
     this.#end(turn, false);
-    return outcome;
+  }
+
+  #fail({ call, resolve, reject }: Turn, error: unknown): void {
+    this.#options.fail(call, error).then(resolve, reject);
   }
 
   #end({ call, number }: Turn, mayBeWritten: boolean): void {
@@ -103,17 +113,14 @@ export class Lane {
     void this.#resume();
   }
 
-  #hold(turn: Turn): Promise<Outcome> {
-    return new Promise((resolve) => {
-      turn.resume = resolve;
-      this.#held.push(turn);
-      void this.#resume();
-    });
+  #hold(turn: Turn): void {
+    this.#held.push(turn);
+    void this.#resume();
   }
 
   async #resume(): Promise<void> {
     if (this.#underWay > 0 || this.#isResuming) return;
-    const { fail, clock } = this.#options;
+    const { clock } = this.#options;
     this.#isResuming = true;
     const errors = this.#held.flatMap(({ error }) => error ?? []);
     // Without an error too, so that the calls that are held in this turn of the event loop recover together.
@@ -123,18 +130,17 @@ export class Lane {
     const held = this.#held;
     [this.#held, this.#isResuming] = [[], false];
     this.#failed.clear();
-    const next = async (turn: Turn): Promise<Outcome> => {
-      // Another try would undo the later write.
-      if (turn.isOvertaken) return fail(turn.call, ownerChanged());
+    for (const turn of held) {
       turn.error = undefined;
-      return this.#try(turn);
-    };
-    for (const turn of held) turn.resume!(next(turn));
+      // Another try would undo the later write.
+      if (turn.isOvertaken) this.#fail(turn, ownerChanged());
+      else this.#try(turn);
+    }
   }
 
   /** If it fails, so do the held calls; but if only the time of the oldest is over, those that have time left stay. */
   async #recover(errors: readonly unknown[]): Promise<boolean> {
-    const { recover, needsOwner, fail, clock } = this.#options;
+    const { recover, needsOwner, clock } = this.#options;
     const { call: oldest } = this.#held[0]!;
     try {
       await recover(oldest, errors);
@@ -151,7 +157,7 @@ export class Lane {
         if (stays && !turn.call.mayBeOvertaken) for (const name of names) stayingKeys.add(name);
       }
       this.#held = staying;
-      for (const turn of failed) turn.resume!(fail(turn.call, error));
+      for (const turn of failed) this.#fail(turn, error);
       return false;
     }
   }

@@ -9,6 +9,7 @@ import {
 import { BitacoraError, ownerChanged } from '../../runtime/errors.ts';
 import { asLongWork, isResting } from '../../runtime/long-work.ts';
 import { getOrAdd } from '../../runtime/maps.ts';
+import type { WrittenRecord } from '../protocol/operation.ts';
 import type { HomeRecord } from '../protocol/records.ts';
 import type { KeyWatch } from '../replica/first-records.ts';
 import type { Job } from './call.ts';
@@ -121,12 +122,12 @@ export class OperationBatch implements Batch<Job> {
     const tenure = this.sender;
     tenure.end = baseOffset + this.records.length;
     for (const job of jobs) {
-      const records = [];
+      const records = new Array<WrittenRecord>(job.count);
       for (let i = job.first; i < job.first + job.count; i += 1) {
         const { write, record } = this.#state.writes[i]!;
         const timestampMs = record.asOfMs ?? logAppendTimeMs ?? record.timestampMs;
         const offset = baseOffset + i;
-        records.push({ partition, offset, timestampMs, key: record.key, isDeletion: record.value === null });
+        records[i - job.first] = { partition, offset, timestampMs, key: record.key, isDeletion: record.value === null };
         // A counter is likely to change again.
         if (write.keepsHeaders && write.headers !== undefined) tenure.headers.set({ partition, offset }, write.headers);
       }

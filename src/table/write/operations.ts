@@ -11,6 +11,7 @@ import type {
   WriteGroup,
 } from '../protocol/operation.ts';
 import { writeName } from '../protocol/operation.ts';
+import { bytesOfHeaders } from './write-checks.ts';
 
 const none: readonly Buffer[] = [];
 
@@ -18,6 +19,7 @@ const none: readonly Buffer[] = [];
 export const writeOperation: Operation<WriteGroup, undefined> = {
   name: writeName,
   keys: (group) => ({ reads: none, writes: group.map(({ key }) => key) }),
+  bytesOf: (group) => group.reduce((sum, write) => sum + bytesOfWrite(write), 0),
   isBlind: (group) => group.every(({ onlyIf, keepsHeaders }) => onlyIf === undefined && !keepsHeaders),
   keepsHeaders: (group) => group.some(({ keepsHeaders }) => keepsHeaders),
   // The protocol between nodes has a form of its own for these, and checks it.
@@ -30,6 +32,10 @@ export const writeOperation: Operation<WriteGroup, undefined> = {
     }
   },
 };
+
+function bytesOfWrite({ key, value, contentType = '', author = '', headers }: KeyWrite): number {
+  return key.length + (value?.length ?? 0) + contentType.length + author.length + bytesOfHeaders(headers);
+}
 
 export interface NewExpiry {
   readonly key: Buffer;

@@ -2,8 +2,7 @@ import type { BatchRoom, Composer, QueuedWrite } from '../../kafka/log.ts';
 import { withDeadline } from '../../runtime/clock.ts';
 import { type BitacoraError, hasCode, ownerChanged } from '../../runtime/errors.ts';
 import { afterRest, isResting } from '../../runtime/long-work.ts';
-import type { Outcome } from '../protocol/operation.ts';
-import { type Call, Job } from './call.ts';
+import { type Call, Job, type Reject, type Resolve } from './call.ts';
 import { OperationBatch, readBackMsMax } from './operation-batch.ts';
 import { type PartitionParts, Tenure } from './tenure.ts';
 
@@ -30,11 +29,11 @@ export class OwnedPartition implements Composer<Job> {
    * Takes the partition over if necessary. Rejects with `owner_changed` if another node has just done so, with a `NewTicket`, with what the operation throws, with
    * `condition_unconfirmed` if another producer has written a key at the same moment, and otherwise as `Log.append`.
    */
-  run(call: Call, known: Pick<Job, 'terms' | 'elsewhere'>): Promise<Outcome> {
+  run(call: Call, known: Pick<Job, 'terms' | 'elsewhere'>, resolve: Resolve, reject: Reject): void {
     const { log, partition } = this.#options;
     const newTicket = this.#tenure?.admit(call);
-    if (newTicket !== undefined) return Promise.reject(newTicket);
-    return new Promise((resolve, reject) => log.submit(partition, new Job(this, call, known, resolve, reject)));
+    if (newTicket === undefined) log.submit(partition, new Job(this, call, known, resolve, reject));
+    else reject(newTicket);
   }
 
   prepare(waiting: readonly QueuedWrite[]): Promise<void> | undefined {

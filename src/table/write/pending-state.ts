@@ -11,7 +11,6 @@ import { checkValueSize } from './write-checks.ts';
 
 /** A write that Kafka has yet to acknowledge, as later operations see it. */
 export class PendingValue implements StoredValue {
-  readonly name: string;
   readonly write: KeyWrite;
   readonly record: HomeRecord;
   readonly partition: number;
@@ -20,8 +19,7 @@ export class PendingValue implements StoredValue {
   readonly expiresAtMs: number | undefined;
   readonly contentType: string | undefined;
 
-  constructor(name: string, write: KeyWrite, record: HomeRecord, offset: number) {
-    this.name = name;
+  constructor(write: KeyWrite, record: HomeRecord, offset: number) {
     this.write = write;
     this.record = record;
     this.partition = record.partition;
@@ -29,6 +27,10 @@ export class PendingValue implements StoredValue {
     this.timestampMs = record.asOfMs ?? record.timestampMs;
     this.expiresAtMs = write.expiresAtMs;
     this.contentType = write.contentType;
+  }
+
+  get name(): string {
+    return this.write.key.toString('latin1');
   }
 
   get value(): Buffer {
@@ -53,6 +55,8 @@ export class PendingState implements Transaction {
   readonly from: number;
   readonly #options: PartitionParts;
   readonly #tenure: Tenure;
+  /** The memory that is known to be free. A batch is formed in one turn, so the store does not grow meanwhile. */
+  readonly #roomBytes: number;
   /** The last write of each key among the first `#indexed` writes. Batches without reads never need it. */
   readonly #byName = new Map<string, PendingValue>();
   #indexed = 0;
@@ -62,6 +66,7 @@ export class PendingState implements Transaction {
   constructor(options: PartitionParts, tenure: Tenure) {
     this.#options = options;
     this.#tenure = tenure;
+    this.#roomBytes = options.memory?.roomBytes ?? 0;
     this.from = options.replica.position(options.partition);
     this.nowMs = options.clock.nowMs();
   }
@@ -124,7 +129,8 @@ export class PendingState implements Transaction {
     // The limits are for clients, and the topic has had a restored value before.
     if (!isRestore && write.value !== null) {
       checkValueSize(write, valueBytesMax);
-      memory?.requireRoom(write.key.length + write.value.length);
+      const bytes = write.key.length + write.value.length;
+      if (bytes > this.#roomBytes) memory?.requireRoom(bytes);
     }
     const { beatsMs = write.beatsMs, author } = this.#job.call;
     const copies = partitions === 1 ? noCopies : this.#copies(at);
@@ -142,7 +148,7 @@ export class PendingState implements Transaction {
       };
       record = endingRecord(record, complete, ending, partitions);
     }
-    this.writes.push(new PendingValue(this.#job.call.names[at]!, write, record, this.from + this.writes.length));
+    this.writes.push(new PendingValue(write, record, this.from + this.writes.length));
   }
 
   #withHeaders(write: KeyWrite): KeyWrite {

@@ -6,7 +6,7 @@ import type { OwnerCall, Peer } from '../peers.ts';
 import type { Outcome } from '../protocol/operation.ts';
 import { notCaughtUp } from '../read/lookup.ts';
 import type { OwnerParts } from './agreement.ts';
-import type { Call, Job } from './call.ts';
+import type { Call, Job, Reject, Resolve } from './call.ts';
 import { Forwarding, tooLate } from './forwarding.ts';
 import { Lane, type Try } from './lane.ts';
 import { type OldOwner, runForOldOwner, suitsOldOwner } from './old-owners.ts';
@@ -56,13 +56,18 @@ export class Router {
   };
 
   /**
-   * Calls for the same key take effect in their order. Throws or rejects as `Log.append`, with what the operation throws, or with
+   * Calls for the same key take effect in their order. Rejects as `Log.append`, with what the operation throws, or with
    * `condition_unconfirmed` or `partitions_differ`.
    */
   run(call: Call): Promise<Outcome> {
     const { homes, replica } = this.#options;
-    const partition = homes.of(call.keys[0]!, replica.partitions ?? 1);
-    return getOrAdd(this.#lanes, partition, this.#newLane).run(call);
+    const home = homes.of(call.keys[0]!, replica.partitions ?? 1);
+    return new Promise((resolve, reject) => this.begin(call, home, resolve, reject));
+  }
+
+  /** Like `run`, but calls back. `home` is the partition of the call's first key. */
+  begin(call: Call, home: number, resolve: Resolve, reject: Reject): void {
+    getOrAdd(this.#lanes, home, this.#newLane).run(call, resolve, reject);
   }
 
   readonly #newLane = (): Lane =>
@@ -123,9 +128,13 @@ export class Router {
     const partition = this.#homeOf(call);
     const isPlain = holders === undefined && !this.isRetiring && replica.hasCaughtUp;
     const owned = isPlain && call.operation.prepare === undefined ? this.#partitions.get(partition) : undefined;
-    if (owned?.isOwned) return { node: 'self', run: () => owned.run(call, { terms, elsewhere: undefined }) };
+    if (owned?.isOwned) {
+      const known = { terms, elsewhere: undefined };
+      return { node: 'self', run: (each, resolve, reject) => owned.run(each, known, resolve, reject) };
+    }
     const candidates = this.candidates(partition);
-    return { node: candidates[0], run: () => this.#attempt(call, partition, candidates) };
+    const run: Try['run'] = (each, resolve, reject) => this.#attempt(each, partition, candidates).then(resolve, reject);
+    return { node: candidates[0], run };
   }
 
   #mayRetry({ deadlineMs }: Call, error: unknown, failingSinceMs: number): boolean {
@@ -222,7 +231,7 @@ export class Router {
       await call.prepare([...here, ...(elsewhere ?? []).flat().map(({ found }) => found)]);
     }
     const owned = getOrAdd(this.#partitions, partition, () => new OwnedPartition({ ...this.#options, partition }));
-    return owned.run(call, { terms, elsewhere });
+    return new Promise((resolve, reject) => owned.run(call, { terms, elsewhere }, resolve, reject));
   }
 
   #keeps(partition: number): boolean {

@@ -1,18 +1,24 @@
 import { plain, type TableFormat } from '../../formats/format.ts';
 import type { Appended } from '../../kafka/log.ts';
 import { membersSuffix } from '../../runtime/access.ts';
-import { BitacoraError, type ErrorCode } from '../../runtime/errors.ts';
+import { BitacoraError, type ErrorCode, knownError, orThrow } from '../../runtime/errors.ts';
 import { addToCount } from '../../runtime/maps.ts';
 import { isTracing, traced } from '../../runtime/tracing.ts';
 import { type CallOutcome, type OwnerCall, topicName } from '../peers.ts';
-import type { KeyWrite, Operation, OperationKeys, Outcome, OwnedWrite, WriteGroup } from '../protocol/operation.ts';
+import type {
+  Operation,
+  OperationKeys,
+  Outcome,
+  OwnedWrite,
+  WriteGroup,
+  WrittenRecord,
+} from '../protocol/operation.ts';
 import { type HomeRecord, homeRecord, noCopies } from '../protocol/records.ts';
 import type { LoadMark } from '../protocol/side-records.ts';
-import { asAnswer, errorAsAnswer } from '../slices.ts';
+import { errorAsAnswer } from '../slices.ts';
 import { Admission } from './admission.ts';
 import {
   afterAppend,
-  afterOne,
   type Executed,
   type Start,
   startAt,
@@ -62,7 +68,19 @@ interface TableCalls {
   expire(tombstone: OwnedWrite): Promise<unknown>;
 }
 
-type Conditional = Pick<OwnedWrite, 'onlyIf' | 'keepsHeaders'>;
+/** Gets the outcome of each write of one call, with its place among them. */
+interface Caller {
+  readonly wait: Wait;
+  resolve(written: Written, place: number): void;
+  reject(error: unknown, place: number): void;
+}
+
+/** The writes of one call begin in one turn, and so share these readings. */
+interface Moment {
+  readonly deadlineMs: number;
+  readonly nowMs: number;
+  readonly roomBytes: number | undefined;
+}
 
 const unwritten: ReadonlySet<ErrorCode> = new Set([
   'log_rejected',
@@ -154,87 +172,133 @@ export class Writes {
     return { partitions: homes.agreed?.partitions, oldRecords: homes.records.all.length, whyOldRecords };
   }
 
-  /** Writes one record. Throws or rejects as `Log.append` does, or with `topic_unusable`. */
-  write(write: OwnedWrite, wait: Wait, notAfterMs?: number): Promise<Written> {
-    const deadlineMs = this.admission.begin(notAfterMs);
-    checkWrite(write, this.#options);
-    const held =
-      this.admission.hold(deadlineMs) ??
-      (this.#side.isKnown ? undefined : this.admission.released(this.#side.refresh(), deadlineMs));
-    if (held !== undefined) return held.then(() => this.write(write, wait, deadlineMs));
-    const home = this.admission.homeFor(write);
+  /** Writes one record. Rejects as `Log.append` does, or with `topic_unusable`. */
+  write(write: OwnedWrite, wait: Wait): Promise<Written> {
+    return new Promise((resolve, reject) => this.#begin([write], { wait, resolve, reject }));
+  }
+
+  /** Like `write` for each, with one promise and one deadline. A write that is an error already keeps its place among the outcomes. */
+  writeEach(writes: readonly (OwnedWrite | BitacoraError)[], wait: Wait): Promise<WriteOutcome[]> {
+    return new Promise((resolveAll, rejectAll) => {
+      const outcomes = new Array<WriteOutcome>(writes.length);
+      let left = writes.length;
+      const resolve = (outcome: WriteOutcome, place: number): void => {
+        outcomes[place] = outcome;
+        left -= 1;
+        if (left === 0) resolveAll(outcomes);
+      };
+      const reject = (error: unknown, place: number): void =>
+        error instanceof BitacoraError ? resolve(error, place) : rejectAll(error);
+      if (left === 0) resolveAll(outcomes);
+      else this.#begin(writes, { wait, resolve, reject });
+    });
+  }
+
+  /** Checks the writes, waits if the table holds them back, and sends them in their order. */
+  #begin(given: readonly (OwnedWrite | BitacoraError)[], caller: Caller, notAfterMs?: number): void {
+    let writes = given;
+    const refuse = (error: unknown): void => {
+      for (const [place, write] of writes.entries())
+        caller.reject(write instanceof BitacoraError ? write : error, place);
+    };
+    let deadlineMs: number;
+    try {
+      deadlineMs = this.admission.begin(notAfterMs);
+      writes = given.map(this.#checked);
+      const held = writes.every((write) => write instanceof BitacoraError) ? undefined : this.#hold(deadlineMs);
+      if (held !== undefined) {
+        held.then(() => this.#begin(writes, caller, deadlineMs), refuse);
+        return;
+      }
+    } catch (error) {
+      refuse(error);
+      return;
+    }
+    const moment = { deadlineMs, nowMs: this.#options.clock.nowMs(), roomBytes: this.#options.memory?.roomBytes };
+    for (let place = 0; place < writes.length; place += 1) {
+      try {
+        this.#send(orThrow(writes[place]!), moment, caller, place);
+      } catch (error) {
+        caller.reject(error, place);
+      }
+    }
+  }
+
+  readonly #checked = (write: OwnedWrite | BitacoraError): OwnedWrite | BitacoraError => {
+    try {
+      if (!(write instanceof BitacoraError)) checkWrite(write, this.#options);
+      return write;
+    } catch (error) {
+      return knownError(error);
+    }
+  };
+
+  #hold(deadlineMs: number): Promise<void> | undefined {
+    const { admission } = this;
+    return (
+      admission.hold(deadlineMs) ??
+      (this.#side.isKnown ? undefined : admission.released(this.#side.refresh(), deadlineMs))
+    );
+  }
+
+  /** Hands a write to its owner, or straight to Kafka. It makes no promise if this node writes the record itself. */
+  #send(write: OwnedWrite, moment: Moment, caller: Caller, place: number, mayFollow = true): void {
+    const { log, store, replica, homes } = this.#options;
+    const { deadlineMs, nowMs, roomBytes } = moment;
+    const home = this.admission.homeFor(write, roomBytes);
     const start = startAt(this.#options, home, deadlineMs, write.author);
     const needsOwner = this.#needsOwner(write);
-    if (needsOwner || (this.#firstCalls.size > 0 && this.#firstCalls.has(write.key.toString('latin1')))) {
-      const call = new Call(writeOperation, [write], deadlineMs, write.author);
-      call.onlyFollows = !needsOwner;
-      // Another node may judge the condition before it has read a write that this one has sent straight to Kafka.
-      call.mayBeOvertaken =
-        isExpiry(write) && write.onlyIf !== undefined && this.#router.candidates(home)[0] === 'self';
-      return this.#route(call).then(
-        ({ records }) => afterOne(this.#options, records[0]!, wait, start),
-        needsOwner ? undefined : (error: unknown) => this.#withoutOwner(write, wait, start, error),
+    if (
+      !needsOwner &&
+      !(mayFollow && this.#firstCalls.size > 0 && this.#firstCalls.has(write.key.toString('latin1')))
+    ) {
+      const record = homeRecord(
+        write,
+        home,
+        replica.partitions === 1 ? noCopies : store.copies(write.key, nowMs),
+        nowMs,
       );
+      log.beginAppend(record, deadlineMs, (outcome) => {
+        if (outcome instanceof Error) caller.reject(outcome, place);
+        else this.#complete(writtenRecordOf(record, outcome), start, caller, place);
+      });
+      return;
     }
-    return this.#append(write, wait, start, notAfterMs);
-  }
-
-  /** A plain write has waited behind a first condition in vain. It goes straight to Kafka if that is safe, or fails with `error`. */
-  async #withoutOwner(write: OwnedWrite, wait: Wait, { deadlineMs }: Start, error: unknown): Promise<Written> {
-    const { writeTimeoutMs, clock } = this.#options;
-    if (!(error instanceof BitacoraError && unwritten.has(error.code)) || this.#needsOwner(write)) throw error;
-    const leftMs = deadlineMs - clock.monotonicMs();
-    // With less time, a sure failure would often become an unknown outcome.
-    if (leftMs < writeTimeoutMs / 10 || !this.#side.isKnown || this.admission.isHeld) throw error;
-    this.admission.begin();
-    const home = this.admission.homeFor(write);
-    return this.#append(write, wait, startAt(this.#options, home, deadlineMs, write.author), deadlineMs);
-  }
-
-  #append(write: KeyWrite, wait: Wait, start: Start, notAfterMs: number | undefined): Promise<Written> {
-    const { log, clock } = this.#options;
-    const record = this.#recordOf(write, start.partition, clock.nowMs());
-    return log.append(record, notAfterMs).then((appended) => this.#appended(record, appended, wait, start));
-  }
-
-  /** Whether `appendEach` can make these writes now. In a trace, each write needs a span of its own. */
-  canAppend(writes: readonly Conditional[]): boolean {
-    if (this.#firstCalls.size > 0 || isTracing()) return false;
-    return !writes.some((write) => this.#needsOwner(write)) && this.#side.isKnown && !this.admission.isHeld;
-  }
-
-  /** Like `write` for each, with one promise. A write that is an error already keeps its place among the outcomes. */
-  async appendEach(writes: readonly (OwnedWrite | BitacoraError)[], wait: Wait): Promise<WriteOutcome[]> {
-    const { log, memory, clock } = this.#options;
-    const nowMs = clock.nowMs();
-    const records: HomeRecord[] = [];
-    const roomBytes = memory?.roomBytes;
-    let deadlineMs: number | undefined;
-    const starts = writes.map((write): Start | BitacoraError => {
-      if (write instanceof BitacoraError) return write;
+    const call = new Call(writeOperation, [write], deadlineMs, write.author);
+    call.onlyFollows = !needsOwner;
+    // Another node may judge the condition before it has read a write that this one has sent straight to Kafka.
+    call.mayBeOvertaken = isExpiry(write) && write.onlyIf !== undefined && this.#router.candidates(home)[0] === 'self';
+    const resolve = ({ records }: Outcome): void => this.#complete(records[0]!, start, caller, place);
+    const reject = (error: unknown): void => {
       try {
-        deadlineMs ??= this.admission.begin();
-        checkWrite(write, this.#options);
-        const home = this.admission.homeFor(write, roomBytes);
-        records.push(this.#recordOf(write, home, nowMs));
-        return startAt(this.#options, home, deadlineMs, write.author);
-      } catch (error) {
-        return asAnswer(error);
+        if (needsOwner || !this.#mayGoWithoutOwner(write, deadlineMs, error)) throw error;
+        this.admission.begin();
+        this.#send(write, { deadlineMs, nowMs: this.#options.clock.nowMs(), roomBytes: 0 }, caller, place, false);
+      } catch (failure) {
+        caller.reject(failure, place);
       }
-    });
-    const appended = await log.appendEach(records);
-    let at = -1;
-    let isLate = false;
-    const outcomes = starts.map((start) => {
-      if (start instanceof BitacoraError) return start;
-      at += 1;
-      const outcome = appended[at]!;
-      const written = outcome instanceof BitacoraError ? outcome : this.#appended(records[at]!, outcome, wait, start);
-      if (!(written instanceof Promise)) return written;
-      isLate = true;
-      return written.catch(asAnswer);
-    });
-    return isLate ? Promise.all(outcomes) : (outcomes as WriteOutcome[]);
+    };
+    if (homes.agreed === undefined || isTracing()) this.#route(call).then(resolve, reject);
+    else this.#router.begin(call, home, resolve, reject);
+  }
+
+  /** Whether a plain write that has waited behind a first condition in vain can safely go straight to Kafka. */
+  #mayGoWithoutOwner(write: OwnedWrite, deadlineMs: number, error: unknown): boolean {
+    const { writeTimeoutMs, clock } = this.#options;
+    if (!(error instanceof BitacoraError && unwritten.has(error.code)) || this.#needsOwner(write)) return false;
+    // With less time, a sure failure would often become an unknown outcome.
+    return deadlineMs - clock.monotonicMs() >= writeTimeoutMs / 10 && this.#side.isKnown && !this.admission.isHeld;
+  }
+
+  /** Kafka has the record. The caller gets the outcome once this node has done its part. */
+  #complete(record: WrittenRecord, start: Start, caller: Caller, place: number): void {
+    const seen = afterAppend(this.#options, [record], caller.wait, start);
+    if (seen instanceof Promise) {
+      seen.then(
+        (visibility) => caller.resolve(writtenOf(record, visibility), place),
+        (error: unknown) => caller.reject(error, place),
+      );
+    } else caller.resolve(writtenOf(record, seen), place);
   }
 
   /** Makes all writes or none; no reader sees only some of them. Rejects with `partitions_differ` unless the keys belong to one partition. */
@@ -305,20 +369,9 @@ export class Writes {
     return this.admission.admit(() => rehome({ ...this.#options, agreement: this.agreement }, request));
   }
 
-  #needsOwner({ onlyIf, keepsHeaders = false }: Conditional): boolean {
+  #needsOwner({ onlyIf, keepsHeaders = false }: OwnedWrite): boolean {
     const { homes, holders, isOwner = true } = this.#options;
     return isOwner && (holders !== undefined || homes.agreed !== undefined || onlyIf !== undefined || keepsHeaders);
-  }
-
-  #recordOf(write: KeyWrite, home: number, nowMs: number): HomeRecord {
-    const { store, replica } = this.#options;
-    return homeRecord(write, home, replica.partitions === 1 ? noCopies : store.copies(write.key, nowMs), nowMs);
-  }
-
-  #appended(record: HomeRecord, appended: Appended, wait: Wait, start: Start): Written | Promise<Written> {
-    const { key, value, asOfMs: timestampMs = appended.timestampMs } = record;
-    const { partition, offset } = appended;
-    return afterOne(this.#options, { partition, offset, timestampMs, key, isDeletion: value === null }, wait, start);
   }
 
   /** Runs an operation that no other node knows. This node takes the partition over if it has to. */
@@ -340,4 +393,11 @@ export class Writes {
     outcome.then(end, end);
     return outcome;
   }
+}
+
+function writtenRecordOf(
+  { key, value, asOfMs }: HomeRecord,
+  { partition, offset, timestampMs }: Appended,
+): WrittenRecord {
+  return { partition, offset, timestampMs: asOfMs ?? timestampMs, key, isDeletion: value === null };
 }

@@ -3,7 +3,6 @@ import { Homes } from '../../../../src/table/homes.ts';
 import { Writes } from '../../../../src/table/write/writes.ts';
 import { ignoreGaps } from './parts.mjs';
 
-const { write } = Writes.prototype;
 const agreed = Object.getOwnPropertyDescriptor(Homes.prototype, 'agreed').get;
 let isPlain = false;
 
@@ -12,12 +11,15 @@ Object.defineProperty(Homes.prototype, 'agreed', {
     return isPlain ? undefined : agreed.call(this);
   },
 });
-Writes.prototype.write = function (keyWrite, wait) {
-  isPlain = keyWrite.onlyIf === undefined;
-  try {
-    return write.call(this, keyWrite, wait);
-  } finally {
-    isPlain = false;
-  }
-};
+for (const name of ['write', 'writeEach']) {
+  const original = Writes.prototype[name];
+  Writes.prototype[name] = function (writes, wait) {
+    isPlain = [writes].flat().every(({ onlyIf }) => onlyIf === undefined);
+    try {
+      return original.call(this, writes, wait);
+    } finally {
+      isPlain = false;
+    }
+  };
+}
 ignoreGaps();

@@ -1,9 +1,9 @@
 import { expect } from 'chai';
-import { appendEach } from '../../../../src/kafka/write/appends.ts';
+import { Append, type OnAppended } from '../../../../src/kafka/write/appends.ts';
 import { GroupCommitRig } from '../../../support/group-commit-rig.ts';
 import { appended, rejected } from '../../../support/scripted-sender.ts';
 
-describe('records that are appended in one call', () => {
+describe('records that are appended together', () => {
   /** Each record is a partition, and the size of its value. */
   async function outcomes(rigs: readonly GroupCommitRig[], ...all: (readonly [number, number?])[]) {
     const records = all.map(([partition, bytes = 1], i) => ({
@@ -13,13 +13,18 @@ describe('records that are appended in one call', () => {
       timestampMs: 1,
     }));
     const deadlineMs = rigs[0]!.clock.monotonicMs() + 10_000;
-    const ends = await appendEach(records, deadlineMs, {
-      submit: (partition, write) => rigs[partition]!.commit.submit(write),
-    });
+    const ends = await Promise.all(
+      records.map(
+        (record) =>
+          new Promise<Parameters<OnAppended>[0]>((settle) => {
+            rigs[record.partition]!.commit.submit(new Append(record, deadlineMs, settle));
+          }),
+      ),
+    );
     return ends.map((end) => ('code' in end ? end.code : `${end.partition}:${end.offset}`));
   }
 
-  it('each get their own outcome, in the order of the call', async () => {
+  it('each get their own outcome', async () => {
     const [healthy, silent] = [new GroupCommitRig(), new GroupCommitRig()];
     const all = outcomes([healthy, silent], [1], [0], [0, 2e6], [0], [1], [0]);
     for (const answer of [appended(7), rejected('split'), rejected('never'), appended(8)])
@@ -34,9 +39,5 @@ describe('records that are appended in one call', () => {
       'log_unavailable',
       '0:8',
     ]);
-  });
-
-  it('may be none', async () => {
-    expect(await outcomes([new GroupCommitRig()])).to.deep.equal([]);
   });
 });

@@ -172,7 +172,6 @@ describe('a plain write to an expired key whose tombstone waits for owners', () 
   it('is made at once, and the tombstone does not delete it later', async () => {
     const removed = node.table.writes.removeExpired([key]);
     await clock.pass(1);
-    expect(node.table.writes.canAppend([{}]), 'batches go on').to.equal(true);
     node.log.holdAfter(0);
     refill();
     await clock.pass(1);

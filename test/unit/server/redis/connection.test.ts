@@ -47,12 +47,12 @@ describe('a connection of a Redis client', () => {
 
   it('writes the SETs between other commands in one call, and gives each its own reply', async () => {
     await client.ask('SET', 'first', 1);
-    const { log } = rig.replica;
+    const { writes } = rig.table;
     const calls: string[] = [];
-    const appendEach = log.appendEach.bind(log);
-    log.appendEach = (records) => {
-      calls.push(records.map(({ key }) => key).join(''));
-      return appendEach(records);
+    const writeEach = writes.writeEach.bind(writes);
+    writes.writeEach = (all, wait) => {
+      calls.push(all.map((each) => ('key' in each ? each.key : '')).join(''));
+      return writeEach(all, wait);
     };
     const commands = [
       'SET a 1',
