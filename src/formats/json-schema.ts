@@ -1,6 +1,6 @@
 import { dereference, format, type Schema, type SchemaDraft, Validator } from '@cfworker/json-schema';
 import { attempt, type Codec, isJson, jsonText, MismatchError, type View } from './codec.ts';
-import { eventJsonReader } from './connect/endings.ts';
+import { jsonReader } from './fields/json-fields.ts';
 import { type Convert, type Converter, converterOf, typeOfConverter } from './connect/in-json-schema.ts';
 import { conversionOf, type JsonType } from './connect/typed-fields.ts';
 import type { Field, FieldReader } from './fields/field.ts';
@@ -72,7 +72,7 @@ export function jsonSchemaCodec(schema: string, references: readonly Reference[]
 }
 
 function readerOf(root: Field, times: JsonType | undefined, connectTypes?: JsonType): FieldReader {
-  const read = eventJsonReader(root);
+  const read = jsonReader(root);
   const [convertTimes, convertOthers] = [conversionOf(root, times), conversionOf(root, connectTypes)];
   return (bytes, start, end, contentType) => read(bytes, start, end, contentType) && convertTimes() && convertOthers();
 }

@@ -1,11 +1,11 @@
 import { Field, type FieldReader, holds } from '../fields/field.ts';
-import { eventJsonReader } from './endings.ts';
+import { jsonReader } from '../fields/json-fields.ts';
 import type { Envelope, Envelopes } from './envelopes.ts';
 import { conversionOf, isNoText } from './typed-fields.ts';
 
 /** Returns a reader for what Connect's `JsonConverter` writes. It declines a row with a new schema, which the plain decoder then makes known. */
 export function converterReader(root: Field, envelopes: Envelopes): FieldReader {
-  const readPayload = eventJsonReader(root);
+  const readPayload = jsonReader(root);
   const readBare = bareReader(root);
   const conversions = new WeakMap<Envelope, () => boolean>();
   return (bytes, start, end, contentType) => {
@@ -20,7 +20,7 @@ export function converterReader(root: Field, envelopes: Envelopes): FieldReader 
 function bareReader(root: Field): FieldReader {
   const schema = root.child('schema') ?? new Field('schema', []);
   const value = root.alias(root.children && [...new Set([...root.children, schema])]);
-  const read = eventJsonReader(value);
+  const read = jsonReader(value);
   return (bytes, start, end, contentType) => {
     schema.holds = holds.nothing;
     if (!read(bytes, start, end, contentType)) return false;

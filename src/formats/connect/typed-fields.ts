@@ -115,7 +115,7 @@ function setDecimal(field: Field, start: number, end: number, scale: number): bo
 }
 
 /** Returns the position after `expected` if that stands at `start`. Returns -1 if it does not, or if `start` is -1. */
-export function afterBytes(expected: Buffer, bytes: Buffer, start: number, end: number): number {
+function afterBytes(expected: Buffer, bytes: Buffer, start: number, end: number): number {
   const { length } = expected;
   if (start < 0 || start + length > end) return -1;
   for (let i = 0; i < length; i += 1) if (bytes[start + i] !== expected[i]) return -1;

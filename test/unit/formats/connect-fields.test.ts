@@ -158,23 +158,6 @@ describe("the field reader for Connect's JSON", () => {
     expect(numbers).to.deep.equal(values.map((_, scale) => Number(`1250e-${scale}`)));
   });
 
-  it('finds the fields in the end of an event that differs from an earlier one, and notices what is no JSON', () => {
-    const ending = (op: string, lsn: string, db: string): string =>
-      `{"before":null,"after":{"a":1},"source":{"lsn":${lsn},"db":"${db}"},"op":"${op}"}`;
-    const first = ending('c', '1200', 'a\\"\\u00e9b');
-    const valid = [ending('d', '9000', 'x\\"\\u00e9 '), ending('u', '1.25', 'abcdefghij'), first.replace('lsn', 'lsm')];
-    const invalid = [
-      ...['0200', '12a0', '120 0'].map((lsn) => ending('c', lsn, 'a\\"\\u00e9b')),
-      ...['a\\x\\u00e9b', 'a\\"\\u00g9b', 'a\\"\\u00e9\\', 'a\\"\\u00e9\t', '"\\"\\u00e9b'].map((db) =>
-        ending('c', '1200', db),
-      ),
-    ];
-    for (const name of ['connect', 'debezium'] as const)
-      expect(
-        declined(formatOf(name), ['a', 'op', 'source.lsn', 'source.db'], [first, ...valid, ...invalid]),
-      ).to.deep.equal(invalid);
-  });
-
   it('converts the times and logical types of a JSON Schema', () => {
     const optional = (type: object): object => ({ oneOf: [{ type: 'null' }, type] });
     const day = { type: 'integer', title: 'io.debezium.time.Date' };
