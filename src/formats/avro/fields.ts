@@ -17,9 +17,8 @@ import {
 import { Field, type FieldReader, holds } from '../fields/field.ts';
 import { viewOf } from '../fields/json-fields.ts';
 import { scratch } from '../fields/scratch.ts';
-import { addTime } from '../fields/times.ts';
+import { addTime, putTimeText } from '../fields/times.ts';
 import { shortFloat } from '../numbers.ts';
-import { writeIsoTime } from '../query/types/time-bytes.ts';
 import type { NumberedTime } from '../times/numbered.ts';
 import { valuesMaxOf, Walk } from './bounds.ts';
 import { primitives } from './scalars.ts';
@@ -97,7 +96,6 @@ const jsonPerValueMax = 4;
 /** Longer decimals are refused. A variable scale up to this one adds no more JSON than its bytes allow. */
 const decimalBytesMax = 128;
 const variableScaleMax = 50;
-const timeBytes = Buffer.alloc(40);
 
 /** Returns a reader for values of a type, which must have been made for the view `queried`. */
 export function avroReader(type: Type, root: Field): FieldReader {
@@ -236,13 +234,6 @@ function putInteger(field: Field, number: number, time: NumberedTime | undefined
   if (!addTime(form, seconds, form === 'date' ? 0 : (number - seconds * perSecond) * (1e9 / perSecond))) return false;
   field.setWritten(first);
   return true;
-}
-
-function putTimeText(field: Field, bytes: Buffer, start: number, end: number): boolean {
-  const length = writeIsoTime(bytes, start, end, timeBytes);
-  scratch.addBytes(timeBytes, 0, length);
-  field.setWritten(scratch.end - length);
-  return length > 0;
 }
 
 /** Lets the plain decoder read one rare value, which was checked. */

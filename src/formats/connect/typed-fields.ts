@@ -2,9 +2,9 @@ import type { View } from '../codec.ts';
 import { base64Integer } from '../decimals.ts';
 import { type Field, holds } from '../fields/field.ts';
 import { scratch } from '../fields/scratch.ts';
-import { addTime } from '../fields/times.ts';
+import { addTime, putTimeText } from '../fields/times.ts';
+import { powersOfTen, putDecimal } from '../fields/binary.ts';
 import { quote } from '../json/bytes.ts';
-import { writeIsoTime } from '../query/types/time-bytes.ts';
 import type { NumberedTime } from '../times/numbered.ts';
 
 /** How a schema changes the JSON of a value. */
@@ -46,18 +46,11 @@ export function isNoText({ json }: Field): boolean {
   return json.bytes[json.start] !== quote;
 }
 
-const timeBytes = Buffer.alloc(40);
-
 export function convertTimeText(field: Field): boolean {
   const { bytes, start, end } = field.json;
-  const length = isNoText(field) ? 0 : writeIsoTime(bytes, start + 1, end - 1, timeBytes);
-  if (length === 0) return false;
-  scratch.addBytes(timeBytes, 0, length);
-  field.setWritten(scratch.end - length);
-  return true;
+  return !isNoText(field) && putTimeText(field, bytes, start + 1, end - 1);
 }
 
-const powersOfTen: readonly number[] = Array.from({ length: 23 }, (_, power) => Number(`1e${power}`));
 /** Debezium's infinities in nanoseconds are further from 1970. */
 const finiteSecondsMax = 9e9;
 
@@ -88,7 +81,7 @@ export function convertTime(field: Field, { form, digits }: NumberedTime): boole
 
 export function convertDecimal(field: Field, scale: number): boolean {
   const { bytes, start, end } = field.json;
-  if (!isNoText(field)) return setDecimal(field, start + 1, end - 1, scale);
+  if (!isNoText(field)) return putDecimal(field, base64Integer(bytes, start + 1, end - 1), scale);
   // With `decimal.format=NUMERIC`, only a number with an exponent changes.
   for (let at = start; at < end; at += 1) if (bytes[at]! > 0x39) return false;
   return true;
@@ -103,15 +96,7 @@ export function convertVariableDecimal(field: Field): boolean {
   let scale = 0;
   for (; at > 0 && bytes[at]! >= 0x30 && bytes[at]! <= 0x39; at += 1) scale = 10 * scale + bytes[at]! - 0x30;
   at = afterBytes(beforeValue, bytes, at, end);
-  return at > 0 && bytes[end - 2] === quote && setDecimal(field, at, end - 2, scale);
-}
-
-/** Six bytes have at most 15 digits, so the quotient is the double whose shortest text has these digits. */
-function setDecimal(field: Field, start: number, end: number, scale: number): boolean {
-  const number = base64Integer(field.json.bytes, start, end) / (powersOfTen[scale] ?? Number.NaN);
-  if (Number.isNaN(number)) return false;
-  field.setNumber(number);
-  return true;
+  return at > 0 && bytes[end - 2] === quote && putDecimal(field, base64Integer(bytes, at, end - 2), scale);
 }
 
 /** Returns the position after `expected` if that stands at `start`. Returns -1 if it does not, or if `start` is -1. */

@@ -1,4 +1,5 @@
-import { writeTime } from '../query/types/time-bytes.ts';
+import { writeIsoTime, writeTime } from '../query/types/time-bytes.ts';
+import type { Field } from './field.ts';
 import { timeForms } from '../times/time.ts';
 import { scratch } from './scratch.ts';
 
@@ -12,5 +13,16 @@ const yearTenThousandSeconds = 253_402_300_800;
 export function addTime(form: 'date' | 'local' | 'zoned', seconds: number, nanos: number): boolean {
   if (!(seconds >= yearOneSeconds && seconds < yearTenThousandSeconds)) return false;
   scratch.end = writeTime(timeForms.indexOf(form) + 1, seconds, nanos, scratch.bytes, scratch.end);
+  return true;
+}
+
+const timeBytes = Buffer.alloc(40);
+
+/** Gives the field the time that the text in `bytes[start, end)` spells. Returns false if that is no usual spelling. */
+export function putTimeText(field: Field, bytes: Buffer, start: number, end: number): boolean {
+  const length = writeIsoTime(bytes, start, end, timeBytes);
+  if (length === 0) return false;
+  scratch.addBytes(timeBytes, 0, length);
+  field.setWritten(scratch.end - length);
   return true;
 }
