@@ -1,9 +1,9 @@
 import { dereference, format, type Schema, type SchemaDraft, Validator } from '@cfworker/json-schema';
 import { attempt, type Codec, isJson, jsonText, MismatchError, type View } from './codec.ts';
-import { jsonReader } from './fields/json-fields.ts';
 import { type Convert, type Converter, converterOf, typeOfConverter } from './connect/in-json-schema.ts';
 import { conversionOf, type JsonType } from './connect/typed-fields.ts';
 import type { Field, FieldReader } from './fields/field.ts';
+import { jsonReader } from './fields/json-fields.ts';
 import { declaring } from './schema-fields.ts';
 import { type ConvertTime, type Resolve, typeWithTimes, withTimes } from './times/in-json-schema.ts';
 import { timeTextJson, zonedKeyJson } from './times/time.ts';

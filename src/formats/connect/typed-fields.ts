@@ -1,9 +1,9 @@
 import type { View } from '../codec.ts';
 import { base64Integer } from '../decimals.ts';
+import { powersOfTen, putDecimal } from '../fields/binary.ts';
 import { type Field, holds } from '../fields/field.ts';
 import { scratch } from '../fields/scratch.ts';
 import { addTime, putTimeText } from '../fields/times.ts';
-import { powersOfTen, putDecimal } from '../fields/binary.ts';
 import { quote } from '../json/bytes.ts';
 import type { NumberedTime } from '../times/numbered.ts';
 

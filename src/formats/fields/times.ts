@@ -1,6 +1,6 @@
 import { writeIsoTime, writeTime } from '../query/types/time-bytes.ts';
-import type { Field } from './field.ts';
 import { timeForms } from '../times/time.ts';
+import type { Field } from './field.ts';
 import { scratch } from './scratch.ts';
 
 const yearOneSeconds = -62_135_596_800;
