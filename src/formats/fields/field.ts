@@ -28,7 +28,7 @@ export class Field {
   /** The value's JSON, which ends where the document does. */
   readonly json: Document = documentOf(noBytes);
   /** The JSON reader notes here how the last object has spelled its names. */
-  labels = new Int32Array(0);
+  labels: Int32Array = new Int32Array(0);
   readonly #aliases: Field[] = [];
 
   /** Two fields may share their children, as a row and the member `after` of a change event do. */
