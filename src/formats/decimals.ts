@@ -1,7 +1,7 @@
 import { partsOf } from './numbers.ts';
 
 /** Longer ones take long to become text, and no schema has use for 300 digits. */
-const decimalBytesMax = 128;
+export const decimalBytesMax = 128;
 
 /** The number whose digits are the integer in `bytes`, with `scale` of them after the point. undefined: too long. */
 export function decimalText(bytes: Buffer, scale: number): string | undefined {

@@ -1,5 +1,6 @@
 import { getOrAdd } from '../../runtime/maps.ts';
 import { jsonLengthMaxOf } from '../codec.ts';
+import { decimalBytesMax } from '../decimals.ts';
 import {
   afterVarint,
   close,
@@ -10,6 +11,7 @@ import {
   putDecimal,
   putJson,
   putNumber,
+  skipVarint,
   unscaledAt,
   varintValue,
   written,
@@ -93,8 +95,7 @@ const left = { values: 0, jsonLength: 0 };
 /** No byte of a row becomes more JSON than that of a time, apart from `Step.jsonLength`. */
 const jsonPerByteMax = 32;
 const jsonPerValueMax = 4;
-/** Longer decimals are refused. A variable scale up to this one adds no more JSON than its bytes allow. */
-const decimalBytesMax = 128;
+/** A variable scale up to this one adds no more JSON than its bytes allow. */
 const variableScaleMax = 50;
 
 /** Returns a reader for values of a type, which must have been made for the view `queried`. */
@@ -103,17 +104,18 @@ export function avroReader(type: Type, root: Field): FieldReader {
   return (bytes, start, end) => {
     left.values = valuesMaxOf(end - start);
     left.jsonLength = jsonLengthMaxOf(end - start) - jsonPerByteMax * (end - start);
-    return run(steps, bytes, start, end, 0) === end;
+    return run(steps, 1, bytes, start, end, 0) === end;
   };
 }
 
-/** Reads one value for each step. Returns the position after them, or -1 to decline the row. */
-function run(steps: readonly Step[], bytes: Buffer, start: number, end: number, level: number): number {
+/** Reads one value for each step, so many times. Returns the position after them, or -1 to decline the row. */
+function run(steps: readonly Step[], times: number, bytes: Buffer, start: number, end: number, level: number): number {
   let at = start;
-  let values = steps.length;
+  const view = viewOf(bytes);
+  let values = times * steps.length;
   let jsonLength = 0;
   if (level > levelsMax || values > left.values) return -1;
-  for (let i = 0; i < steps.length; i += 1) {
+  for (let count = values, i = 0; count > 0; count -= 1, i = i + 1 < steps.length ? i + 1 : 0) {
     let step = steps[i]!;
     if (step.kind === 'union') {
       const branches = step.inner ?? innerOf(step);
@@ -138,8 +140,11 @@ function run(steps: readonly Step[], bytes: Buffer, start: number, end: number, 
       at += length;
       if (field !== undefined && kind === 'text') {
         if (!field.setText(bytes, at - length, at)) return -1;
-      } else if (!isText(bytes, at - length, at)) return -1;
+      } else if (!isText(bytes, view, at - length, at)) return -1;
       else if (field !== undefined && !putTimeText(field, bytes, at - length, at)) putPlain(step, bytes, first, at);
+    } else if (kind === 'long' && field === undefined) {
+      at = skipVarint(bytes, at, end);
+      if (at < 0) return -1;
     } else if (kind === 'int' || kind === 'long') {
       at = afterVarint(bytes, at, end, true);
       const number = varintValue();
@@ -151,9 +156,13 @@ function run(steps: readonly Step[], bytes: Buffer, start: number, end: number, 
       at += step.size;
       if (at > end) return -1;
       if (field === undefined) continue;
-      const number = step.size === 8 ? viewOf(bytes).getFloat64(first, true) : viewOf(bytes).getFloat32(first, true);
+      const number = step.size === 8 ? view.getFloat64(first, true) : view.getFloat32(first, true);
       if (!Number.isFinite(number)) putPlain(step, bytes, first, at);
       else putNumber(field, step.size === 8 ? number : shortFloat(number));
+    } else if (kind === 'record' && field !== written) {
+      at = run(step.inner ?? innerOf(step), 1, bytes, at, end, level + 1);
+      if (at < 0) return -1;
+      if (field !== undefined) field.holds = holds.members;
     } else {
       at = readOther(step, bytes, at, end, level);
       if (at < 0) return -1;
@@ -179,10 +188,12 @@ function readOther(step: Step, bytes: Buffer, start: number, end: number, level:
   const first = scratch.end;
   const isWritten = field === written;
   if (isWritten) scratch.addAscii(kind === 'array' ? '[' : '{');
-  const at = (kind === 'array' || kind === 'map' ? readBlocks : run)(inner, bytes, start, end, level + 1);
+  const at =
+    kind === 'array' || kind === 'map'
+      ? readBlocks(inner, bytes, start, end, level + 1)
+      : run(inner, 1, bytes, start, end, level + 1);
   if (isWritten) close(kind === 'array' ? ']' : '}');
-  else if (kind === 'whole') field!.setWritten(first);
-  else if (field !== undefined) field.holds = holds.members;
+  else field?.setWritten(first);
   return at;
 }
 
@@ -194,7 +205,7 @@ function readBlocks(item: readonly Step[], bytes: Buffer, start: number, end: nu
     if (at < 0 || count === 0) return at;
     if (count < 0) at = afterVarint(bytes, at, end, true);
     const blockEnd = at + varintValue();
-    for (let i = Math.abs(count); i > 0 && at >= 0; i -= 1) at = run(item, bytes, at, end, level);
+    if (at >= 0) at = count === (count | 0) ? run(item, Math.abs(count | 0), bytes, at, end, level) : -1;
     if (at < 0 || (count < 0 && at !== blockEnd)) return -1;
   }
 }

@@ -1,5 +1,4 @@
 import { Field } from './field.ts';
-import { viewOf } from './json-fields.ts';
 import { afterCharacter, scratch } from './scratch.ts';
 
 // The readers of Avro and Protobuf share these parts. A function that returns a position returns -1 to decline the row.
@@ -19,18 +18,29 @@ const varint = { low: 0, high: 0 };
 export function afterVarint(bytes: Buffer, start: number, end: number, isZigzag: boolean): number {
   let low = 0;
   let high = 0;
-  for (let at = start, shift = 0; at < end; shift += 7) {
-    const byte = bytes[at++]!;
-    if (shift <= 28) low |= (byte & 0x7f) << shift;
-    if (shift >= 28) high |= shift === 28 ? (byte & 0x7f) >> 4 : (byte & 0x7f) << (shift - 32);
-    if (shift === 63 && byte > 1) return -1;
-    if (byte > 0x7f) continue;
-    const sign = -(low & 1) | 0;
-    varint.low = isZigzag ? ((low >>> 1) | (high << 31)) ^ sign : low;
-    varint.high = isZigzag ? (high >>> 1) ^ sign : high;
-    return at;
+  let at = start;
+  let byte = 0x80;
+  for (let shift = 0; shift <= 28 && byte > 0x7f; shift += 7) {
+    if (at >= end) return -1;
+    byte = bytes[at++]!;
+    low |= (byte & 0x7f) << shift;
   }
-  return -1;
+  if (at - start === 5) high = (byte & 0x7f) >> 4;
+  for (let shift = 3; byte > 0x7f; shift += 7) {
+    byte = at < end ? bytes[at++]! : -1;
+    if (byte < 0 || (shift === 31 && byte > 1)) return -1;
+    high |= (byte & 0x7f) << shift;
+  }
+  const sign = (low << 31) >> 31;
+  varint.low = isZigzag ? ((low >>> 1) | (high << 31)) ^ sign : low;
+  varint.high = isZigzag ? (high >>> 1) ^ sign : high;
+  return at;
+}
+
+/** Passes over a varint of up to 64 bits. */
+export function skipVarint(bytes: Buffer, start: number, end: number): number {
+  for (let at = start; at < end && at < start + 9; ) if (bytes[at++]! < 0x80) return at;
+  return afterVarint(bytes, start, end, false);
 }
 
 /** Returns the last varint as a signed number, which is rounded unless it is a safe integer. */
@@ -43,15 +53,21 @@ export function exactVarint(): bigint {
   return (BigInt(varint.high) << 32n) + BigInt(varint.low >>> 0);
 }
 
-export function isText(bytes: Buffer, start: number, end: number): boolean {
-  const view = viewOf(bytes);
-  let at = start;
-  while (at + 8 <= end && ((view.getInt32(at, true) | view.getInt32(at + 4, true)) & 0x80808080) === 0) at += 8;
-  while (at < end) {
-    at = bytes[at]! < 0x80 ? at + 1 : afterCharacter(bytes, at, end);
-    if (at < 0) return false;
+/** `view` must be that of the bytes. */
+export function isText(bytes: Buffer, view: DataView, start: number, end: number): boolean {
+  if (end - start >= 4) {
+    // Most texts are ASCII. The last word may overlap the one before it.
+    let bits = view.getInt32(end - 4, true);
+    for (let at = start; at < end - 4; at += 4) bits |= view.getInt32(at, true);
+    if ((bits & 0x80808080) === 0) return true;
   }
-  return true;
+  return isUtf8(bytes, start, end);
+}
+
+function isUtf8(bytes: Buffer, start: number, end: number): boolean {
+  let at = start;
+  while (at >= 0 && at < end) at = bytes[at]! < 0x80 ? at + 1 : afterCharacter(bytes, at, end);
+  return at >= 0;
 }
 
 export function putNumber(field: Field, number: number): void {
@@ -66,7 +82,10 @@ export function putConstant(field: Field, json: Buffer): void {
 
 /** Takes the JSON that a plain decoder has made of a rare value. */
 export function putJson(field: Field, json: string): void {
-  putConstant(field, Buffer.from(json));
+  const first = scratch.end;
+  if (!scratch.hasOverflowed) scratch.bytes.write(json, first);
+  scratch.end += Buffer.byteLength(json);
+  field.setWritten(first);
 }
 
 /** Returns the big-endian integer in `bytes[start, end)`. Returns NaN beyond six bytes, which have at most 15 digits. */

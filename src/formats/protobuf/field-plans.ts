@@ -43,6 +43,8 @@ export class Step {
   isMap = false;
   /** A message that has two fields with the same bit is declined, since the later would change the earlier. */
   bit = 0;
+  /** The tag of a text or varint that is neither wanted nor limited, which the loop over a message passes by itself. */
+  skippedTag = -1;
   field: Field | undefined = undefined;
   /** The plan of a message is made when a row needs it, since a message may contain itself. */
   inner: Plan | undefined = undefined;
@@ -142,21 +144,40 @@ function fieldFor(declared: Protobuf.Field, field: Field, { form, parts }: Plan)
   return form === 'decimal' ? parts[['value', 'scale'].indexOf(declared.name)] : undefined;
 }
 
+interface Symbols extends Pick<Step, 'symbols'> {
+  readonly longest: number;
+  /** Whether an option gives a symbol another name in JSON. */
+  readonly hasOwnJson: boolean;
+}
+
+const knownEnums = new WeakMap<Protobuf.Enum, Symbols>();
+
+function enumOf({ valuesById, valuesOptions = {} }: Protobuf.Enum): Symbols {
+  const names = Object.entries(valuesById);
+  return {
+    symbols: new Map(names.map(([id, name]) => [Number(id), Buffer.from(JSON.stringify(name))])),
+    longest: names.reduce((most, [, { length }]) => Math.max(most, length), 0),
+    hasOwnJson: JSON.stringify(valuesOptions).includes('enumvalue.json'),
+  };
+}
+
 function stepOf(declared: Protobuf.Field, field: Field | undefined, { form, type, options }: Plan): Step {
   const { resolvedType, repeated, map } = declared;
   const step = new Step(resolvedType === null ? declared.type : resolvedType instanceof protobuf().Enum ? 'bool' : '');
-  const [, min = step.min, max = step.max] = ranges.find(([name]) => name.test(declared.fullName)) ?? [];
+  const [range, min = step.min, max = step.max] = ranges.find(([name]) => name.test(declared.fullName)) ?? [];
   const jsonLength = JSON.stringify(nameOf(declared)).length;
   Object.assign(step, { min, max, jsonLength, isRepeated: repeated, field: map ? undefined : field });
+  const isSimple = step.kind === 'string' || (step.kind === 'integer' && step.wire === wires.varint);
+  if (isSimple && field === undefined && range === undefined && !map) step.skippedTag = 8 * declared.id + step.wire;
   if (form === 'decimal' && declared.name === 'value') step.kind = 'unscaled';
   if (resolvedType instanceof protobuf().Enum) {
-    const symbols = Object.entries(resolvedType.valuesById);
-    step.symbols = new Map(symbols.map(([id, name]) => [Number(id), Buffer.from(JSON.stringify(name))]));
-    step.jsonLength += symbols.reduce((most, [, { length }]) => Math.max(most, length), 0);
-    const hasOwnJson =
-      (field !== undefined && resolvedType.fullName === '.google.protobuf.NullValue') ||
-      JSON.stringify(resolvedType.valuesOptions ?? {}).includes('enumvalue.json');
-    if (hasOwnJson || (!declared.hasPresence && !repeated && !map && declared.typeDefault !== 0)) step.kind = 'unknown';
+    const { symbols, longest, hasOwnJson } = getOrAdd(knownEnums, resolvedType, () => enumOf(resolvedType));
+    const isNull = field !== undefined && resolvedType.fullName === '.google.protobuf.NullValue';
+    // The library takes the first symbol for the default, and the plain decoder the one with the number 0.
+    const hasOddDefault = !declared.hasPresence && !repeated && !map && declared.typeDefault !== 0;
+    step.symbols = symbols;
+    step.jsonLength += longest;
+    if (hasOwnJson || isNull || hasOddDefault) step.kind = 'unknown';
   } else if (resolvedType !== null) {
     step.kind = declared.delimited ? 'unknown' : 'message';
     step.makeInner = () => planOf(resolvedType, step.field && repeated ? written : step.field, options);

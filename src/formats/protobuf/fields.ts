@@ -10,6 +10,7 @@ import {
   putDecimal,
   putJson,
   putNumber,
+  skipVarint,
   unscaledAt,
   varintValue,
   written,
@@ -51,7 +52,9 @@ function readMessage(plan: Plan, bytes: Buffer, start: number, end: number, leve
     if (json[0] === 0x30) field.setNumber(0);
     else putConstant(field, json);
   }
+  const view = viewOf(bytes);
   let bits = 0;
+  let jsonLength = 0;
   // Without a framing, the plain decoder refuses bytes of which it shows no field.
   let shownId = level === 0 && start < end ? 0 : -1;
   for (let at = start; at < end; ) {
@@ -66,12 +69,19 @@ function readMessage(plan: Plan, bytes: Buffer, start: number, end: number, leve
     const known = id < steps.length ? steps[id] : undefined;
     const step = known ?? unknownSteps[tag & 7]!;
     const from = at;
-    if (step.isRepeated) at = readItems(step, plan, bytes, first, end, level);
+    const isVarint = (tag & 7) === wires.varint;
+    if (tag === step.skippedTag && at < end && (isVarint || bytes[at]! < 0x80)) {
+      at = isVarint ? skipVarint(bytes, at, end) : at + 1 + bytes[at]!;
+      if (at > end || !(isVarint || isText(bytes, view, from + 1, at))) return false;
+      jsonLength += step.jsonLength;
+    } else if (step.isRepeated) at = readItems(step, plan, bytes, first, end, level);
     else at = (tag & 7) === step.wire ? readValue(step, step.field, bytes, at, end, level) : -1;
     if (at < 0 || (bits & step.bit) !== 0) return false;
     bits |= step.bit;
-    if (known !== undefined && (shownId === 0 || shownId === id)) shownId = isZero(bytes, from, at) ? 0 : id;
+    if (known !== undefined && (shownId === 0 || shownId === id))
+      shownId = isZero(bytes, from, isVarint ? Math.min(at, from + 4) : at) ? 0 : id;
   }
+  left.jsonLength -= jsonLength;
   return shownId !== 0 && (bits & plan.requiredBits) === plan.requiredBits;
 }
 
@@ -124,7 +134,8 @@ function readValue(
   const from = isShort ? start + 1 : afterSize(bytes, start, end);
   const at = from + (isShort ? bytes[start]! : varintValue() | 0);
   if (from < 0 || at > end) return -1;
-  if (kind === 'string') return (field ? field.setText(bytes, from, at) : isText(bytes, from, at)) ? at : -1;
+  if (kind === 'string')
+    return (field ? field.setText(bytes, from, at) : isText(bytes, viewOf(bytes), from, at)) ? at : -1;
   if (kind === 'message') {
     step.inner ??= step.makeInner!();
     return readInner(step.inner, field, bytes, from, at, level + 1) ? at : -1;
@@ -191,7 +202,7 @@ function readInner(
 }
 
 function plainJson({ type, options }: Plan, bytes: Buffer, start: number, end: number): string | undefined {
-  return attempt(() => options.jsonOf(type, bytes.subarray(start, end)));
+  return scratch.hasOverflowed ? undefined : attempt(() => options.jsonOf(type, bytes.subarray(start, end)));
 }
 
 /** Reads a tag or a length, for `varintValue`. No real one has more than four bytes. */
@@ -199,7 +210,7 @@ function afterSize(bytes: Buffer, start: number, end: number): number {
   return afterVarint(bytes, start, Math.min(end, start + 4), false);
 }
 
-/** Returns true for each value that is the default of its field, and for few others. */
+/** Returns true for each value that is the default of its field, and for few others. An integer may be cut to 32 bits, so only its first bytes count. */
 function isZero(bytes: Buffer, start: number, end: number): boolean {
   for (let at = start; at < end; at += 1) if ((bytes[at]! & 0x7f) !== 0) return false;
   return true;

@@ -278,8 +278,15 @@ describe('the field readers of Avro and Protobuf', () => {
     const format = formatOf('registry', 'bare');
     await format.prepare!('\x08');
     const takes = comparing(format, ['n']);
-    const rows = [hex('0807'), hex('1001 0807'), hex('1001'), hex('0807 0800'), rowOf({ text: 'a' })];
-    expect(rows.map((row) => takes(row))).to.deep.equal([true, true, false, false, false]);
+    const rows = [
+      hex('0807'),
+      hex('1001 0807'),
+      hex('1001'),
+      hex('0807 0800'),
+      hex('088080808010'),
+      rowOf({ text: 'a' }),
+    ];
+    expect(rows.map((row) => takes(row))).to.deep.equal([true, true, false, false, false, false]);
   });
 
   it('leave Avro to the plain decoder where that has a limit', async () => {
@@ -298,6 +305,15 @@ describe('the field readers of Avro and Protobuf', () => {
     }
   });
 
+  it('decline Protobuf whose JSON is too long for the plain decoder', async () => {
+    const { format, raw } = await register(proto(`message A { repeated E a = 1; enum E { ${'X'.repeat(255)} = 0; } }`));
+    const takes = comparing(format, []);
+    expect([takes(raw('0a02 0000 1001 0a01 00')), takes(raw(`0ae807 ${'00'.repeat(1_000)}`))]).to.deep.equal([
+      true,
+      false,
+    ]);
+  });
+
   it('count the first of two Avro fields with one name', async () => {
     const fields = ['int', 'string'].map((type) => ({ name: 'a', type }));
     const { format, raw } = await register({ type: 'record', name: 'A', fields });
@@ -312,6 +328,8 @@ describe('the field readers of Avro and Protobuf', () => {
       ['required int32 a = 1; optional int32 b = 2 [default = 5];', '0801', '1001', 'proto2'],
       ['google.protobuf.Timestamp b = 2;', '1206 10ff93ebdc03', '1206 108094ebdc03'],
       ['google.protobuf.Value b = 2;', '1209 11000000000000f03f', '1209 11000000000000f87f'],
+      ['E a = 1; enum E { X = 0; Y = 1; }', '0801', '0802'],
+      ['string c = 1; sint64 d = 2;', '0a05 61616161 61', '0a05 61616161 ff'],
       ['google.protobuf.Any b = 2; int32 a = 1;', '0801', '1203 0a0178'],
     ]) {
       const { format, raw } = await register(proto(`message A { ${body} }`, syntax));
