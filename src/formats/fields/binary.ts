@@ -85,6 +85,7 @@ export function putJson(field: Field, json: string): void {
   const first = scratch.end;
   if (!scratch.hasOverflowed) scratch.bytes.write(json, first);
   scratch.end += Buffer.byteLength(json);
+  scratch.plainBytes += scratch.end - first;
   field.setWritten(first);
 }
 

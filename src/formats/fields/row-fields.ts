@@ -46,7 +46,7 @@ export class RowFields {
     const reader = this.isTyped ? this.#decoding : this.#asStored;
     if (reader === undefined || !fieldReading.isOn) return false;
     this.#root.clear();
-    scratch.end = 0;
+    scratch.end = scratch.plainBytes = 0;
     const isTaken = reader(bytes, start, end, contentType) && !scratch.hasOverflowed;
     if (isTaken) fieldReading.taken += 1;
     else fieldReading.declined += 1;

@@ -8,6 +8,8 @@ class Scratch {
   readonly bytes = Buffer.alloc(64 * 1024);
   readonly view = new DataView(this.bytes.buffer, this.bytes.byteOffset, this.bytes.length);
   end = 0;
+  /** How many of its bytes a plain decoder has made, which is much slower than a reader. */
+  plainBytes = 0;
 
   get hasOverflowed(): boolean {
     return this.end >= this.bytes.length;

@@ -12,6 +12,9 @@ import { DocumentReader } from '../../../../src/formats/query/documents.ts';
 import { Path, type Reached } from '../../../../src/formats/query/path.ts';
 import { SchemaRegistry } from '../../../../src/formats/registry.ts';
 import { framingOf, schemaHeader, withSchemaId } from '../../../../src/formats/schema-id.ts';
+import type { EntryCursor } from '../../../../src/store/entry-layout.ts';
+import { CellDecoder } from '../../../../src/table/columns/cell-decoder.ts';
+import { Cells, Column } from '../../../../src/table/columns/column.ts';
 import { testCount } from '../../../support/counts.ts';
 import { sample, sampleSchemas } from '../../../support/encoded-samples.ts';
 import { FakeClock } from '../../../support/fake-clock.ts';
@@ -312,6 +315,23 @@ describe('the field readers of Avro and Protobuf', () => {
       true,
       false,
     ]);
+  });
+
+  it('charge a turn in full for the parts that the plain decoder reads', async () => {
+    const { format, rowOf, codec } = await register(proto('message A { repeated A items = 1; int32 count = 2; }'));
+    const bytes = rowOf({ items: Array(100).fill({ count: 1 }) });
+    const entry = {
+      chunk: { bytes },
+      valueStart: 0,
+      valueEnd: bytes.length,
+      contentTypeStart: -1,
+      bytes: bytes.length,
+    };
+    const column = new Column('items.count', 1);
+    column.pages.push(new Cells());
+    const decoder = new CellDecoder(format);
+    expect(decoder.decode(entry as unknown as EntryCursor, 0, [column], 0)).to.equal(column.bit);
+    expect(decoder.work).to.be.above(codec.queried!(bytes.subarray(5)).length);
   });
 
   it('count the first of two Avro fields with one name', async () => {
