@@ -70,8 +70,13 @@ function isUtf8(bytes: Buffer, start: number, end: number): boolean {
   return at >= 0;
 }
 
+/** `String` would drop the sign of -0, which the plain decoders keep. */
+export function numberJson(number: number): string {
+  return Object.is(number, -0) ? '-0' : String(number);
+}
+
 export function putNumber(field: Field, number: number): void {
-  if (field === written) scratch.addAscii(Object.is(number, -0) ? '-0' : String(number));
+  if (field === written) scratch.addAscii(numberJson(number));
   else field.setNumber(number);
 }
 

@@ -1,6 +1,7 @@
 import type { Format } from '../format.ts';
 import { type Document, missing, passingDocumentOf } from '../json/bytes.ts';
 import type { Path, Reached } from '../query/path.ts';
+import { numberJson } from './binary.ts';
 import { type Field, type FieldReader, fieldTree, holds } from './field.ts';
 import { jsonReader, releaseView } from './json-fields.ts';
 import { scratch } from './scratch.ts';
@@ -95,7 +96,7 @@ export class RowFields {
     const field = chain[depth]!;
     this.#reached.at = missing;
     if (field.holds !== holds.json && field.holds !== holds.number) return this.#reached;
-    const document = this.#typed(field.holds === holds.json ? field.json : passingDocumentOf(String(field.number)));
+    const document = this.#typed(field.holds === holds.json ? field.json : passingDocumentOf(numberJson(field.number)));
     return depth === 0 ? path.reach(document) : path.reachFrom(document, document.start, depth);
   }
 

@@ -1,10 +1,10 @@
 import { deepStrictEqual, ok } from 'node:assert/strict';
-import { mkdtempSync, rmSync } from 'node:fs';
+import { mkdtempSync, rmSync, writeFileSync } from 'node:fs';
 import { tmpdir } from 'node:os';
 import { join } from 'node:path';
 import { fieldReading, RowFields } from '../../../src/formats/fields/row-fields.ts';
 import type { Format, TableFormat } from '../../../src/formats/format.ts';
-import { tableFormat } from '../../../src/formats/formats.ts';
+import { SchemaFiles, tableFormat } from '../../../src/formats/formats.ts';
 import { missing, skipValue, unescaped } from '../../../src/formats/json/bytes.ts';
 import { doubleAt } from '../../../src/formats/query/constant.ts';
 import { DocumentReader, isJson } from '../../../src/formats/query/documents.ts';
@@ -286,5 +286,15 @@ describe('field readers', function () {
   it('fill the cells of kept rows as the plain decoders do, and take most usual rows', () => {
     const all = Object.values(sources);
     return checkSeeds(3 * runs, (seed) => [all.at(seed % all.length)!, 'kept rows']);
+  });
+
+  it('keep the sign of a negative zero in a field that has a type', () => {
+    const path = join(folder, 'zero.avsc');
+    writeFileSync(path, JSON.stringify({ type: 'record', name: 'Zero', fields: [{ name: 'n', type: 'double' }] }));
+    const options = { topic: 't', key: 'string', registry: undefined, types: { n: 'number' } } as const;
+    const { value } = tableFormat({ ...options, value: 'avro/Zero', schemaFiles: new SchemaFiles(path) });
+    const fields = new RowFields(value, [Path.of('n')]);
+    ok(fields.read(Buffer.from(Float64Array.of(-0).buffer), 0, 8, undefined));
+    deepStrictEqual(textOf(fields.reach(0)), '-0 at depth 1, typed');
   });
 });
