@@ -135,6 +135,8 @@ async function measure(
       return ms;
     };
     const [first, second] = [await searchMs(0), await searchMs(1)];
+    // A search that goes by keys may leave a column incomplete. A count passes over all rows.
+    await explored.ask('POST', '/rpc/query', { where: filter(words[1]), count: true });
     const isBuilt = async () => (await explored.tables())[0]!.columns?.every(({ complete }) => complete) ?? true;
     await until(isBuilt, { timeoutMs });
     return { rows: opened.ms, ready, first, second, later: await searchMs(2) };
