@@ -95,7 +95,7 @@ function readObject(
 ): number {
   if (depth > levelsMax) return -1;
   let children = field?.children;
-  let labels = field?.labels ?? noLabels;
+  let labels: Int32Array = field?.labels ?? noLabels;
   let at = start;
   for (let label = 0; ; label += labelWords) {
     let index = -1;
