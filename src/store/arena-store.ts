@@ -8,6 +8,7 @@ import { copyOf, pairOf, stateOf } from './entry-results.ts';
 import { buildIndex } from './index-build.ts';
 import type { KeyHash } from './key-hash.ts';
 import { hashesById, pageOf } from './key-pages.ts';
+import { KeyRuns } from './key-runs.ts';
 import { KeyTable } from './key-table.ts';
 import { Listeners } from './listeners.ts';
 import { OrderedIndex } from './ordered-index.ts';
@@ -77,6 +78,7 @@ export class ArenaStore implements Store {
   #table: KeyTable;
   readonly #compactor: Compactor;
   readonly #index: OrderedIndex | undefined;
+  #runs: KeyRuns;
   #isIndexed = false;
   #building: Generator<void, void> | undefined;
   readonly #sweeper: Sweeper;
@@ -101,6 +103,7 @@ export class ArenaStore implements Store {
     this.#table = new KeyTable(this.#entries, sizes.segmentSlots, share);
     this.#table.show();
     this.#index = ordered ? new OrderedIndex(this.#entries, sizes.leafIds) : undefined;
+    this.#runs = new KeyRuns(this.#entries);
     this.rows = this.#index && new Rows(this.#entries, this.#index, this.listeners);
     this.#compactor = new Compactor(this.#entries, this.#relocate.bind(this), sizes.deadBytesMin, room);
     this.#sweeper = new Sweeper(this.#entries, {
@@ -274,6 +277,7 @@ export class ArenaStore implements Store {
     this.#table.clear();
     this.#compactor.clear();
     this.#index?.clear();
+    this.#runs = new KeyRuns(this.#entries);
     this.#isIndexed = false;
     this.#building = undefined;
     this.#sweeper.restart();
@@ -335,7 +339,13 @@ export class ArenaStore implements Store {
 
   buildIndex(): boolean {
     if (this.#index === undefined || this.#isIndexed) return true;
-    this.#building ??= buildIndex(this.#index, this.#entries, this.#hash(empty, 0, 0), () => this.#beaten > 0);
+    this.#building ??= buildIndex(
+      this.#index,
+      this.#entries,
+      this.#runs,
+      this.#hash(empty, 0, 0),
+      () => this.#beaten > 0,
+    );
     if (!this.#building.next().done) return false;
     this.#building = undefined;
     this.#isIndexed = true;
@@ -418,6 +428,7 @@ export class ArenaStore implements Store {
     if (oldReference === 0) {
       table.add(slotHash, reference);
       if (entries.hasIds) id = entries.addId(reference, this.#building !== undefined);
+      if (!this.#isIndexed && this.#building === undefined) this.#runs.note(id, record);
     } else {
       this.#giveUp(oldReference);
       table.move(slotHash, oldReference, reference);

@@ -1,6 +1,7 @@
 import { idBytes } from './dump-parts.ts';
 import type { Entries, SavedOrder } from './entries.ts';
 import { IdSet } from './id-set.ts';
+import type { KeyRuns } from './key-runs.ts';
 import { sortByKey } from './key-sort.ts';
 import type { OrderedIndex } from './ordered-index.ts';
 import { PagedUint32 } from './paged-uint32.ts';
@@ -15,26 +16,25 @@ const sortedPerAdded = 2;
 /** The first keys of a saved order are all compared, and then one in so many. */
 const samplesFirst = 1_024;
 const idsPerSample = 256;
-/** Keys are sorted by runs only if these have so many ids on average, apart from some spare runs. */
-const idsPerRun = 64;
-const spareRuns = 256;
 
 /**
- * Sorts the keys that exist now, unless a snapshot had the order of most. Then it adds the others, and those that have come meanwhile, one by
+ * Sorts the keys that exist now, unless they came in runs or a snapshot had the order of most. Then it adds the others, and those that have come meanwhile, one by
  * one. These have new ids, because no id is reused until the index is built, and no key is dropped until then. Beaten copies are left out.
  */
 export function* buildIndex(
   index: OrderedIndex,
   entries: Entries,
+  runs: KeyRuns,
   seed: number,
   hasBeaten: () => boolean,
 ): Generator<void, void> {
   const { idEnd, savedOrder } = entries;
   entries.savedOrder = undefined;
   const keys = idEnd - entries.freeIdCount;
+  const isInRuns = savedOrder === undefined && (yield* runs.appendTo(index, seed));
   const placed = savedOrder && (yield* appendSaved(index, entries, savedOrder));
   const isMostlyPlaced = placed !== undefined && (keys - index.count) * sortedPerAdded <= keys;
-  if (!isMostlyPlaced) {
+  if (!isMostlyPlaced && !isInRuns) {
     index.clear();
     yield* appendSorted(index, entries, idEnd, seed, hasBeaten);
   }
@@ -55,21 +55,6 @@ function* appendSorted(
   seed: number,
   hasBeaten: () => boolean,
 ): Generator<void, void> {
-  const ids = (yield* orderOfRuns(entries, idEnd, seed)) ?? (yield* sortedIds(entries, idEnd, seed, hasBeaten));
-  for (let start = 0; start < ids.length; start += idsPerYield) {
-    const piece = new Uint32Array(Math.min(idsPerYield, ids.length - start));
-    for (let i = 0; i < piece.length; i += 1) piece[i] = ids.get(start + i);
-    index.append(piece);
-    yield;
-  }
-}
-
-function* sortedIds(
-  entries: Entries,
-  idEnd: number,
-  seed: number,
-  hasBeaten: () => boolean,
-): Generator<void, PagedUint32> {
   const ids = new PagedUint32();
   for (let id = 0; id < idEnd; id += 1) {
     const reference = entries.referenceOf(id);
@@ -77,53 +62,10 @@ function* sortedIds(
     if (id % idsPerYield === 0) yield;
   }
   yield* sortByKey(ids, entries, seed);
-  return ids;
-}
-
-/**
- * Sorts the ids by runs: neighboring ids of one partition whose keys have one length and rise, as in a table of records. Returns undefined if the runs are short
- * or overlap, which other tables mostly show within their first keys.
- */
-function* orderOfRuns(entries: Entries, idEnd: number, seed: number): Generator<void, PagedUint32 | undefined> {
-  const firsts = new PagedUint32();
-  const lastByFirst = new Map<number, number>();
-  for (let id = 0, [first, last] = [-1, -1]; id < idEnd; id += 1) {
-    const reference = entries.referenceOf(id);
-    if (reference !== 0 && !entries.read(reference).isBeaten) {
-      const isWithinLast = last >= 0 && entries.compareIds(first, id) < 0 && entries.compareIds(id, last) < 0;
-      if (isWithinLast || firsts.length > spareRuns + id / idsPerRun) return undefined;
-      [first, last] = [id, lastOfRun(entries, id, Math.min(idEnd, id + idsPerYield))];
-      firsts.push(first);
-      lastByFirst.set(first, last);
-      id = last;
-    }
-    if (id === last || id % idsPerYield === 0) yield;
-  }
-  yield* sortByKey(firsts, entries, seed);
-  const ids = new PagedUint32();
-  for (let run = 0; run < firsts.length; run += 1) {
-    if (run > 0 && entries.compareIds(ids.get(ids.length - 1), firsts.get(run)) >= 0) return undefined;
-    for (let id = firsts.get(run), end = lastByFirst.get(id)!; id <= end; id += 1) ids.push(id);
+  for (let start = 0; start < ids.length; start += idsPerYield) {
+    index.append(new Uint32Array(Math.min(idsPerYield, ids.length - start)).map((_, i) => ids.get(start + i)));
     yield;
   }
-  return ids;
-}
-
-/** Returns the last id of the run that begins at `first`, and ends before `idEnd`. */
-function lastOfRun(entries: Entries, first: number, idEnd: number): number {
-  const entry = entries.read(entries.referenceOf(first));
-  const { partition } = entry;
-  for (let id = first + 1; id < idEnd; id += 1) {
-    const { chunk, keyStart, keyEnd } = entry;
-    const reference = entries.referenceOf(id);
-    if (reference === 0 || entries.read(reference).partition !== partition || entry.isBeaten) return id - 1;
-    if (entry.keyEnd - entry.keyStart !== keyEnd - keyStart) return id - 1;
-    const { bytes } = entry.chunk;
-    let same = 0;
-    while (keyStart + same < keyEnd - 1 && chunk.bytes[keyStart + same] === bytes[entry.keyStart + same]) same += 1;
-    if (chunk.bytes[keyStart + same]! >= bytes[entry.keyStart + same]!) return id - 1;
-  }
-  return idEnd - 1;
 }
 
 /**

@@ -7,13 +7,12 @@ import { Random } from '../../support/protocol/mutations.ts';
 import { testSeed } from '../../support/seeds.ts';
 
 describe('the order of keys that rise within each partition', () => {
-  it('is that of a plain sort, also with runs that overlap, beaten copies and writes meanwhile', () => {
+  it('is that of a plain sort, also with runs that overlap, beaten copies, dropped keys and writes meanwhile', () => {
     const random = new Random(testSeed);
     for (let round = 0; round < testCount(300); round += 1) {
       const store = new ArenaStore({ tombstoneRetentionMs: 50, ordered: true, hash: keyHash([1, 2]) });
-      const [plain, keys, ends] = [new PlainStore(store), new Set<string>(), [0, 0, 0]];
+      const [plain, ends] = [new PlainStore(store), [0, 0, 0]];
       const put = (key: string, partition: number): void => {
-        keys.add(key);
         plain.put(Buffer.from(key), Buffer.from('v'), {
           partition,
           offset: ends[partition]!++,
@@ -26,10 +25,12 @@ describe('the order of keys that rise within each partition', () => {
         for (let left = random.below(30); left > 0; left -= 1)
           put(`${partition}:${1_000 + ends[partition]!}`, partition);
         if (random.below(6) === 0) putAnywhere();
+        if (random.below(12) === 0) Array.from(store.dropBefore([1], () => {}));
       }
       while (!store.buildIndex()) if (random.below(2) === 0) putAnywhere();
       const ordered = [...store.rows!.idsFrom(Buffer.alloc(0))].map((id) => store.rows!.valueOf(id)?.keyText);
-      expect(ordered, `round ${round}`).to.deep.equal([...keys].sort());
+      const keys = [...store.entries(0)].map(([key]) => key.toString());
+      expect(ordered, `round ${round}`).to.deep.equal(keys.sort());
     }
   });
 });
