@@ -11,10 +11,10 @@ let foldedByCode: (string | undefined)[] | undefined;
 
 // These two are constants, because V8 would check in each round of a loop that a declared function is still the same.
 
-/** Whether the word has a byte beyond ASCII or a backslash. The subtraction sets the top bit of a backslash. */
-const isUnusual = (word: number): boolean => ((word | ((word ^ 0x5c5c5c5c) - 0x01010101)) & 0x80808080) !== 0;
-/** Hashes the first bytes of a word to 14 bits, whatever their letter case. `shift` drops the bits of the other bytes. */
-const gramSlot = (word: number, shift: number): number => Math.imul((word | 0x20202020) << shift, 0x1e3779b1) >>> 18;
+/** Returns 0 unless the word has a byte beyond ASCII or a backslash. The subtraction sets the top bit of a backslash. */
+const unusualBits = (word: number): number => (word | ((word ^ 0x5c5c5c5c) - 0x01010101)) & 0x80808080;
+/** Hashes the first bytes of a word to 14 bits, whatever their letter case. The zeros at the end of `factor` drop the other bytes. */
+const gramSlot = (word: number, factor: number): number => Math.imul(word | 0x20202020, factor) >>> 18;
 
 /** Gives the same bytes one by one and four at a time. */
 export interface WordBytes {
@@ -33,6 +33,7 @@ export class Sought {
   /** A gram is a part of the text with up to four characters. Any match has a whole gram at a multiple of `#stride`. */
   readonly #gramLength: number;
   readonly #stride: number;
+  readonly #factor: number;
   /** Has 1 at the `gramSlot` of each gram. The first scan of stored rows makes it. */
   #grams: Uint8Array | undefined;
 
@@ -41,6 +42,7 @@ export class Sought {
     this.isInField = isInField;
     this.#gramLength = Math.min(4, (text.length >> 1) + 1);
     this.#stride = Math.min(4, text.length - this.#gramLength + 1);
+    this.#factor = 0x1e3779b1 << (32 - 8 * this.#gramLength);
     const end = text.slice(-bitsMax);
     this.#lastPlace = 1 << (end.length - 1);
     for (let place = 0; place < end.length; place += 1) {
@@ -71,16 +73,22 @@ export class Sought {
     this.#grams ??= this.#allGrams();
     const grams = this.#grams;
     const stride = this.#stride;
-    const shift = 32 - 8 * this.#gramLength;
+    const factor = this.#factor;
     const last = (end - 4) | 0;
     let at = start | 0;
     for (; at <= last; at = (at + stride) | 0) {
+      // An inner loop without calls that takes two words in a round needs half the time.
+      for (const lastPair = (last - 2 * stride) | 0; at <= lastPair; at = (at + 2 * stride) | 0) {
+        const a = view.getInt32(at, true);
+        const b = view.getInt32((at + stride) | 0, true);
+        if ((unusualBits(a) | unusualBits(b) | grams[gramSlot(a, factor)]! | grams[gramSlot(b, factor)]!) !== 0) break;
+      }
       const word = view.getInt32(at, true);
-      if (isUnusual(word)) break;
-      if (grams[gramSlot(word, shift)] === 0) continue;
+      if (unusualBits(word) !== 0) break;
+      if (grams[gramSlot(word, factor)] === 0) continue;
       if (this.mayBeIn(bytes, Math.max(start, at - length), Math.min(end, at + length))) return true;
     }
-    const isDone = start <= last && at > last && at + this.#gramLength > end && !isUnusual(view.getInt32(last, true));
+    const isDone = start <= last && at > last && at + this.#gramLength > end && !unusualBits(view.getInt32(last, true));
     return !isDone && this.mayBeIn(bytes, Math.max(start, at - length), end);
   }
 
@@ -88,7 +96,7 @@ export class Sought {
     const grams = new Uint8Array(2 ** 14);
     const bytes = Buffer.from(`${this.text}   `, 'latin1');
     for (let at = 0; at + this.#gramLength <= this.text.length; at += 1)
-      grams[gramSlot(bytes.readInt32LE(at), 32 - 8 * this.#gramLength)] = 1;
+      grams[gramSlot(bytes.readInt32LE(at), this.#factor)] = 1;
     return grams;
   }
 
