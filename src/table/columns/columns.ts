@@ -2,7 +2,7 @@ import type { Expr } from '../../formats/query/expr.ts';
 import { columnsMax } from '../../formats/query/index-list.ts';
 import { Path } from '../../formats/query/path.ts';
 import { rootMessage } from '../../runtime/errors.ts';
-import { isTurnDue, nextTurn, stepUnits, turnMs, WorkBudget } from '../../runtime/turns.ts';
+import { isTurnDue, nextTurn, stepUnits, WorkBudget } from '../../runtime/turns.ts';
 import type { StoredValue } from '../../store/store.ts';
 import type { FieldIndexes } from '../index/field-indexes.ts';
 import type { Cache } from '../memory/memory-budget.ts';
@@ -22,8 +22,8 @@ export interface ColumnsOptions extends RowPagesOptions, Pick<Basics, 'memory' |
 const restMs = 60_000;
 /** With less room, no column is begun. */
 const roomBytesMin = 256 * 1024;
-/** A build in the background takes only this long while other work waits, such as the next search. */
-const modestSliceMs = 0.5;
+/** After each slice, a build in the background leaves up to so many turns to other work, such as the next search. */
+const turnsLeftMax = 16;
 const everything: Expr = { op: 'and', args: [] };
 
 /** The columns of a table: a cache of decoded fields, which changes the speed of queries and never a result. See docs/adr/0031-columns.md. */
@@ -206,11 +206,12 @@ export class Columns implements Cache {
     };
     const foldSome = (): boolean => scan!.used.some(({ texts }) => texts.foldSome());
     while (scan?.isUsable && indexes.isComplete) {
-      budget = new WorkBudget(clock, isTurnDue() && !this.isPreparing ? modestSliceMs : turnMs);
+      budget = new WorkBudget(clock);
       if (!foldSome() && walk!(examine) && !foldSome()) return;
       const value = lacking.pop();
       await ((value && format.prepare?.(value.latin1, value.contentType)) ?? nextTurn());
       if (value && format.lacksSchema!(value.latin1, value.contentType)) return;
+      for (let left = turnsLeftMax; left > 0 && isTurnDue() && !this.isPreparing; left -= 1) await nextTurn();
     }
   }
 }

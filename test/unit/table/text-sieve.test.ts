@@ -7,7 +7,9 @@ import { Sought } from '../../../src/formats/query/sought.ts';
 import { recordsFormat } from '../../../src/formats/records/record-format.ts';
 import { headBytes, rowKeyBytes, writeHead, writeRowKey } from '../../../src/formats/records/record-row.ts';
 import { nextTurn } from '../../../src/runtime/turns.ts';
+import { Columns } from '../../../src/table/columns/columns.ts';
 import { testCount } from '../../support/counts.ts';
+import { silentLogger } from '../../support/kafka-log.ts';
 import { PlainStore } from '../../support/plain-store.ts';
 import { Random } from '../../support/protocol/mutations.ts';
 import { QueryBench } from '../../support/query-bench.ts';
@@ -34,7 +36,7 @@ function spelled(text: string, random: Random): string {
   return random.below(4) === 0 ? JSON.stringify(text).replaceAll('B', '\\u0042') : JSON.stringify(text);
 }
 
-/** A table without columns and indexes, with keys or with records. */
+/** A table without indexes, with keys or with records. */
 class Rows {
   readonly #bench = new QueryBench();
   readonly #format: TableFormat;
@@ -55,10 +57,18 @@ class Rows {
     else this.#store.put(Buffer.from(`${place.offset}${key ?? ''}`), Buffer.from(value), place);
   }
 
-  async ask(where: object) {
+  newColumns(): Columns {
+    const { store, indexes, clock } = this.#bench;
+    const parts = { rows: store.rows!, format: this.#format.value, indexes, clock, logger: silentLogger };
+    return new Columns({ ...parts, memory: undefined, isOrdered: () => true });
+  }
+
+  async ask(where: object, columns?: Columns) {
     while (!this.#bench.store.buildIndex());
-    const parts = { format: this.#format.value, keyFormat: this.#format, columns: undefined, keys: undefined };
-    const result = await this.#bench.ask({ where: JSON.stringify(where), limit: 1_000 }, parts);
+    const parts = { format: this.#format.value, keyFormat: this.#format, columns, keys: undefined };
+    // A query with a sort uses columns from its first row on.
+    const sort = columns && ['$record.offset'];
+    const result = await this.#bench.ask({ where: JSON.stringify(where), limit: 1_000, sort }, parts);
     const { entries, examined, notJson, undecodedField } = result;
     return { offsets: entries.map(([, { offset }]) => offset), examined, notJson, undecodedField };
   }
@@ -117,12 +127,17 @@ describe('the sieve of $search and $contains', () => {
     expect(found).to.be.above(100);
   });
 
-  it('tells of a damaged record that has the text or is cut off, and of no other', async () => {
+  it('tells of a damaged record that has the text or is cut off, and of no other, with and without columns', async () => {
     const hints: (string | undefined)[] = [];
     for (const value of ['{"m":needle}', '{"m":"nee', '{"m":other}']) {
       const rows = new Rows(recordsFormat(options));
       rows.add(undefined, '', value);
-      hints.push((await rows.ask({ m: { $contains: 'needle' } })).undecodedField);
+      for (let i = 0; i < 9; i += 1) rows.add(undefined, '', '{"m":"hay"}');
+      const [where, columns] = [{ m: { $contains: 'needle' } }, rows.newColumns()];
+      const result = await rows.ask(where);
+      expect(await rows.ask(where, columns)).to.deep.equal(result);
+      expect(columns.all[0]!.isBuilt).to.equal(true);
+      hints.push(result.undecodedField);
     }
     expect(hints).to.deep.equal(['m', 'm', undefined]);
   });
@@ -135,5 +150,14 @@ describe('the sieve of $search and $contains', () => {
     expect(column!.pages).to.deep.equal([]);
     await until(() => column!.isBuilt && column!.texts.bytes > 0, { pause: nextTurn });
     expect(await bench.ask(texts)).to.include({ count: 11, examined: 20_500 });
+  });
+
+  it('lets a second search go before the column that the first one has asked for', async () => {
+    const bench = await new QueryBench().fill(20_500, (i) => ({ a: `Text number ${i}` }));
+    bench.msPerLook = 5;
+    for (const word of ['2040', '2041']) await bench.ask({ where: `{"a":{"$contains":"${word}"}}`, count: true });
+    const [column] = bench.columns.all;
+    expect(column!.isBuilt).to.equal(false);
+    await until(() => column!.isBuilt, { pause: nextTurn });
   });
 });
