@@ -24,6 +24,8 @@ export class RowFields {
   readonly #asStored: FieldReader;
   readonly #decoding: FieldReader | undefined;
   readonly #reached: Reached;
+  /** The readers of some formats write no whole rows, so `decoded` stops trying once this is negative. */
+  #credit = 2;
 
   /** With a `root` that has no children, it reads whole rows for `decoded`. */
   constructor(format: Format, paths: readonly Path[], root = fieldTree(paths.map(({ parts }) => parts))) {
@@ -58,10 +60,13 @@ export class RowFields {
   decoded(bytes: Buffer, start: number, end: number, contentType: string | undefined): Document | undefined {
     const { json } = this.#root;
     const isStored = this.#documents?.isAsStored(start < end ? bytes[start]! : -1, contentType) ?? true;
-    if (isStored || !this.read(bytes, start, end, contentType)) return undefined;
+    if (isStored || this.#credit < 0) return undefined;
+    const isRead = this.read(bytes, start, end, contentType);
+    const isWritten = isRead && this.#root.holds === holds.json && json.bytes === scratch.bytes;
+    this.#credit += isWritten ? 1 : -1;
     json.isTyped = true;
     json.types = this.#types;
-    return this.#root.holds === holds.json && json.bytes === scratch.bytes ? json : undefined;
+    return isWritten ? json : undefined;
   }
 
   /** Returns the value of the path at this index if the reader has it as a double, and otherwise NaN. `reach` works for every value. */

@@ -1,7 +1,7 @@
 import { expect } from 'chai';
 import { avroCodec } from '../../../../src/formats/avro/codec.ts';
 import { Field } from '../../../../src/formats/fields/field.ts';
-import { RowFields } from '../../../../src/formats/fields/row-fields.ts';
+import { fieldReading, RowFields } from '../../../../src/formats/fields/row-fields.ts';
 import type { Format } from '../../../../src/formats/format.ts';
 import { type FormatName, SchemaFiles, tableFormat } from '../../../../src/formats/formats.ts';
 import { missing, skipValue } from '../../../../src/formats/json/bytes.ts';
@@ -356,6 +356,17 @@ describe('the field readers of Avro and Protobuf', () => {
       const takes = comparing(format, ['a.b']);
       expect([takes(raw(taken!)), takes(raw(declined!))], body).to.deep.equal([true, false]);
     }
+  });
+});
+
+describe('the whole rows of a reader', () => {
+  it('are not read twice for long if only the plain decoder writes them', () => {
+    const { value } = tableFormat({ topic: 't', key: 'string', value: 'connect', registry: undefined });
+    const fields = new RowFields(value, [], new Field(''));
+    const row = Buffer.from('{"a":1}');
+    const before = fieldReading.taken;
+    for (let i = 0; i < 100; i += 1) expect(fields.decoded(row, 0, row.length, undefined)).to.equal(undefined);
+    expect(fieldReading.taken - before).to.be.within(1, 5);
   });
 });
 
