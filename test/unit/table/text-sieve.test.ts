@@ -58,8 +58,8 @@ class Rows {
   }
 
   newColumns(): Columns {
-    const { store, indexes, clock } = this.#bench;
-    const parts = { rows: store.rows!, format: this.#format.value, indexes, clock, logger: silentLogger };
+    const { rows, indexes, clock } = this.#bench.parts;
+    const parts = { rows, format: this.#format.value, indexes, clock, logger: silentLogger };
     return new Columns({ ...parts, memory: undefined, isOrdered: () => true });
   }
 
@@ -125,6 +125,13 @@ describe('the sieve of $search and $contains', () => {
       }
     }
     expect(found).to.be.above(100);
+  });
+
+  it('keeps a record whose JSON inside a text has the match in an escape', async () => {
+    const rows = new Rows(recordsFormat(options));
+    rows.add('k', '', JSON.stringify({ m: '{"n":"nee\\u0064le"}' }));
+    const where = { 'm.n': { $contains: 'needle' } };
+    expect((await rows.ask(where)).offsets).to.deep.equal([0]);
   });
 
   it('tells of a damaged record that has the text or is cut off, and of no other, with and without columns', async () => {
