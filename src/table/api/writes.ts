@@ -214,7 +214,9 @@ export class WriteApi extends ApiGroup {
         }
       }
       if (records.length > 0) {
-        yield keys.takeTurn(rows, () => writes.writeEach(records, wait));
+        // Each row has its own turn, so that a slow partition holds up no later write to a row in another one.
+        const onEnded = rows.map((row) => keys.takeTurn(row));
+        yield writes.writeEach(records, wait, onEnded);
         continue;
       }
       const [write, row] = [all[at]!, found?.[at]];

@@ -137,9 +137,9 @@ export class Keys {
     return undefined;
   }
 
-  /** Runs the direct puts to these different rows at once. Later writes to the rows stay behind them. */
-  takeTurn<T>(_rows: readonly Row[], run: () => Promise<T>): Promise<T> {
-    return run();
+  /** Keeps later writes to the row behind a direct put that begins now. Call the result when the put has ended. */
+  takeTurn(_row: Row): () => void {
+    return () => {};
   }
 
   /** Like `write`, for changes that may be too many for one turn. */

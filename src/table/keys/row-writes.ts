@@ -1,4 +1,5 @@
 import { BitacoraError, hasCode } from '../../runtime/errors.ts';
+import { deferred } from '../../runtime/promises.ts';
 import { rankMs } from '../../store/copies.ts';
 import { type Consistency, linearizable, local } from '../consistency.ts';
 import type { Spelled } from '../index/spelled.ts';
@@ -68,8 +69,11 @@ export abstract class RowWrites extends Keys {
     return needsMore(plan, put) ? undefined : { row, plan };
   }
 
-  override takeTurn<T>(rows: readonly Row[], run: () => Promise<T>): Promise<T> {
-    return this.#turns.take({ rows, needsRowsAlone: () => false, find: async () => rows, run });
+  override takeTurn(row: Row): () => void {
+    const { promise, resolve } = deferred();
+    const rows = [row];
+    void this.#turns.take({ rows, needsRowsAlone: () => false, find: async () => rows, run: () => promise });
+    return resolve;
   }
 
   /** One row for each change. */

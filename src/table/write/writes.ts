@@ -177,18 +177,29 @@ export class Writes {
     return new Promise((resolve, reject) => this.#begin([write], { wait, resolve, reject }));
   }
 
-  /** Like `write` for each, with one promise and one deadline. A write that is an error already keeps its place among the outcomes. */
-  writeEach(writes: readonly (OwnedWrite | BitacoraError)[], wait: Wait): Promise<WriteOutcome[]> {
+  /**
+   * Like `write` for each, with one promise and one deadline. A write that is an error already keeps its place among the outcomes.
+   * When a write ends, the function at its place in `onEnded` is called.
+   */
+  writeEach(
+    writes: readonly (OwnedWrite | BitacoraError)[],
+    wait: Wait,
+    onEnded?: readonly (() => void)[],
+  ): Promise<WriteOutcome[]> {
     return new Promise((resolveAll, rejectAll) => {
       const outcomes = new Array<WriteOutcome>(writes.length);
       let left = writes.length;
       const resolve = (outcome: WriteOutcome, place: number): void => {
         outcomes[place] = outcome;
+        onEnded?.[place]?.();
         left -= 1;
         if (left === 0) resolveAll(outcomes);
       };
-      const reject = (error: unknown, place: number): void =>
-        error instanceof BitacoraError ? resolve(error, place) : rejectAll(error);
+      const reject = (error: unknown, place: number): void => {
+        // A bug fails the whole call, but its write still has to end.
+        if (!(error instanceof BitacoraError)) rejectAll(error);
+        resolve(error as BitacoraError, place);
+      };
       if (left === 0) resolveAll(outcomes);
       else this.#begin(writes, { wait, resolve, reject });
     });

@@ -120,9 +120,9 @@ describe('a batch of writes', () => {
       const { api, table } = await open(kind);
       const calls: number[] = [];
       const writeEach = table.writes.writeEach.bind(table.writes);
-      table.writes.writeEach = (all, wait) => {
+      table.writes.writeEach = (all, ...rest) => {
         calls.push(all.length);
-        return writeEach(all, wait);
+        return writeEach(all, ...rest);
       };
       const keys = Array.from({ length: rows }, (_, row) => spellingsOf(row)[0]!);
       const puts = keys.map((key) => ({ key, value: key, expiresAtMs: undefined }));

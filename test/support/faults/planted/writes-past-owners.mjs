@@ -13,10 +13,10 @@ Object.defineProperty(Homes.prototype, 'agreed', {
 });
 for (const name of ['write', 'writeEach']) {
   const original = Writes.prototype[name];
-  Writes.prototype[name] = function (writes, wait) {
+  Writes.prototype[name] = function (writes, ...rest) {
     isPlain = [writes].flat().every(({ onlyIf }) => onlyIf === undefined);
     try {
-      return original.call(this, writes, wait);
+      return original.call(this, writes, ...rest);
     } finally {
       isPlain = false;
     }

@@ -50,9 +50,9 @@ describe('a connection of a Redis client', () => {
     const { writes } = rig.table;
     const calls: string[] = [];
     const writeEach = writes.writeEach.bind(writes);
-    writes.writeEach = (all, wait) => {
+    writes.writeEach = (all, ...rest) => {
       calls.push(all.map((each) => ('key' in each ? each.key : '')).join(''));
-      return writeEach(all, wait);
+      return writeEach(all, ...rest);
     };
     const commands = [
       'SET a 1',
