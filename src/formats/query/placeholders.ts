@@ -26,7 +26,7 @@ const placeholders: ReadonlySet<string> = new Set(
 );
 
 /** Matches all JSON that has a placeholder, and the bytes of all such records. The last pattern is Avro's array of integers. */
-const signs = new RegExp([...texts, uuid, '95"?, ?"?95"?, ?"?100', '\xbe\x01\xbe\x01\xc8\x01'].join('|'));
+const signs = new RegExp([...texts, uuid, '95"?\\s*,\\s*"?95"?\\s*,\\s*"?100', '\xbe\x01\xbe\x01\xc8\x01'].join('|'));
 
 /** Tells quickly of most rows and records that they have no placeholder. */
 export function mayHavePlaceholder(text: string): boolean {
