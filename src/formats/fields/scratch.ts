@@ -8,7 +8,7 @@ class Scratch {
   readonly bytes = Buffer.alloc(64 * 1024);
   readonly view = new DataView(this.bytes.buffer, this.bytes.byteOffset, this.bytes.length);
   end = 0;
-  /** How many of its bytes a plain decoder has made, which is much slower than a reader. */
+  /** How many bytes of JSON a plain decoder has made for the row, which is much slower than a reader. */
   plainBytes = 0;
 
   get hasOverflowed(): boolean {

@@ -188,7 +188,7 @@ function stepOf(declared: Protobuf.Field, field: Field | undefined, { form, type
   entry.steps.push(undefined, new Step((declared as unknown as Protobuf.MapField).keyType), step);
   return Object.assign(new Step(''), {
     kind: 'message',
-    jsonLength,
+    jsonLength: step.jsonLength,
     isRepeated: true,
     isMap: true,
     field,

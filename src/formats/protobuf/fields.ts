@@ -114,8 +114,11 @@ function readItems(step: Step, parent: Plan, bytes: Buffer, start: number, end: 
     return at;
   }
   const json = plainJson(parent, bytes, start, at);
-  if (json !== undefined) putJson(field, new Map(membersOf(json)).get(field.name)!);
-  return json === undefined ? -1 : at;
+  if (json === undefined) return -1;
+  // The JSON also has the defaults of all other fields.
+  scratch.plainBytes += json.length;
+  putJson(field, new Map(membersOf(json)).get(field.name)!);
+  return at;
 }
 
 function readValue(

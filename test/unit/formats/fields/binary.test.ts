@@ -317,21 +317,36 @@ describe('the field readers of Avro and Protobuf', () => {
     ]);
   });
 
+  it('count the symbol of a map entry that leaves out its value', async () => {
+    const { format, raw } = await register(
+      proto(`message A { repeated A a = 1; map<bool, E> b = 2; enum E { ${'X'.repeat(255)} = 0; } }`),
+    );
+    const takes = comparing(format, []);
+    expect([1, 10_000].map((count) => takes(raw('0a02 1200'.repeat(count))))).to.deep.equal([true, false]);
+  });
+
   it('charge a turn in full for the parts that the plain decoder reads', async () => {
-    const { format, rowOf, codec } = await register(proto('message A { repeated A items = 1; int32 count = 2; }'));
-    const bytes = rowOf({ items: Array(100).fill({ count: 1 }) });
-    const entry = {
-      chunk: { bytes },
-      valueStart: 0,
-      valueEnd: bytes.length,
-      contentTypeStart: -1,
-      bytes: bytes.length,
-    };
-    const column = new Column('items.count', 1);
-    column.pages.push(new Cells());
-    const decoder = new CellDecoder(format);
-    expect(decoder.decode(entry as unknown as EntryCursor, 0, [column], 0)).to.equal(column.bit);
-    expect(decoder.work).to.be.above(codec.queried!(bytes.subarray(5)).length);
+    const others = Array.from({ length: 200 }, (_, i) => `int32 other${i} = ${i + 2};`).join('');
+    for (const [body, row] of [
+      ['repeated A items = 1; int32 count = 2;', { items: Array(100).fill({ count: 1 }) }],
+      // The plain decoder reads a map as a part of its message, with the defaults of all other fields.
+      [`map<string, int32> items = 1; ${others}`, { items: { count: 1 } }],
+    ] as const) {
+      const { format, rowOf, codec } = await register(proto(`message A { ${body} }`));
+      const bytes = rowOf(row);
+      const entry = {
+        chunk: { bytes },
+        valueStart: 0,
+        valueEnd: bytes.length,
+        contentTypeStart: -1,
+        bytes: bytes.length,
+      };
+      const column = new Column('items.count', 1);
+      column.pages.push(new Cells());
+      const decoder = new CellDecoder(format);
+      expect(decoder.decode(entry as unknown as EntryCursor, 0, [column], 0)).to.equal(column.bit);
+      expect(decoder.work).to.be.above(codec.queried!(bytes.subarray(5)).length);
+    }
   });
 
   it('count the first of two Avro fields with one name', async () => {
