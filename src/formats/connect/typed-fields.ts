@@ -1,4 +1,4 @@
-import type { View } from '../codec.ts';
+import { attempt, type View } from '../codec.ts';
 import { base64Integer } from '../decimals.ts';
 import { powersOfTen, putDecimal } from '../fields/binary.ts';
 import { type Field, holds } from '../fields/field.ts';
@@ -32,14 +32,23 @@ export function conversionOf(root: Field, rootType: JsonType | undefined): () =>
       const { field, type } = steps[i]!;
       if (field.holds === holds.members && type.member === undefined) return false;
       if (field.holds === holds.members || field.holds === holds.nothing) continue;
-      const { bytes, start, end } = field.json;
+      const { bytes, start } = field.json;
       // Every type leaves null as it is.
       if (bytes[start] === 0x6e || type.convert?.(field)) continue;
-      const json = Buffer.from(type.show(bytes.toString('utf8', start, end), 'queried'));
-      field.setJson(json, 0, json.length);
+      if (!convertPlainly(field, type)) return false;
     }
     return true;
   };
+}
+
+/** Returns false if the plain decoder refuses the value. */
+function convertPlainly(field: Field, type: JsonType): boolean {
+  const { bytes, start, end } = field.json;
+  const json = attempt(() => Buffer.from(type.show(bytes.toString('utf8', start, end), 'queried')));
+  if (json === undefined) return false;
+  field.setJson(json, 0, json.length);
+  scratch.plainBytes += json.length;
+  return true;
 }
 
 export function isNoText({ json }: Field): boolean {

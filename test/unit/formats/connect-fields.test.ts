@@ -1,6 +1,7 @@
 import { expect } from 'chai';
 import type { Field } from '../../../src/formats/fields/field.ts';
 import { RowFields } from '../../../src/formats/fields/row-fields.ts';
+import { scratch } from '../../../src/formats/fields/scratch.ts';
 import type { Format } from '../../../src/formats/format.ts';
 import { type FormatName, tableFormat } from '../../../src/formats/formats.ts';
 import { missing, skipValue } from '../../../src/formats/json/bytes.ts';
@@ -142,6 +143,20 @@ describe("the field reader for Connect's JSON", () => {
     declined(formatOf('connect'), ['variable.scale'], values);
   });
 
+  it('declines a row with a wanted decimal that the plain decoder refuses', () => {
+    const fields = [{ type: 'struct', name: 'io.debezium.data.VariableScaleDecimal', field: 'ratio' }];
+    const values = ['{"toString":1}', '[{"toString":1}]'].map((scale) =>
+      wrapped(fields, `{"ratio":{"scale":${scale},"value":"AQ=="}}`),
+    );
+    expect(declined(formatOf('connect'), ['ratio'], values)).to.deep.equal(values);
+  });
+
+  it('counts the bytes that the plain decoder converts, for which a turn is charged in full', () => {
+    const fields = [{ type: 'array', items: { type: 'int32', name: 'io.debezium.time.Date' }, field: 'days' }];
+    expect(declined(formatOf('connect'), ['days'], [wrapped(fields, `{"days":[${Array(100).fill(1)}]}`)])).to.be.empty;
+    expect(scratch.plainBytes).to.be.above(100 * '"1970-01-02"'.length);
+  });
+
   it('takes rows whose schemas alternate, each with its own types', () => {
     const values = Array.from({ length: 12 }, (_, scale) =>
       wrapped(
@@ -195,6 +210,7 @@ describe("the field reader for Connect's JSON", () => {
       placeholder,
       `[ ${placeholder} ]`,
       `[${codes}]`,
+      JSON.stringify(codes, undefined, 2),
       hstore,
       JSON.stringify(hstore),
       `[${placeholder},1]`,
