@@ -7,7 +7,7 @@ import type { ApiContext } from './operation.ts';
 import type { Problem } from './problem.ts';
 import { originOf } from './protected-resource.ts';
 import { queryBodyLimit } from './query.ts';
-import { type Chunk, enclose } from './streams.ts';
+import type { Chunk } from './streams.ts';
 
 const loadWs = packageOnDemand<typeof import('ws')>('ws');
 const firstMessageWithinMs = 10_000;
@@ -149,10 +149,11 @@ export class LiveSocket {
 }
 
 /** Frames a text message of less than 64 KiB, which ws would do anew for each client. See section 5.2 of RFC 6455. */
-export function frameOf(message: string): Chunk {
-  const length = Buffer.byteLength(message);
-  const header = length < 126 ? [lastTextFrame, length] : [lastTextFrame, 126, length >> 8, length & 0xff];
-  return enclose(String.fromCharCode(...header), message, length);
+export function frameOf(...parts: Buffer[]): Chunk {
+  const length = parts.reduce((sum, part) => sum + part.length, 0);
+  const header = Buffer.from(length < 126 ? [lastTextFrame, length] : [lastTextFrame, 126, length >> 8, length & 0xff]);
+  const framed = Buffer.concat([header, ...parts]);
+  return { framed, bare: framed.subarray(header.length) };
 }
 
 /** Answers the handshake, and takes the connection's bytes away from node:http. Throws `request_malformed`. */

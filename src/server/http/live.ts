@@ -23,8 +23,8 @@ export const liveQueriesMax = 32;
 const nameLengthMax = 200;
 /** Proxies close connections that are silent for much longer. */
 const heartbeatEveryMs = 10_000;
-/** A result with more characters is not copied for each name that clients give it. Even at three bytes each, these fit into `frameOf`. */
-const copiedLengthMax = 16 * 1024;
+/** A longer result is not copied for each name that clients give it. */
+const copiedBytesMax = 16 * 1024;
 /** A stream adds no further result to a write that has this many bytes. */
 const gatheredBytesMax = 64 * 1024;
 const example = '{"queries":{"cheap":{"where":{"price":5}}}}';
@@ -52,8 +52,8 @@ interface Feed {
 
 /** An outcome is encoded once, however many clients get it. */
 interface Encoded {
-  /** The member `result` or `error`. It stays text if it is short enough to be copied. */
-  readonly member: Chunk | string;
+  /** The member `result` or `error`. */
+  readonly member: Chunk;
   /** The framed lines by their spelling. They are kept only while clients are being served, because the limit on results does not count them. */
   readonly lines: Map<string, Chunk>;
 }
@@ -187,14 +187,14 @@ class ResultStream {
   #send({ head, spelling, table }: Feed, outcome: LiveOutcome): void {
     const { member, lines } = encodings.get(outcome) ?? encode(table, outcome);
     const { tail } = this.#format;
-    if (typeof member !== 'string') {
+    if (member.bare.length > copiedBytesMax) {
       this.#writeParts(head, member, tail);
       return;
     }
     let line = lines.get(spelling);
     if (line === undefined) {
       if (lines.size === 0) queueMicrotask(() => lines.clear());
-      line = (this.#socket === undefined ? chunkOf : frameOf)(head + member + tail);
+      line = (this.#socket === undefined ? chunkOf : frameOf)(Buffer.from(head), member.bare, Buffer.from(tail));
       lines.set(spelling, line);
     }
     if (this.#socket === undefined) send(this.#call.response, line);
@@ -203,24 +203,24 @@ class ResultStream {
 
   /** Sends the parts of one line. */
   #writeParts(...parts: (Chunk | string)[]): void {
-    const chunks = parts.map((part) => (typeof part === 'string' ? chunkOf(part) : part));
+    const chunks = parts.map((part) => (typeof part === 'string' ? chunkOf(Buffer.from(part)) : part));
     if (this.#socket === undefined) for (const chunk of chunks) send(this.#call.response, chunk);
     else this.#socket.send(chunks);
   }
 }
 
 function encode(table: TableApi, outcome: LiveOutcome): Encoded {
-  const member = memberOf(table, outcome);
-  const encoded = { member: member.length > copiedLengthMax ? chunkOf(member) : member, lines: new Map() };
+  const encoded = { member: chunkOf(Buffer.from(memberOf(table, outcome))), lines: new Map() };
   encodings.set(outcome, encoded);
   return encoded;
 }
 
 function memberOf(table: TableApi, { page, error }: LiveOutcome): string {
   if (page === undefined) return `"error":${problemOf(error.code, error.detail).body.trimEnd()}`;
-  const json = responseOf(table, page).body.trimEnd();
-  // Stored JSON may have line breaks between its parts. `includes` rules them out much faster than the pattern does.
-  return `"result":${json.includes('\n') || json.includes('\r') ? json.replace(/[\r\n]+/g, ' ') : json}`;
+  // Stored JSON may have line breaks between its parts.
+  return `"result":${responseOf(table, page)
+    .body.trimEnd()
+    .replace(/[\r\n]+/g, ' ')}`;
 }
 
 /** Throws for the first query that is wrong, or whose table the client may not read. */

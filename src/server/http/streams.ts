@@ -9,6 +9,8 @@ export interface Chunk {
   readonly bare: Buffer;
 }
 
+const chunkEnd = Buffer.from('\r\n');
+
 /** Whether the client wants server-sent events. */
 export function acceptsEvents({ headers }: IncomingMessage): boolean {
   return /text\/event-stream/i.test(headers.accept ?? '');
@@ -63,22 +65,12 @@ export function send(response: ServerResponse, { framed, bare }: Chunk): void {
 }
 
 export function sendText(response: ServerResponse, text: string): void {
-  if (text !== '') send(response, chunkOf(text));
+  if (text !== '') send(response, chunkOf(Buffer.from(text)));
 }
 
-/** `events` must not be empty, because an empty chunk ends the response. */
-export function chunkOf(events: Buffer | string): Chunk {
-  const length = Buffer.byteLength(events);
-  return enclose(`${length.toString(16)}\r\n`, events, length, '\r\n');
-}
-
-/** Copies `events`, which have `length` bytes, once. `before` and `after` have one character for each byte. */
-export function enclose(before: string, events: Buffer | string, length: number, after = ''): Chunk {
-  const end = before.length + length;
-  const framed = Buffer.allocUnsafe(end + after.length);
-  for (let i = 0; i < before.length; i += 1) framed[i] = before.charCodeAt(i);
-  for (let i = 0; i < after.length; i += 1) framed[end + i] = after.charCodeAt(i);
-  if (typeof events === 'string') framed.write(events, before.length);
-  else framed.set(events, before.length);
-  return { framed, bare: framed.subarray(before.length, end) };
+/** The parts must not all be empty, because an empty chunk ends the response. */
+export function chunkOf(...parts: Buffer[]): Chunk {
+  const size = Buffer.from(`${parts.reduce((sum, { length }) => sum + length, 0).toString(16)}\r\n`);
+  const framed = Buffer.concat([size, ...parts, chunkEnd]);
+  return { framed, bare: framed.subarray(size.length, -chunkEnd.length) };
 }

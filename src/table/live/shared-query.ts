@@ -278,16 +278,11 @@ function digestOf(
   const hinted = explains ? JSON.stringify(hints.map(({ code, field }) => [code, field])) : '';
   let text = `${count} ${after} ${groups?.join()} ${hinted}`;
   for (const { key, stored, json, included } of entries) {
+    // A partition and an offset stand for one key, but a schema may show it in another way.
+    const name = showsKeys && !keys.areBytes ? format.key.members(key.toString('latin1')) : key.toString('latin1');
     // A named view ignores versions, because a write to a hidden field also gives the row a new one.
-    // The time tells apart the records of a topic that has begun anew. Its low 30 bits become text several times faster than all do.
-    text += view.named
-      ? `\n${stored.expiresAtMs}`
-      : `\n${stored.partition} ${stored.offset} ${stored.timestampMs & 0x3fff_ffff}`;
-    // A version stands for the bytes of one record, but a schema may show them in another way.
-    if (view.named || !format.isPlain) {
-      const name = showsKeys && !keys.areBytes ? format.key.members(key.toString('latin1')) : key.toString('latin1');
-      text += ` ${name.length} ${json.length} ${name}${json}`;
-    }
+    const version = view.named ? stored.expiresAtMs : `${stored.partition} ${stored.offset} ${stored.timestampMs}`;
+    text += `\n${version} ${name.length} ${json.length} ${name}${json}`;
     if (included !== undefined) text += ` ${included.cut.join()} ${included.json.length} ${included.json}`;
   }
   return hash('sha256', text, 'base64');

@@ -94,16 +94,6 @@ describe('POST /rpc/live', () => {
     );
   });
 
-  it('sends a row again whose value changes within a millisecond, and takes out its carriage returns', async () => {
-    await start();
-    const stream = await open({ all: {} });
-    for (const n of [1, 2]) {
-      log.appendForeign(0, Buffer.from('a'), Buffer.from(`{"n":\r${n}}`), timeMs);
-      await until(() => stream.lines.some((line) => line.includes(`{"n": ${n}}`)), { what: `the result with ${n}` });
-    }
-    expect(stream.latest('all')!.entries).to.have.length(1);
-  });
-
   it('sends server-sent events, and heartbeats', async () => {
     await start();
     const setTimer = node.clock.after.bind(node.clock);

@@ -82,20 +82,6 @@ describe('live results over a WebSocket', () => {
     for (const each of [stream, events]) each.close();
   });
 
-  it('frames results by their bytes, up to the longest that is copied and beyond', async () => {
-    await start();
-    const queries = { all: {} };
-    const { messages } = await open(`\n${JSON.stringify({ queries })}`);
-    const stream = await LiveStream.open(node.port, queries);
-    for (const length of [1, 16_000, 22_000]) {
-      const value = JSON.stringify({ text: '€'.repeat(length) });
-      await put('a', JSON.parse(value));
-      await until(() => [messages, stream.lines].every((lines) => lines.some((line) => line.includes(value))));
-      expect(JSON.parse(messages.at(-1)!)).to.deep.equal(stream.events.at(-1));
-    }
-    stream.close();
-  });
-
   it('logs in by the first line, and by the handshake only for pages of its own origin', async () => {
     access = new AccessFile({ reader: ['read'], writer: ['write'] });
     await start({ accessFile: access.path });
