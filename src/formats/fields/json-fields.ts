@@ -3,7 +3,7 @@ import { afterNumber, areHex, missing, shortEscapes, skipSpace } from '../json/b
 import { depthMax } from '../json/depth.ts';
 import { powersOfTen } from '../query/constant.ts';
 import { type Field, type FieldReader, holds } from './field.ts';
-import { afterCharacter, scratch } from './scratch.ts';
+import { afterCharacter } from './scratch.ts';
 
 /*
  * Checks JSON and finds the wanted fields in the same pass. Each function returns the position after what it has read, or -1 if that is not
@@ -40,11 +40,6 @@ export function viewOf(bytes: Buffer): DataView {
     view = new DataView(bytes.buffer, bytes.byteOffset, bytes.length);
   }
   return view;
-}
-
-/** Returns the view of the bytes if one is at hand. */
-export function readyViewOf(bytes: Buffer): DataView | undefined {
-  return bytes === viewed ? view : bytes === scratch.bytes ? scratch.view : undefined;
 }
 
 /** Lets go of the bytes that were viewed last. */

@@ -1,5 +1,4 @@
 import { randomInt } from 'node:crypto';
-import { readyViewOf } from '../../formats/fields/json-fields.ts';
 import { type Document, documentOf, missing, skipValue } from '../../formats/json/bytes.ts';
 import type { Reached } from '../../formats/query/path.ts';
 import { timeForms } from '../../formats/times/time.ts';
@@ -25,15 +24,10 @@ const typedBit = 0x80;
 /** Later values are not found again, and get an entry for each row. So the hash table never takes long to grow. */
 export const sharedCodesMax = 1 << 17;
 const probesMax = 16;
-/** Values are hashed and compared four bytes at a time, so up to three bytes after one are read. */
-const slackBytes = 3;
-/** A value goes here if its own bytes have no view at hand. */
-const copy = new DataView(new ArrayBuffer(valueBytesMax + slackBytes));
 
 /** Entries that lie in one buffer. */
 export interface Chunk {
   readonly bytes: Buffer;
-  readonly words: DataView;
   readonly firstCode: number;
 }
 
@@ -72,29 +66,20 @@ export class Dictionary {
     this.lastLength = end - at;
     if (end - at > valueBytesMax) return codes.unfit;
     // The items of an array get their type when they are read.
-    if (document.types !== undefined) this.#reached.document.types = document.types;
+    this.#reached.document.types ??= document.types;
     const head = document.isTyped ? depth | typedBit : depth;
-    const length = end - at;
-    let words = end + slackBytes <= bytes.length ? readyViewOf(bytes) : undefined;
-    const start = words === undefined ? 0 : at;
-    if (words === undefined) for (let i = 0; i < length; i += 1) copy.setUint8(i, bytes[at + i]!);
-    words ??= copy;
     let hash = this.#seed ^ head;
-    for (let i = 0; i < length; i += 4) {
-      hash = Math.imul(hash ^ wordAt(words, start + i, length - i), 0x2c1b3c6d);
-      hash ^= hash >>> 15;
-    }
-    hash = Math.imul(hash, 0x297a2d39);
+    for (let i = at; i < end; i += 1) hash = Math.imul(hash ^ bytes[i]!, 0x01000193);
     hash ^= hash >>> 15;
     const slots = this.#slots;
     for (let probe = 0; probe < probesMax; probe += 1) {
       const slot = (2 * (hash + probe)) & (slots.length - 1);
       const code = slots[slot + 1]!;
       if (code === 0) break;
-      if (slots[slot] === hash && this.#isEqual(code, head, words, start, length)) return code;
+      if (slots[slot] === hash && this.#isEqual(code, head, bytes, at, end)) return code;
     }
     this.misses += 1;
-    const code = this.#add(head, words, start, length);
+    const code = this.#add(head, bytes, at, end);
     if (code !== codes.unfit && code < sharedCodesMax) this.#remember(hash, code);
     return code;
   }
@@ -119,21 +104,20 @@ export class Dictionary {
     return reached;
   }
 
-  #isEqual(code: number, head: number, words: DataView, start: number, length: number): boolean {
+  #isEqual(code: number, head: number, bytes: Buffer, start: number, end: number): boolean {
     const place = this.#places.get(code - firstCode);
-    const own = this.chunks[place >>> chunkBits]!.words;
+    const own = this.chunks[place >>> chunkBits]!.bytes;
     const at = (place & (chunkBytes - 1)) + headBytes;
-    if (wordAt(own, at - headBytes, headBytes) !== (length | (head << 16)) << 8) return false;
-    for (let i = 0; i < length; i += 4)
-      if (wordAt(own, at + i, length - i) !== wordAt(words, start + i, length - i)) return false;
+    if (own[at - 1] !== head || (own[at - 3]! | (own[at - 2]! << 8)) !== end - start) return false;
+    for (let i = start, j = at; i < end; i += 1, j += 1) if (bytes[i] !== own[j]) return false;
     return true;
   }
 
-  #add(head: number, words: DataView, start: number, length: number): number {
-    if (this.#used + headBytes + length + slackBytes > chunkBytes) {
+  #add(head: number, bytes: Buffer, start: number, end: number): number {
+    const length = end - start;
+    if (this.#used + headBytes + length > chunkBytes) {
       if (this.chunks.length === chunksMax) return codes.unfit;
-      const bytes = Buffer.alloc(chunkBytes);
-      this.chunks.push({ bytes, words: new DataView(bytes.buffer), firstCode: this.end });
+      this.chunks.push({ bytes: Buffer.alloc(chunkBytes), firstCode: this.end });
       this.#used = 0;
     }
     const own = this.chunks[this.chunks.length - 1]!.bytes;
@@ -142,10 +126,9 @@ export class Dictionary {
     own[at++] = length & 0xff;
     own[at++] = length >>> 8;
     own[at++] = head;
-    for (let i = 0; i < length; i += 1) {
-      const byte = words.getUint8(start + i);
-      own[at++] = byte;
-      if (byte <= timeForms.length) this.hasTimes = true;
+    for (let i = start; i < end; i += 1) {
+      own[at++] = bytes[i]!;
+      if (bytes[i]! <= timeForms.length) this.hasTimes = true;
     }
     this.#used = at;
     return this.end - 1;
@@ -170,10 +153,4 @@ export class Dictionary {
       return;
     }
   }
-}
-
-/** Reads four bytes, of which only the first `length` count. */
-function wordAt(words: DataView, at: number, length: number): number {
-  const word = words.getInt32(at, true);
-  return length < 4 ? word << (32 - 8 * length) : word;
 }
