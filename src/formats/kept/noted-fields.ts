@@ -1,11 +1,9 @@
 import { type Field, type FieldReader, holds } from '../fields/field.ts';
 import { jsonReader } from '../fields/json-fields.ts';
 import { scratch } from '../fields/scratch.ts';
+import { putTimeText } from '../fields/times.ts';
 import { quote, skipString } from '../json/bytes.ts';
-import { writeIsoTime } from '../query/types/time-bytes.ts';
 import { isFailure, noteMark, queriedRow } from './row-note.ts';
-
-const time = Buffer.alloc(64);
 
 /**
  * Returns a reader for kept rows that have a note. It applies only the steps that change a wanted value, and declines a row in which a
@@ -41,15 +39,12 @@ export function notedReader(root: Field): FieldReader {
 }
 
 function applyRule(field: Field, rule: string, bytes: Buffer, start: number, end: number): void {
-  if (rule === 'n') {
-    field.setJson(bytes, start + 1, end - 1);
-    return;
+  if (rule === 'n') field.setJson(bytes, start + 1, end - 1);
+  else if (!'dlzt'.includes(rule) || !putTimeText(field, bytes, start + 1, end - 1)) {
+    const first = scratch.end;
+    scratch.addAscii(queriedRow(bytes.toString('latin1', start, end), `${noteMark}0${rule}`));
+    field.setWritten(first);
   }
-  const first = scratch.end;
-  const length = 'dlzt'.includes(rule) ? writeIsoTime(bytes, start + 1, end - 1, time) : 0;
-  if (length > 0) scratch.addBytes(time, 0, length);
-  else scratch.addAscii(queriedRow(bytes.toString('latin1', start, end), `${noteMark}0${rule}`));
-  field.setWritten(first);
 }
 
 function allFields(field: Field): Field[] {
