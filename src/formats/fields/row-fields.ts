@@ -102,6 +102,7 @@ export class RowFields {
     this.#reached.at = missing;
     if (field.holds !== holds.json && field.holds !== holds.number) return this.#reached;
     const document = this.#typed(field.holds === holds.json ? field.json : passingDocumentOf(numberJson(field.number)));
+    scratch.plainBytes += document.end - document.start;
     return depth === 0 ? path.reach(document) : path.reachFrom(document, document.start, depth);
   }
 

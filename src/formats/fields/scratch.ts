@@ -6,9 +6,8 @@ const escapes: readonly string[] = Array.from({ length: 0x5d }, (_, code) =>
 /** Holds the JSON of values that a row does not have as JSON. Bytes beyond its end are dropped, and `RowFields` then declines the row. */
 class Scratch {
   readonly bytes = Buffer.alloc(64 * 1024);
-  readonly view = new DataView(this.bytes.buffer, this.bytes.byteOffset, this.bytes.length);
   end = 0;
-  /** How many bytes of JSON a plain decoder has made for the row, which is much slower than a reader. */
+  /** How many bytes of JSON a plain decoder has made or a `Path` has searched for the row, which is much slower than a reader. */
   plainBytes = 0;
 
   get hasOverflowed(): boolean {

@@ -61,7 +61,6 @@ export class CellDecoder {
     const isRead = fields.read(entry.chunk.bytes, entry.valueStart, entry.valueEnd, this.#contentTypeOf(entry));
     if (!fields.isTyped) this.rowsAsStored += 1;
     if (!isRead) return this.#decodePlainly(entry, columns, page, offset, known);
-    this.work += ((entry.bytes + scratch.end) / readerSpeed + scratch.plainBytes + 2 * columns.length) | 0;
     let bits = known;
     for (let i = 0; i < columns.length; i += 1) {
       const column = columns[i]!;
@@ -72,6 +71,7 @@ export class CellDecoder {
       )
         bits |= column.bit;
     }
+    this.work += ((entry.bytes + scratch.end) / readerSpeed + scratch.plainBytes + 2 * columns.length) | 0;
     return bits;
   }
 
