@@ -32,7 +32,7 @@ function checker(format: Format, names: readonly string[]): (row: string | Buffe
     for (const [i, path] of paths.entries()) {
       const [reached, number] = [path.reach(document), fields.numberOf(i)];
       if (JSON.stringify(found[i]) !== JSON.stringify(meaningOf(reached))) expect.fail(`${path.name} in ${row}`);
-      if (!Number.isNaN(number)) expect(number, `${row}`).to.equal(doubleAt(reached.document, reached.at));
+      if (!Number.isNaN(number)) expect(number, `${row}`).to.deep.equal(doubleAt(reached.document, reached.at));
     }
     return true;
   };
@@ -50,7 +50,7 @@ describe('the field reader of JSON', () => {
       ' { "a" : -12.50 , "b" : { } , "l" : [ 1 , [ ] ] }\n',
       ' { "a" :   1e3 , "b" : "{\\"c\\":1}" }',
       ...['{"a":1,"a":2}', '{"b":{},"b":{"c":1}}', '{"\\u0061":1,"\\u00e9":2}', '{"ab":1,"":2}'],
-      ...['{"b.c":1,"b":{"c":2}}', '{"b":{"d.e":1}}', '{"b.d":{"e":1},"a":3}', '{"w.x":1,"w":{}}'],
+      ...['{"b.c":1,"b":{"c":2}}', '{"b":{"d.e":1}}', '{"b.d":{"e":1},"a":3}', '{"w.x":1,"w":{}}', '{"b":{},"b.c":1}'],
       ...['123456789012345', '9007199254740993', '0.30000000000000004', '1E400'].map((number) => `{"a":${number}}`),
       ...['{}', '[{"a":1}]', '"a"', '7', 'false', `{"${'n'.repeat(80)}":1,"a":2}`],
       JSON.stringify({ ...Array.from({ length: 200 }, (_, i) => i), a: 'last' }),
@@ -74,6 +74,14 @@ describe('the field reader of JSON', () => {
     }
     expect(taken).to.be.within(100, 600);
     expect(check(`{"a":${'['.repeat(100)}${']'.repeat(100)}}`)).to.equal(false);
+  });
+
+  it('declines a row that is cut off at the very end of its buffer', () => {
+    const fields = new RowFields(format, [Path.of('a')]);
+    const row = '{"a":true,"other":false,"last":"a longer text"}';
+    const reads = (text: string) => fields.read(Buffer.from(text), 0, text.length, undefined);
+    for (let end = 0; end < row.length; end += 1)
+      expect([reads(row), reads(row.slice(0, end))]).to.deep.equal([true, false]);
   });
 
   it('applies the setting types', () => {
@@ -130,7 +138,7 @@ describe('the field reader of records', () => {
       '{"a":1,"$record.key":"k"}',
       '{"\\u0024record":1}',
     ])
-      expect(check(record('k', value)), value).to.equal(false);
+      expect([check(record('k', value)), check(record('k', '{"a":1}'))], value).to.deep.equal([false, true]);
     expect([check(record('\xff', '{}')), checkerOf('bytes')(record('k', '{}'))]).to.deep.equal([false, false]);
     expect(checkerOf('auto', ['$record.value'])(record('k', '1'))).to.equal(false);
   });
