@@ -124,6 +124,7 @@ describe('Redis commands', () => {
 
     it('say that the fate of a write is unknown, and never that it was made or not', async () => {
       rig.table.writes.write = () => Promise.reject(outcomeUnknown());
+      rig.table.writes.writeEach = async (writes) => writes.map(() => outcomeUnknown());
       rig.table.writes.execute = () => Promise.reject(outcomeUnknown());
       const writes = [
         ...[
