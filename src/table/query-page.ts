@@ -64,7 +64,8 @@ export function* cutPage(
   const pace = paced(table.clock);
   const entries: Match[] = [];
   const isNamed = query.view.named !== undefined;
-  let [length, shownLength] = [0, 0];
+  let length = 0;
+  let shownLength = 0;
   let { entries: read, after, positions } = result;
   let last: Place | undefined;
   let i = 0;
@@ -79,7 +80,8 @@ export function* cutPage(
       i = 0;
     }
     if (i === read.length) break;
-    const [key, stored, place] = read[i]!;
+    // A generator would take an array apart through its iterator, which is slow.
+    const { 0: key, 1: stored, 2: place } = read[i]!;
     if (length >= lengthMax || (mayEnd && inclusion?.isLate)) break;
     const waiting = (showsKeys ? format.key.prepare?.(key.toString('latin1')) : undefined) ?? pace();
     if (waiting !== undefined) yield waiting;
@@ -157,14 +159,16 @@ export function* hintsOf(
   const doubted = isDoubtful
     ? [...(isEmpty ? query.filter.fields : []), ...(result.idleFields ?? []).map(needing)]
     : [];
-  const sampled = doubted.length === 0 ? [] : yield* hintsFor(table, query, doubted, deadline);
-  const passed = result.passedOver === undefined ? [] : passedOverHints(query.grouping!, result.passedOver);
-  const unmatched = explains && inclusion && query.after === undefined ? yield* inclusion.hints() : [];
-  const ofTypes = explains && query.after === undefined ? typeHints(table, query, result.examined) : [];
-  const hints = [...sampled, ...passed, ...ofTypes, ...unmatched];
+  const hints = doubted.length === 0 ? [] : yield* hintsFor(table, query, doubted, deadline);
+  if (result.passedOver !== undefined) hints.push(...passedOverHints(query.grouping!, result.passedOver));
+  if (explains && query.after === undefined) {
+    for (const hint of typeHints(table, query, result.examined)) hints.push(hint);
+    if (inclusion !== undefined) hints.push(...(yield* inclusion.hints()));
+  }
   if (result.undecodedField !== undefined && query.view.named === undefined)
     hints.push(undecodedHint(result.undecodedField));
   // The counts are those of all keys.
-  if (query.after === undefined && !query.view.isPrivate) hints.push(...table.replica.unavailable.hints(query));
+  if (query.after === undefined && !query.view.isPrivate)
+    for (const hint of table.replica.unavailable.hints(query)) hints.push(hint);
   return hints;
 }

@@ -46,7 +46,8 @@ export class Constant {
     const text = this.kind === kinds.string ? (JSON.parse(json) as string) : undefined;
     this.#string = text;
     const extended = hasTyped && this.kind === kinds.object ? extendedValue(json) : undefined;
-    const number = likeNumber.test(json) ? text : /^"-?Infinity"$/.test(json) ? queriedFloat(json) : undefined;
+    const number =
+      text === undefined || likeNumber.test(json) ? text : /^"-?Infinity"$/.test(json) ? queriedFloat(json) : undefined;
     const typed = hasTyped ? (number ?? extended) : undefined;
     this.typed = typeof typed === 'string' ? new Constant(typed, false) : undefined;
     const time = hasTyped && text !== undefined ? timeOf(text, isBound) : extended;

@@ -140,6 +140,11 @@ export class Filter implements Clause {
     return holds(this.expr, document, row);
   }
 
+  /** Whether it has a `$search` or a `$contains`. */
+  get seeksText(): boolean {
+    return this.#searches > 0;
+  }
+
   /** How often `matches` may search a document. */
   get passes(): number {
     return Math.max(1, this.#operators + 3 * this.#searches);

@@ -23,7 +23,9 @@ function conditionOf(path: Path, points: readonly string[]): Condition {
 }
 
 function numbersIn(meanings: Constant['meanings']): number[] {
-  return meanings.map(({ nearest }) => nearest).filter(Number.isFinite);
+  const numbers: number[] = [];
+  for (const { nearest } of meanings) if (Number.isFinite(nearest)) numbers.push(nearest);
+  return numbers;
 }
 
 export function oneOf(path: Path, constants: readonly Constant[]): Test {

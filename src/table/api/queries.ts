@@ -62,7 +62,7 @@ export class QueryApi extends ApiGroup {
     const within = this.#viewed(query);
     const result = within.view.isEmpty || table.kind.hasRecords ? undefined : table.queryAtOnce(within);
     let bytes = 0;
-    for (const [, { latin1 }] of result?.entries ?? []) bytes += latin1.length;
+    for (const entry of result?.entries ?? []) bytes += entry[1].latin1.length;
     if (result === undefined || bytes > atOnceBytesMax) return undefined;
     const includes = this.#includes(query.texts.include, true);
     const page = atOnce(cutPage(table, within, result, options, includes && new Inclusion(includes)));

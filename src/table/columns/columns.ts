@@ -207,7 +207,11 @@ export class Columns implements Cache {
     const foldSome = (): boolean => scan!.used.some(({ texts }) => texts.foldSome());
     while (scan?.isUsable && indexes.isComplete) {
       budget = new WorkBudget(clock);
-      if (!foldSome() && walk!(examine) && !foldSome()) return;
+      if (!foldSome() && walk!(examine) && !foldSome()) {
+        // Queries may have asked for these columns meanwhile, and a second pass would slow the next query down.
+        if (scan.isUsable) for (const { name } of paths) this.#wanted.delete(name);
+        return;
+      }
       const value = lacking.pop();
       await ((value && format.prepare?.(value.latin1, value.contentType)) ?? nextTurn());
       if (value && format.lacksSchema!(value.latin1, value.contentType)) return;

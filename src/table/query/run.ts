@@ -142,11 +142,14 @@ class Run<Result> implements Search {
     this.#sink = sink;
     this.#reader = new DocumentReader(parts.format);
     const { names, key } = parts.keyFormat ?? plain;
-    const [{ named }, cutsDocument] = [query.view, query.inner.length > 0];
+    const { named } = query.view;
+    const cutsDocument = query.inner.length > 0;
     const view = named && { shown: named.definition.shown, cutsDocument };
     this.#rowFormat = { names, key, value: parts.format, view };
     this.#filter = cutsDocument ? query.filter.second! : query.filter;
-    this.#sought = neededBy(query.filter.expr).flatMap((each) => (each.op === 'search' ? each.sought : []));
+    this.#sought = query.filter.hasSearch
+      ? neededBy(query.filter.expr).flatMap((each) => (each.op === 'search' ? each.sought : []))
+      : [];
     this.#textSieve = TextSieve.of(query.filter, this.#rowFormat, this.#reader);
     this.#passes = query.filter.passes + (query.grouping === undefined ? 0 : groupPasses);
     this.#moment =

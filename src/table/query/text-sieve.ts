@@ -25,13 +25,14 @@ export class TextSieve {
   readonly #rowBytesMax: number;
 
   /** Returns undefined if the filter needs no text, or reads the rows through a named view. */
-  static of({ expr, passes }: Filter, format: RowFormat, reader: DocumentReader): TextSieve | undefined {
+  static of({ expr, passes, seeksText }: Filter, format: RowFormat, reader: DocumentReader): TextSieve | undefined {
+    if (!seeksText || format.view !== undefined) return undefined;
     const sought = neededBy(expr).flatMap((each) => {
       if (each.op === 'search') return each.sought;
       const isStored = isValueField(each.path) && each.path.typeIn(format.value.types) === undefined;
       return isStored && each.sought !== undefined ? new Sought(each.sought, true) : [];
     });
-    if (sought.length === 0 || format.view !== undefined) return undefined;
+    if (sought.length === 0) return undefined;
     return new TextSieve(sought, format, reader, searchBytesPerTurn / passes);
   }
 

@@ -6,6 +6,7 @@ import { cutDocument } from '../../formats/query/named-view.ts';
 import type { Path } from '../../formats/query/path.ts';
 import { parseQuery } from '../../formats/query/query.ts';
 import { visitLeaves } from '../../formats/query/types/leaves.ts';
+import type { FieldTypes } from '../../formats/query/types/types.ts';
 import { timeMarkAt } from '../../formats/query/value-text.ts';
 import { isClock, timeForms } from '../../formats/times/time.ts';
 import type { Consistency } from '../consistency.ts';
@@ -90,25 +91,21 @@ export async function timeFieldsOfView(
 }
 
 /** Tells of fields of the query whose values do not fit their type, or need one, as far as a sample of its view shows. */
-export function typeHints(table: Sampled, { filter, grouping, order, view }: ViewedQuery, examined: number): Hint[] {
+export function typeHints(table: Sampled, query: ViewedQuery, examined: number): Hint[] {
   const { types } = table.format.value;
-  const named = [
-    ...filter.fields.map(({ path }) => path),
-    ...(grouping?.paths ?? order.fields.map(({ path }) => path)),
-  ];
-  const unfit = [...new Map(named.map((path) => [path.name, path])).values()].flatMap((path): Checked[] => {
-    const type = path.typeIn(types);
-    return type === undefined ? [] : [[path, unfitCheck(path, type)]];
-  });
-  const textTimes = filter.fields.flatMap((field): Checked[] => {
+  const unfit = types === undefined ? [] : unfitChecks(query, types);
+  const textTimes: Checked[] = [];
+  for (const field of query.filter.fields) {
     const check = field.path.typeIn(types) === undefined ? textTimeCheck(field) : undefined;
-    return check === undefined ? [] : [[field.path, check]];
-  });
+    if (check !== undefined) textTimes.push([field.path, check]);
+  }
+  // Each query comes here, and few have anything to check.
+  if (unfit.length + textTimes.length === 0) return [];
   const open = new Set([...unfit, ...textTimes].slice(0, limits.checks));
   const hints = new Map<string, Hint>();
   // The sample of a small query must not take much longer than the query.
   const rows = Math.min(Math.max(unfit.length === 0 ? 0 : examined, limits.checkedRowsMin), limits.checkedRowsMax);
-  for (const row of open.size === 0 ? [] : sampleOf(table, view, rows)) {
+  for (const row of sampleOf(table, query.view, rows)) {
     for (const checked of open) {
       const [path, check] = checked;
       const isSettled = path.some(row, (document, at, isSpread) => {
@@ -121,6 +118,17 @@ export function typeHints(table: Sampled, { filter, grouping, order, view }: Vie
     if (open.size === 0) break;
   }
   return [...hints.values()].sort((a, b) => (a.field < b.field ? -1 : 1));
+}
+
+function unfitChecks({ filter, grouping, order }: ViewedQuery, types: FieldTypes): Checked[] {
+  const named = [
+    ...filter.fields.map(({ path }) => path),
+    ...(grouping?.paths ?? order.fields.map(({ path }) => path)),
+  ];
+  return [...new Map(named.map((path) => [path.name, path])).values()].flatMap((path): Checked[] => {
+    const type = path.typeIn(types);
+    return type === undefined ? [] : [[path, unfitCheck(path, type)]];
+  });
 }
 
 /** Yields valid documents of the view. It does so little work that it needs no turns. */

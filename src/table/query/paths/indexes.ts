@@ -20,8 +20,13 @@ export const throughIndexes: AccessPath = (search) => {
   if (inner.length > 0) usable = usable.filter(({ fields }) => !inner.some(({ name }) => fields.includes(name)));
   const costsOf = view.named ? costsByRule(view.named.definition) : view.isPrivate ? ownCostsOf(search) : undefined;
   const stretches = stretchesOf(query, format, usable, costsOf);
-  const names = stretches && indexesOf(stretches).map(({ name }) => name);
-  return stretches && new IndexOffer(stretches, search, names!.join(' or '));
+  if (stretches === undefined) return undefined;
+  const used = indexesOf(stretches);
+  return new IndexOffer(
+    stretches,
+    search,
+    used.length === 1 ? used[0]!.name : used.map(({ name }) => name).join(' or '),
+  );
 };
 
 /**

@@ -70,7 +70,9 @@ export function isSorted(stretches: Stretches): boolean {
 }
 
 export function indexesOf(stretches: Stretches): FieldIndex[] {
-  return [...new Set(stretches.map(({ index }) => index))];
+  const indexes: FieldIndex[] = [];
+  for (const { index } of stretches) if (!indexes.includes(index)) indexes.push(index);
+  return indexes;
 }
 
 /** Estimates the number of entries. */
