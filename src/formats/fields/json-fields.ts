@@ -72,7 +72,7 @@ function readValue(
   if (start >= end) return -1;
   const first = bytes[start]!;
   if (first === 0x7b) return readObject(field, bytes, words, start, end, depth + 1);
-  if (first !== 0x22 && first <= 0x39) return readNumber(field, bytes, start, end);
+  if (first !== 0x22 && first <= 0x39) return readNumber(field, bytes, words, start, end);
   let after: number;
   if (first === 0x22) after = afterString(bytes, words, start, end);
   else after = first === 0x5b ? afterArray(bytes, words, start, end, depth + 1) : afterWord(bytes, words, start, end);
@@ -123,7 +123,7 @@ function readObject(
     if (byte === 0x22) {
       at = afterString(bytes, words, value, end);
       child?.setJson(bytes, value, at);
-    } else if (byte <= 0x39) at = readNumber(child, bytes, value, end);
+    } else if (byte <= 0x39) at = readNumber(child, bytes, words, value, end);
     else at = readValue(child, bytes, words, at, end, depth);
     if (at < 0) return -1;
   }
@@ -181,8 +181,23 @@ function childNamed(children: readonly Field[], bytes: Buffer, start: number, en
   return found;
 }
 
+function readNumber(field: Field | undefined, bytes: Buffer, words: DataView, start: number, end: number): number {
+  if (field === undefined && bytes[start]! > 0x30) {
+    // Most unwanted numbers are positive integers, and those of change events are long.
+    for (let at = start; at + 4 <= end; at += 4) {
+      const word = words.getInt32(at, true) ^ 0x30303030;
+      const stops = (word | (word + 0x76767676)) & 0x80808080;
+      if (stops === 0) continue;
+      at += (31 - Math.clz32(stops & -stops)) >> 3;
+      if (bytes[at] === 0x2c || bytes[at] === 0x7d) return at;
+      break;
+    }
+  }
+  return readAnyNumber(field, bytes, start, end);
+}
+
 /** A wanted number of up to 15 digits becomes a double here, as in `shortNumberAt`. */
-function readNumber(field: Field | undefined, bytes: Buffer, start: number, end: number): number {
+function readAnyNumber(field: Field | undefined, bytes: Buffer, start: number, end: number): number {
   const first = bytes[start] === 0x2d ? start + 1 : start;
   let whole = 0;
   let point = -1;
