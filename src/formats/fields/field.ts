@@ -10,6 +10,20 @@ export type FieldReader = (bytes: Buffer, start: number, end: number, contentTyp
 /** What a field has in the row that was read last. A reader may note `members` for an object whose members it has read one by one. */
 export const holds = { nothing: 0, number: 1, json: 2, members: 3 } as const;
 
+/**
+ * The bytes of a JSON object from the end of one value to the start of the next, which rows mostly share. They are compared as doubles of
+ * eight bytes, or as two integers if there are fewer. Only 0 has two spellings as a double, and JSON has no zero bytes.
+ */
+export interface Label {
+  length: number;
+  /** The index of the member among the field's children, or a negative number. */
+  index: number;
+  first: number;
+  /** It may overlap the words before it. */
+  last: number;
+  readonly middle: number[];
+}
+
 const noBytes = Buffer.alloc(0);
 
 /**
@@ -28,7 +42,7 @@ export class Field {
   /** The value's JSON, which ends where the document does. */
   readonly json: Document = documentOf(noBytes);
   /** The JSON reader notes here how the last object has spelled its names. */
-  labels: Int32Array = new Int32Array(0);
+  readonly labels: Label[] = [];
   readonly #aliases: Field[] = [];
 
   /** Two fields may share their children, as a row and the member `after` of a change event do. */

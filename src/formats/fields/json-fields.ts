@@ -1,8 +1,7 @@
-import { withRoomFor } from '../../runtime/with-room.ts';
 import { afterNumber, areHex, missing, shortEscapes, skipSpace } from '../json/bytes.ts';
 import { depthMax } from '../json/depth.ts';
 import { powersOfTen } from '../query/constant.ts';
-import { type Field, type FieldReader, holds } from './field.ts';
+import { type Field, type FieldReader, holds, type Label } from './field.ts';
 import { afterCharacter } from './scratch.ts';
 
 /*
@@ -13,16 +12,11 @@ import { afterCharacter } from './scratch.ts';
 /** Wrappers put a value some levels deep into a row. The plain decoder judges values that come near the limit. */
 const levelsMax = depthMax - 8;
 
-/**
- * Rows mostly spell their names as the row before does. So `Field.labels` has a *label* for each member of the last object: its bytes from
- * the end of the value before it to its own value. A label takes so many words: its length, the index of its child or -1, and its bytes.
- */
-const labelWords = 16;
-const labelBytesMax = 4 * (labelWords - 2);
+const labelBytesMax = 56;
 const labelsMax = 128;
 /** Deeper objects get no labels, which bounds the memory for many long paths. */
 const labelLevelsMax = 4;
-const noLabels = new Int32Array(0);
+const noLabels: readonly Label[] = [];
 /** The result of `childNamed` if only `Path` can tell, because of an escape or a dot in the name. */
 const unclear = -2;
 
@@ -90,20 +84,19 @@ function readObject(
 ): number {
   if (depth > levelsMax) return -1;
   let children = field?.children;
-  let labels: Int32Array = field?.labels ?? noLabels;
+  const labels = field === undefined ? noLabels : field.labels;
   let at = start;
-  for (let label = 0; ; label += labelWords) {
+  for (let member = 0; ; member += 1) {
     let index = -1;
-    if (label < labels.length && hasLabel(words, at, end, labels, label)) {
-      at += labels[label]!;
-      index = labels[label + 1]!;
-      if (bytes[at]! <= 0x20) at = skipSpace(bytes, at, end);
+    if (member < labels.length && hasLabel(words, at, end, labels[member]!)) {
+      at += labels[member]!.length;
+      index = labels[member]!.index;
     } else {
       const first = at;
       if (bytes[at]! <= 0x20) at = skipSpace(bytes, at, end);
-      if (label > 0 && bytes[at] !== 0x2c) break;
+      if (member > 0 && bytes[at] !== 0x2c) break;
       if (bytes[++at] !== 0x22) at = skipSpace(bytes, at, end);
-      if (label === 0 && bytes[at] === 0x7d) break;
+      if (member === 0 && bytes[at] === 0x7d) break;
       if (bytes[at] !== 0x22) return -1;
       hasEscape = false;
       const name = at + 1;
@@ -113,13 +106,17 @@ function readObject(
       if (bytes[at] !== 0x3a) at = skipSpace(bytes, at, end);
       if (at >= end || bytes[at++] !== 0x3a) return -1;
       if (bytes[at]! <= 0x20) at = skipSpace(bytes, at, end);
-      if (children !== undefined && depth <= labelLevelsMax) labels = withLabel(field!, label, index, words, first, at);
+      if (children !== undefined && depth <= labelLevelsMax) noteLabel(field!.labels, member, index, words, first, at);
     }
     let child = index < 0 ? undefined : children?.[index];
     // Decoders differ in which of two members with one name counts.
     if (index === unclear || (child !== undefined && child.holds !== holds.nothing)) child = children = undefined;
+    let byte = bytes[at]!;
+    if (byte <= 0x20) {
+      at = skipSpace(bytes, at, end);
+      byte = bytes[at]!;
+    }
     const value = at;
-    const byte = bytes[at]!;
     if (byte === 0x22) {
       at = afterString(bytes, words, value, end);
       child?.setJson(bytes, value, at);
@@ -136,32 +133,28 @@ function readObject(
   return at + 1;
 }
 
-function hasLabel(words: DataView, at: number, end: number, labels: Int32Array, label: number): boolean {
-  // The last word may overlap the one before it.
-  const last = at + labels[label]! - 4;
-  if (last < at || last + 4 > end) return false;
-  let word = label + 2;
-  for (let next = at; next < last; next += 4) if (words.getInt32(next, true) !== labels[word++]) return false;
-  return words.getInt32(last, true) === labels[word];
+function hasLabel(words: DataView, at: number, end: number, label: Label): boolean {
+  const after = at + label.length;
+  if (after > end) return false;
+  if (after - at < 8) return words.getInt32(at, true) === label.first && words.getInt32(after - 4, true) === label.last;
+  if (words.getFloat64(at, true) !== label.first || words.getFloat64(after - 8, true) !== label.last) return false;
+  for (let next = at + 8, i = 0; next < after - 8; next += 8)
+    if (words.getFloat64(next, true) !== label.middle[i++]) return false;
+  return true;
 }
 
-/** Notes the label in `[start, end)`, and returns the labels of the field. */
-function withLabel(
-  field: Field,
-  label: number,
-  index: number,
-  words: DataView,
-  start: number,
-  end: number,
-): Int32Array {
-  if (label >= labelsMax * labelWords || end - start > labelBytesMax) return field.labels;
-  const labels = withRoomFor(label + labelWords - 1, field.labels);
-  field.labels = labels;
-  labels[label] = end - start;
-  labels[label + 1] = index;
-  let word = label + 2;
-  for (let at = start; at < end; at += 4) labels[word++] = words.getInt32(Math.min(at, end - 4), true);
-  return labels;
+/** Notes the label in `[start, end)` for the member at this place. */
+function noteLabel(labels: Label[], member: number, index: number, words: DataView, start: number, end: number): void {
+  if (member >= labelsMax) return;
+  const label = member < labels.length ? labels[member]! : { length: 0, index, first: 0.5, last: 0.5, middle: [0.5] };
+  const isShort = end - start < 8;
+  labels[member] = label;
+  label.length = end - start;
+  label.index = index;
+  // NaN equals nothing, so a label that is too long is never found.
+  label.first = isShort ? words.getInt32(start, true) : end - start > labelBytesMax ? Number.NaN : words.getFloat64(start, true);
+  label.last = isShort ? words.getInt32(end - 4, true) : words.getFloat64(end - 8, true);
+  for (let at = start + 8, i = 0; at < end - 8 && at < start + labelBytesMax; at += 8) label.middle[i++] = words.getFloat64(at, true);
 }
 
 /** Returns the index of the child for the name in `bytes[start, end)`, -1 if there is none, or `unclear`. */
