@@ -57,8 +57,9 @@ export function exactVarint(): bigint {
 export function isText(bytes: Buffer, view: DataView, start: number, end: number): boolean {
   if (end - start >= 4) {
     // Most texts are ASCII. The last word may overlap the one before it.
-    let bits = view.getInt32(end - 4, true);
-    for (let at = start; at < end - 4; at += 4) bits |= view.getInt32(at, true);
+    let bits = view.getInt32(start, true) | view.getInt32(end - 4, true);
+    if (end - start > 8) bits |= view.getInt32(end - 8, true);
+    for (let at = start + 4; at < end - 8; at += 8) bits |= view.getInt32(at, true) | view.getInt32(at + 4, true);
     if ((bits & 0x80808080) === 0) return true;
   }
   return isUtf8(bytes, start, end);

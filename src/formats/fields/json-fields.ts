@@ -121,6 +121,7 @@ function readObject(
       at = afterString(bytes, words, value, end);
       child?.setJson(bytes, value, at);
     } else if (byte <= 0x39) at = readNumber(child, bytes, words, value, end);
+    else if (byte === 0x7b) at = readObject(child, bytes, words, at, end, depth + 1);
     else at = readValue(child, bytes, words, at, end, depth);
     if (at < 0) return -1;
   }
@@ -146,15 +147,16 @@ function hasLabel(words: DataView, at: number, end: number, label: Label): boole
 /** Notes the label in `[start, end)` for the member at this place. */
 function noteLabel(labels: Label[], member: number, index: number, words: DataView, start: number, end: number): void {
   if (member >= labelsMax) return;
-  const label = member < labels.length ? labels[member]! : { length: 0, index, first: 0.5, last: 0.5, middle: [0.5] };
+  // A new label matches nothing, since NaN equals no number.
+  if (member === labels.length) labels.push({ length: 4, index, first: Number.NaN, last: Number.NaN, middle: [] });
+  const label = labels[member]!;
+  if (end - start > labelBytesMax) return;
   const isShort = end - start < 8;
-  labels[member] = label;
   label.length = end - start;
   label.index = index;
-  // NaN equals nothing, so a label that is too long is never found.
-  label.first = isShort ? words.getInt32(start, true) : end - start > labelBytesMax ? Number.NaN : words.getFloat64(start, true);
+  label.first = isShort ? words.getInt32(start, true) : words.getFloat64(start, true);
   label.last = isShort ? words.getInt32(end - 4, true) : words.getFloat64(end - 8, true);
-  for (let at = start + 8, i = 0; at < end - 8 && at < start + labelBytesMax; at += 8) label.middle[i++] = words.getFloat64(at, true);
+  for (let at = start + 8, i = 0; at < end - 8; at += 8) label.middle[i++] = words.getFloat64(at, true);
 }
 
 /** Returns the index of the child for the name in `bytes[start, end)`, -1 if there is none, or `unclear`. */
@@ -174,6 +176,7 @@ function childNamed(children: readonly Field[], bytes: Buffer, start: number, en
   return found;
 }
 
+/** Passes over the digits of an unwanted integer four at a time. */
 function readNumber(field: Field | undefined, bytes: Buffer, words: DataView, start: number, end: number): number {
   if (field === undefined && bytes[start]! > 0x30) {
     // Most unwanted numbers are positive integers, and those of change events are long.
@@ -220,7 +223,7 @@ function afterArray(bytes: Buffer, words: DataView, start: number, end: number, 
   if (bytes[at]! <= 0x20) at = skipSpace(bytes, at, end);
   if (bytes[at] !== 0x5d) {
     for (;;) {
-      at = readValue(undefined, bytes, words, at, end, depth);
+      at = bytes[at] === 0x22 ? afterString(bytes, words, at, end) : readValue(undefined, bytes, words, at, end, depth);
       if (at < 0) return -1;
       if (bytes[at]! <= 0x20) at = skipSpace(bytes, at, end);
       if (bytes[at] !== 0x2c) break;

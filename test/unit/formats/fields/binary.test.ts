@@ -1,5 +1,6 @@
 import { expect } from 'chai';
 import { avroCodec } from '../../../../src/formats/avro/codec.ts';
+import { isText } from '../../../../src/formats/fields/binary.ts';
 import { Field } from '../../../../src/formats/fields/field.ts';
 import { fieldReading, RowFields } from '../../../../src/formats/fields/row-fields.ts';
 import type { Format } from '../../../../src/formats/format.ts';
@@ -393,6 +394,17 @@ describe('shortFloat', () => {
       const candidates = [6, 7, 8].map((digits) => Number(float.toPrecision(digits)));
       const expected = candidates.find((short) => Math.fround(short) === float) ?? float;
       if (shortFloat(float) !== expected) expect.fail(`${float} has become ${shortFloat(float)}`);
+    }
+  });
+});
+
+describe('isText', () => {
+  it('finds a byte that is not UTF-8 at each place of a text, and none beside the text', () => {
+    for (let length = 0; length < 30; length += 1) {
+      for (let at = 0; at < length + 2; at += 1) {
+        const bytes = Buffer.alloc(length + 2, 'a').fill(0xff, at, at + 1);
+        expect(isText(bytes, new DataView(bytes.buffer), 1, length + 1)).to.equal(at === 0 || at > length);
+      }
     }
   });
 });

@@ -76,6 +76,19 @@ describe('the field reader of JSON', () => {
     expect(check(`{"a":${'['.repeat(100)}${']'.repeat(100)}}`)).to.equal(false);
   });
 
+  it('notices damage at each byte of names and unwanted integers of any length', () => {
+    const check = checker(format, names);
+    for (const length of [1, 3, 4, 5, 12, 13, 21, 52, 53]) {
+      const row = Buffer.from(`{"${'n'.repeat(length)}":${'9'.repeat(length)},"a":1}`);
+      for (let at = 0; at < row.length; at += 1) {
+        for (const byte of Buffer.from('\0"/0:\xb9', 'latin1')) {
+          expect(check(row)).to.equal(true);
+          check(Buffer.from(row).fill(byte, at, at + 1));
+        }
+      }
+    }
+  });
+
   it('declines a row that is cut off at the very end of its buffer', () => {
     const fields = new RowFields(format, [Path.of('a')]);
     const row = '{"a":true,"other":false,"last":"a longer text"}';
