@@ -1,6 +1,6 @@
 import { readFileSync } from 'node:fs';
 
-const path = new URL('../../../docs/DIVERGENCES.md', import.meta.url);
+const path = new URL('../../../docs/contributors/DIVERGENCES.md', import.meta.url);
 const columns = 4;
 
 /** A test that the embedded broker is known not to pass. */
@@ -12,7 +12,7 @@ export interface Divergence {
   readonly why: string;
 }
 
-/** The rows of docs/DIVERGENCES.md: what the documentation owns up to and what the suites let pass are one list. */
+/** The rows of docs/contributors/DIVERGENCES.md: what the documentation owns up to and what the suites let pass are one list. */
 export const divergences: readonly Divergence[] = parseDivergences(readFileSync(path, 'utf8'));
 
 export function parseDivergences(markdown: string): Divergence[] {
