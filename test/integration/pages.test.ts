@@ -109,7 +109,7 @@ describe('the commands of', function () {
     });
 
     it('Move from Redis', async () => {
-      const [start, install, copy] = steps('Move from Redis');
+      const [start, install, copy] = stepsOf('docs/REDIS.md', 'Move from Redis');
       // As both speak the protocol, one node can be the Redis of another.
       await reader.do(start!);
       await reader.do(step('API_PORT=8083 KAFKA_TOPIC=old CREATE_TOPIC=true REDIS_PORT=6379 npm start'));
@@ -119,7 +119,7 @@ describe('the commands of', function () {
       await mkdir(join(reader.folder, 'node_modules'));
       await symlink(root, join(reader.folder, 'node_modules/bitacora-db'));
       await symlink(join(root, 'node_modules/ioredis'), join(reader.folder, 'node_modules/ioredis'));
-      const [program] = codeBlocks('docs/HOWTO.md', 'js', 'Move from Redis');
+      const [program] = codeBlocks('docs/REDIS.md', 'js', 'Move from Redis');
       await writeFile(join(reader.folder, 'copy.mjs'), await reader.meant(program!));
       await reader.do(copy!);
       expect(await own.mget('city', 'session')).to.deep.equal(['Sevilla', '7']);
