@@ -63,10 +63,12 @@ describe('the commands of', function () {
     });
   }
 
+  it('docs/FORMATS.md', () => reader.follow([step('npm start'), ...stepsOf('docs/FORMATS.md')]));
+
   describe('docs/HOWTO.md', () => {
     const steps = (section: string) => stepsOf('docs/HOWTO.md', section);
 
-    for (const section of ['Serve an existing topic', 'Back up and restore']) {
+    for (const section of ['Back up and restore']) {
       it(section, () => reader.follow([step('npm start'), ...steps(section)]));
     }
 
@@ -93,7 +95,10 @@ describe('the commands of', function () {
         reader.meanings['kafka.example.com:9093'] = secure.brokerList;
         // The page names this option for certificates such as the one here.
         reader.meanings['KAFKA_SSL=true'] = `KAFKA_SSL=true KAFKA_SSL_CA_FILE=${cert}`;
-        await reader.follow([...steps('Log in to Kafka'), step("curl -X PUT 'localhost:8082/rpc?key=a&value=1'")]);
+        await reader.follow([
+          ...stepsOf('docs/YOUR-KAFKA.md', 'Log in to Kafka'),
+          step("curl -X PUT 'localhost:8082/rpc?key=a&value=1'"),
+        ]);
       } finally {
         await secure.stop();
       }
