@@ -20,7 +20,7 @@ import { renewedRegistry } from '../../../src/server/registry-renewal.ts';
 import type { TableList } from '../../../src/server/table-settings.ts';
 import { configSchema } from '../../support/config-schema.ts';
 import { FakeClock } from '../../support/fake-clock.ts';
-import { configurationPage } from '../../support/write-docs.ts';
+import { configurationPage } from '../../support/configuration-page.ts';
 
 describe('CONFIG_FILE', () => {
   let folder: string;

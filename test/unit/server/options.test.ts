@@ -7,7 +7,7 @@ import { flagOf } from '../../../src/runtime/options/read-options.ts';
 import { prefixed } from '../../../src/runtime/options/variable-names.ts';
 import { options } from '../../../src/server/options.ts';
 import { complaintOf, configOf, valuesOf } from '../../support/arguments.ts';
-import { configurationPage } from '../../support/write-docs.ts';
+import { configurationPage, shortLabel, withoutPointer } from '../../support/configuration-page.ts';
 
 type OptionName = keyof typeof options;
 
@@ -294,19 +294,18 @@ describe('--help and the documentation', () => {
       if (option.secret) expect(help).to.include(`${env}=${placeholder} (or ${env}_FILE=FILE; not a flag) ${meaning}`);
       else expect(help).to.include(`${flag} ${placeholder} (or ${env}) ${meaning}`);
       if (fallback !== undefined) expect(help).to.include(`${option.help} Default: ${fallback}.`);
-      const row = page.split('\n').find((line) => line.startsWith(`| \`${option.env}\` |`));
+      const row = page.split('\n').find((line) => line.startsWith(`| \`${option.env}\``));
       if (!option.secret) expect(row, env).to.include(flag);
-      expect(row, env).to.include(option.type.label).and.include(option.help);
+      expect(row, env).to.include(shortLabel(option.type.label)).and.include(withoutPointer(option.help));
       if (fallback !== undefined) expect(row).to.include(fallback);
     }
   });
 
-  it('make a table of five columns, one line for each option', () => {
-    const rows =
-      configurationPage()
-        .split('## bitacora start')[1]!
-        .match(/^\|.*$/gm) ?? [];
-    expect(rows).to.have.length(table.length + 2 + Object.keys(brokerOptions).length + 2);
-    for (const row of rows) expect(row.split('|')).to.have.length(7);
+  it('make tables of three columns, which name each option once for each command', () => {
+    const [, ofNode, ofBroker] = configurationPage().split(/^## bitacora \w+$/m);
+    const rowsOf = (text: string) => text.match(/^\| `.*$/gm) ?? [];
+    expect(rowsOf(ofNode!)).to.have.length(table.length);
+    for (const { env } of Object.values(brokerOptions)) expect(ofBroker!.split(`\`${env}\``), env).to.have.length(2);
+    for (const row of rowsOf(ofNode! + ofBroker!)) expect(row.split('|')).to.have.length(5);
   });
 });

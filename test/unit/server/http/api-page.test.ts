@@ -8,9 +8,12 @@ import { keyBytesMax, scanLimitMax } from '../../../../src/table/table.ts';
 import { sourceFiles } from '../../structure/sources.ts';
 
 const page = readFileSync(new URL('../../../../docs/API.md', import.meta.url), 'utf8');
+const nodePage = readFileSync(new URL('../../../../docs/contributors/NODE-API.md', import.meta.url), 'utf8');
+const bothPages = page + nodePage;
+
 describe('docs/API.md', () => {
   it('names no error that the table does not have', () => {
-    const named = [...page.matchAll(/`(?:\d{3} )([a-z_]+)`/g)].map(([, code]) => code!);
+    const named = [...bothPages.matchAll(/`(?:\d{3} )([a-z_]+)`/g)].map(([, code]) => code!);
     expect(named.length).to.be.greaterThan(5);
     for (const code of named) expect(errorTable).to.have.property(code);
   });
@@ -18,9 +21,10 @@ describe('docs/API.md', () => {
   it('has every path, parameter and header that the API describes', () => {
     const { paths } = openApi('0', 1) as { paths: Record<string, Record<string, { parameters?: { name: string }[] }>> };
     for (const [path, item] of Object.entries(paths)) {
-      expect(page).to.match(new RegExp(`[\` ]${path.replace('.', '\\.')}[?\`]`));
+      const text = path.startsWith('/rpc/cluster') ? nodePage : page;
+      expect(text).to.match(new RegExp(`[\` ]${path.replace('.', '\\.')}[?\`]`));
       for (const { parameters = [] } of Object.values(item)) {
-        for (const { name } of parameters) expect(page, name).to.match(new RegExp(`\\b${name}\\b`));
+        for (const { name } of parameters) expect(text, name).to.match(new RegExp(`\\b${name}\\b`));
       }
     }
     const headers = [
@@ -31,10 +35,9 @@ describe('docs/API.md', () => {
       'Position',
       'Expires-At',
       'Content-Type',
-      'Caught-Up',
-      'Topic',
     ];
     for (const name of headers) expect(page).to.include(`\`Bitacora-${name}\``);
+    for (const name of ['Caught-Up', 'Topic']) expect(nodePage).to.include(`\`Bitacora-${name}\``);
   });
 
   it('has the limits that hold', () => {
@@ -58,10 +61,10 @@ describe('docs/API.md', () => {
     const sources = sourceFiles('src')
       .map(({ path }) => readFileSync(new URL(`../../../../${path}`, import.meta.url), 'utf8'))
       .join();
-    const metrics = [...page.matchAll(/`(bitacora_\w+)`/g)].map(([, name]) => name!);
+    const metrics = [...bothPages.matchAll(/`(bitacora_\w+)`/g)].map(([, name]) => name!);
     expect(metrics.length).to.be.greaterThan(2);
     for (const name of metrics) expect(sources).to.include(`'${name}'`);
-    const variables = [...page.matchAll(/`([A-Z]+(?:_[A-Z]+)+)(?:=\w+)?`/g)].map(([, name]) => name!);
+    const variables = [...bothPages.matchAll(/`([A-Z]+(?:_[A-Z]+)+)(?:=\w+)?`/g)].map(([, name]) => name!);
     expect(variables.length).to.be.greaterThan(3);
     for (const name of variables) expect(sources).to.include(`'${name}'`);
   });
