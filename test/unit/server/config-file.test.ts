@@ -19,8 +19,8 @@ import { options } from '../../../src/server/options.ts';
 import { renewedRegistry } from '../../../src/server/registry-renewal.ts';
 import type { TableList } from '../../../src/server/table-settings.ts';
 import { configSchema } from '../../support/config-schema.ts';
-import { FakeClock } from '../../support/fake-clock.ts';
 import { configurationPage } from '../../support/configuration-page.ts';
+import { FakeClock } from '../../support/fake-clock.ts';
 
 describe('CONFIG_FILE', () => {
   let folder: string;

@@ -27,15 +27,7 @@ describe('docs/API.md', () => {
         for (const { name } of parameters) expect(text, name).to.match(new RegExp(`\\b${name}\\b`));
       }
     }
-    const headers = [
-      'Partition',
-      'Offset',
-      'Timestamp',
-      'Source',
-      'Position',
-      'Expires-At',
-      'Content-Type',
-    ];
+    const headers = ['Partition', 'Offset', 'Timestamp', 'Source', 'Position', 'Expires-At', 'Content-Type'];
     for (const name of headers) expect(page).to.include(`\`Bitacora-${name}\``);
     for (const name of ['Caught-Up', 'Topic']) expect(nodePage).to.include(`\`Bitacora-${name}\``);
   });
