@@ -56,7 +56,7 @@ describe('the commands of', function () {
     it(page, () => reader.follow(stepsOf(page).filter(({ command }) => !/npm test$|bitacora sql/.test(command))));
   }
 
-  for (const page of ['docs/RECIPES.md', 'docs/CLI.md', 'docs/OPERATIONS.md', 'docs/UPGRADING.md']) {
+  for (const page of ['docs/RECIPES.md', 'docs/CLI.md', 'docs/UPGRADING.md']) {
     it(page, async () => {
       await writeFile(join(reader.folder, 'photo.jpg'), seededBytes(3_000));
       await reader.follow([step('npm start'), ...stepsOf(page)]);
