@@ -136,10 +136,10 @@ await tearDown();
 if (values.json) process.stdout.write(`${asJson(reports, machine)}\n`);
 else say(summaryTable(reports));
 if (isSummary && process.exitCode === 1) {
-  process.stderr.write('docs/BENCHMARKS.md is as it was, because a benchmark failed.\n');
+  process.stderr.write('docs/contributors/BENCHMARKS.md is as it was, because a benchmark failed.\n');
 } else if (isSummary) {
   await writeSummary(reports, machine);
-  say('docs/BENCHMARKS.md and docs/benchmarks.svg have these results.');
+  say('docs/contributors/BENCHMARKS.md and docs/benchmarks.svg have these results.');
 }
 
 async function givenOrStarted(): Promise<Kafka> {

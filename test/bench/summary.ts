@@ -27,7 +27,7 @@ interface Other {
   readonly measure: string;
 }
 
-/** What docs/BENCHMARKS.md shows, from the measures of the single benches. */
+/** What docs/contributors/BENCHMARKS.md shows, from the measures of the single benches. */
 export const comparisons: readonly Comparison[] = [
   {
     what: 'Reads per second over HTTP, 64 connections',
@@ -146,7 +146,7 @@ export interface Result {
   readonly ratios: readonly number[];
 }
 
-/** Writes docs/benchmarks.svg, and the part of docs/BENCHMARKS.md that is made from measures. */
+/** Writes docs/benchmarks.svg, and the part of docs/contributors/BENCHMARKS.md that is made from measures. */
 export async function writeSummary(reports: readonly BenchReport[], machine: Machine): Promise<void> {
   const versions = await versionsOf(machine);
   const results = resultsOf(reports, versions);
@@ -156,9 +156,11 @@ export async function writeSummary(reports: readonly BenchReport[], machine: Mac
     `Measured on ${date} by \`npm run bench -- summary\`, on ${machine.processors} processors (${machine.processor}), with`,
     `Node.js ${machine.node.slice(1)}, ${programs.join(', ')}.`,
   ].join('\n');
-  const text = ['![The ratios of the table, as bars](benchmarks.svg)', '', ...tableOf(results), '', caption].join('\n');
+  const text = ['![The ratios of the table, as bars](../benchmarks.svg)', '', ...tableOf(results), '', caption].join(
+    '\n',
+  );
   await writeFile(pageUrl('docs/benchmarks.svg'), barChart(groupsOf(results)));
-  const page = pageUrl('docs/BENCHMARKS.md');
+  const page = pageUrl('docs/contributors/BENCHMARKS.md');
   await writeFile(page, withGenerated(await readFile(page, 'utf8'), 'Measured', text));
 }
 
