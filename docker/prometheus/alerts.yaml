@@ -9,7 +9,7 @@ groups:
         annotations:
           summary: No bitacora node sends metrics
           description: All nodes are down, or Prometheus can't reach them or log in. Start the nodes, and check the targets of Prometheus.
-          runbook: docs/MONITORING.md#metrics
+          runbook: docs/PRODUCTION.md#monitoring
 
       - alert: BitacoraNodeNotReady
         expr: min by (instance, table) (bitacora_ready) == 0
@@ -51,7 +51,7 @@ groups:
         annotations:
           summary: At node {{ $labels.instance }}, {{ $value | humanizePercentage }} of the queries of table {{ $labels.table }} run out of time
           description: Clients get the error query_too_slow. The node's console and its /queries/slow name the index to add.
-          runbook: docs/HOWTO.md#a-query-is-slow
+          runbook: docs/QUERIES.md#a-query-is-slow
 
       - alert: BitacoraMemoryFull
         expr: bitacora_memory_used_bytes / bitacora_memory_max_bytes > 0.8
@@ -86,4 +86,4 @@ groups:
         annotations:
           summary: Node {{ $labels.instance }} cannot save snapshots of table {{ $labels.table }}
           description: After a restart, it has to read the whole topic. Its log says why; often, the disk of DATA_DIR is full.
-          runbook: docs/SNAPSHOT.md#writing
+          runbook: docs/PRODUCTION.md#snapshots

@@ -208,8 +208,8 @@ describe('the Helm chart', function () {
     }
   });
 
-  it('starts a node by the commands of docs/HOWTO.md', async () => {
-    const commands = stepsOf('docs/HOWTO.md', 'Run on Kubernetes').flatMap(({ command }) => command.split('\n'));
+  it('starts a node by the commands of docs/PRODUCTION.md', async () => {
+    const commands = stepsOf('docs/PRODUCTION.md', 'Kubernetes').flatMap(({ command }) => command.split('\n'));
     const commandOf = (start: string) => commands.find((command) => command.startsWith(start))!;
     const secrets = join(folder, 'secrets');
     await mkdir(secrets);

@@ -4,7 +4,7 @@ import { expect } from 'chai';
 import { keyHash } from '../../../../src/store/key-hash.ts';
 import { keyCount, reach, SnapshotRig, subject } from '../../../support/snapshot-rig.ts';
 
-/** Takes bytes from the front, as docs/SNAPSHOT.md has them. */
+/** Takes bytes from the front, as docs/contributors/SNAPSHOT.md has them. */
 class Bytes {
   at = 0;
   readonly #buffer: Buffer;
@@ -68,7 +68,7 @@ function takeEntry(bytes: Bytes, start: number, ordered: boolean): { key: string
 describe('bytes of a snapshot', () => {
   for (const state of ['sorted', 'not sorted yet', 'in no order']) {
     const ordered = state !== 'in no order';
-    it(`are those of docs/SNAPSHOT.md (${state})`, async () => {
+    it(`are those of docs/contributors/SNAPSHOT.md (${state})`, async () => {
       const rig = new SnapshotRig({ ordered });
       await rig.open();
       try {
