@@ -65,17 +65,15 @@ describe('the commands of', function () {
 
   it('docs/FORMATS.md', () => reader.follow([step('npm start'), ...stepsOf('docs/FORMATS.md')]));
 
-  describe('docs/HOWTO.md', () => {
-    const steps = (section: string) => stepsOf('docs/HOWTO.md', section);
-
-    for (const section of ['Back up and restore']) {
-      it(section, () => reader.follow([step('npm start'), ...steps(section)]));
+  describe('the section', () => {
+    for (const section of ['Sizing', 'Monitoring', 'Backup']) {
+      it(section, () => reader.follow([step('npm start'), ...stepsOf('docs/PRODUCTION.md', section)]));
     }
 
     it('From Python', async function () {
       const python = await orSkip(this, pythonWith('requests==2.32.5'));
-      const [program] = codeBlocks('docs/HOWTO.md', 'python', 'From Python');
-      const [output] = codeBlocks('docs/HOWTO.md', 'text', 'From Python');
+      const [program] = codeBlocks('examples/python/README.md', 'python');
+      const [output] = codeBlocks('examples/python/README.md', 'text');
       await writeFile(join(reader.folder, 'shop.py'), await reader.meant(program!));
       await reader.follow([step('npm start'), { command: `"${python}" shop.py`, output }]);
     });
@@ -105,7 +103,7 @@ describe('the commands of', function () {
     });
 
     it('Run three nodes', async () => {
-      const [secrets, start, look] = steps('Run three nodes');
+      const [secrets, start, look] = stepsOf('docs/CLUSTER.md', 'Run three nodes');
       await reader.do(secrets!);
       // The machines have their ports to tell them apart.
       for (const port of [8082, 8083, 8084]) await reader.do(step(`API_PORT=${port} ${start!.command}`));
