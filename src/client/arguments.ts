@@ -17,7 +17,7 @@ const timeoutMsMax = 2_147_483_647;
 
 export function bytesOf(name: string, bytes: Bytes): Buffer {
   if (typeof bytes === 'string') {
-    // `Buffer.from` would write U+FFFD in its place.
+    // `Buffer.from` would silently replace a lone surrogate with U+FFFD.
     return Buffer.from(expect(!/\p{Surrogate}/u.test(bytes), name, 'text without half of a surrogate pair', bytes));
   }
   if (Buffer.isBuffer(bytes)) return bytes;
@@ -43,7 +43,7 @@ export function ttlOf(ttlMs: number | undefined): number | null {
   return ttlMs === undefined ? null : expect(Number.isSafeInteger(ttlMs), 'ttlMs', 'an integer', ttlMs);
 }
 
-/** The condition in the form of the protocol. */
+/** Converts `onlyIf` to the protocol's form. */
 export function conditionOf(onlyIf: OnlyIf | undefined): ConditionData | null {
   if (onlyIf === undefined) return null;
   if (onlyIf === 'absent' || onlyIf === 'present')
@@ -78,7 +78,7 @@ export function tableOf(table: string | undefined): string | null {
 }
 
 export function tokenOf(token: string | undefined): string | undefined {
-  // An error must not show it.
+  // The error must not show the token, so `expect` is not used.
   if (token === undefined || (typeof token === 'string' && token !== '')) return token;
   throw new TypeError('token must be a string that is not empty');
 }

@@ -10,12 +10,12 @@ const waitingBytesMax = 256 * 1024 * 1024;
 const callBytesMax = (64 * 1024 + 128) * 1024;
 const attemptTimeoutMsMax = 3_000;
 const checkEveryMsMax = 1_000;
-/** More than one, because a node that has not noticed yet that its topic was recreated may bring an old position back. */
+/** A call may restart the session several times, because a node that has not yet noticed a recreated topic can bring an old position back. */
 const restartsMax = 5;
 
 export interface CallQueueOptions {
   readonly nodes: readonly { readonly host: string; readonly port: number }[];
-  /** From the start of a call to its outcome. */
+  /** The longest time from the start of a call to its outcome. */
   readonly timeoutMs: number;
   readonly token: string | undefined;
   readonly tls: TlsOptions | undefined;
@@ -31,7 +31,7 @@ export class CallQueue {
   readonly #options: CallQueueOptions;
   readonly #failover: Failover;
   readonly #order = new WriteOrder();
-  /** Every call in progress. */
+  /** Tracks every call in progress. */
   readonly #deadlines: Deadlines;
   /** The calls in progress that have not been sent. */
   readonly #waiting = new CallList();
@@ -111,7 +111,7 @@ export class CallQueue {
     this.#sendSoon();
   }
 
-  /** Sends the calls of one turn together. */
+  /** Schedules one send for all calls that are made in this turn of the event loop. */
   #sendSoon(): void {
     if (this.#isSendDue) return;
     this.#isSendDue = true;
@@ -143,7 +143,7 @@ export class CallQueue {
           this.#options.positions.restart(error.ends, call.topicChanges);
           this.#enqueue(call);
         } else {
-          // The next read, on any node, must return the value because of which the condition was false.
+          // The next read, on any node, must not be older than the value that made the condition false.
           const { current } = error as Partial<DatabaseError>;
           if (current !== undefined)
             this.#options.positions.saw(current.partition, current.offset + 1, current.topic ?? null);
@@ -172,7 +172,7 @@ export class CallQueue {
     };
   }
 
-  /** Whether to try another node with a call that this one refused without doing anything. */
+  /** Whether to retry a call at another node after `node` refused it without doing anything. */
   #mayRetry(node: NodeConnection, call: Call, { code }: DatabaseError): boolean {
     if (call.ticket !== undefined && !this.#order.isLatest(call.ticket)) return false;
     // The node will be gone soon, or back after a restart.
@@ -198,7 +198,7 @@ export class CallQueue {
     this.#fail(call, call.isRead ? new DatabaseError('timeout', `${detail}.`) : outcomeUnknown(detail));
   }
 
-  /** Sends further calls to another node, if this one is still in use; the calls in progress continue. */
+  /** Switches to another node if `node` is still the current one. Calls in progress continue at `node`. */
   #leave(node: unknown, why: string): void {
     const { current } = this.#failover;
     if (current === undefined || current !== node) return;

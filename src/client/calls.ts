@@ -18,7 +18,7 @@ export interface CallOptions {
     | 'count'
     | 'groups'
     | '';
-  /** Called for each attempt, since the positions of a session advance. */
+  /** Builds the parameters. It runs for each attempt, because the session's positions advance. */
   readonly parameters: () => unknown;
   /** Size of the keys and values. */
   readonly bytes: number;
@@ -29,23 +29,23 @@ export interface CallOptions {
 /** A call in progress, until it has its outcome. */
 export class Call {
   readonly options: CallOptions;
-  /** Absent for a read. */
+  /** The write's place in the `WriteOrder`. A read has none. */
   readonly ticket: Ticket | undefined;
   readonly outcome: Promise<unknown>;
-  /** How often a node has refused it without doing anything. */
+  /** How often nodes have refused the call without doing anything. */
   refusals = 0;
-  /** How often it was sent again because the session had to be restarted. */
+  /** How often the call was sent again because the session had to be restarted. */
   restarts = 0;
-  /** That of the session when the call began to wait. */
+  /** The session's `topicChanges` when the call was last queued. */
   topicChanges = 0;
-  /** The connection that it was last sent on, and its serial there. */
+  /** The connection on which the call was last sent, and its serial there. */
   sent: { readonly node: { forget(call: Call): void }; readonly serial: number } | undefined;
   resolve!: (value: unknown) => void;
   reject!: (error: unknown) => void;
-  /** Its place among the calls that wait to be sent. */
+  /** The call's place in the list of calls that wait to be sent. */
   waiting: Place | undefined;
   deadlineMs = 0;
-  /** Its place among the calls in order of their deadlines. */
+  /** The call's place in the list of `Deadlines`. */
   timed: Place | undefined;
 
   constructor(options: CallOptions, ticket: Ticket | undefined) {
@@ -70,8 +70,8 @@ interface Place {
 }
 
 /**
- * A linked list, because a Set costs more than everything else about a call, for the reason that `PendingCalls` gives. A removed
- * place refers to no other, or an old one would keep everything after it in memory.
+ * A linked list of calls. A Set would be the largest cost of a call, for the reason that `PendingCalls` gives for a Map. A removed
+ * place drops its links, because it would otherwise keep all later places in memory.
  */
 export class CallList implements Iterable<Call> {
   #first: Place | undefined;
@@ -95,7 +95,7 @@ export class CallList implements Iterable<Call> {
     return place;
   }
 
-  /** `place` comes from `add`, and is deleted once. */
+  /** Removes a place that `add` returned. Call it only once for each place. */
   delete(place: Place): void {
     const { before, after } = place;
     if (before === undefined) this.#first = after;
@@ -107,7 +107,7 @@ export class CallList implements Iterable<Call> {
     this.#size -= 1;
   }
 
-  /** The call returned last may be deleted before the next one is asked for. */
+  /** While iterating, the caller may delete the current call. */
   *[Symbol.iterator](): IterableIterator<Call> {
     for (let place = this.#first; place !== undefined; ) {
       const { call, after }: Place = place;
@@ -162,9 +162,9 @@ export class Deadlines {
   }
 }
 
-/** A power of two, so that the last bits of a serial are a slot. */
+/** The number of slots is a power of two, so that the low bits of a serial name its slot. */
 const slots = 1_024;
-/** Less than a node carries out at once, so that it still reads pings; and less than `slots`, so that a free one is near. */
+/** The limit stays below a node's limit of concurrent calls, so the node still reads pings, and below `slots`, so a free slot is found quickly. */
 export const pendingCallsMax = 1_000;
 
 /**
@@ -184,14 +184,14 @@ export class PendingCalls {
     return this.#size;
   }
 
-  /** In the order in which they were sent. */
+  /** Returns the calls in the order in which they were sent. */
   get calls(): Call[] {
     const ageOf = (slot: number): number => (this.#serial - this.#serials[slot]!) & 0x7fff_ffff;
     const taken = [...this.#calls.keys()].filter((slot) => this.#calls[slot] !== undefined);
     return taken.sort((a, b) => ageOf(b) - ageOf(a)).map((slot) => this.#calls[slot]!);
   }
 
-  /** A number that no pending call has: up to 2^31 - 1, then from 0 again. */
+  /** Returns a serial whose slot is free. Serials wrap to 0 after 2^31 - 1. */
   nextSerial(): number {
     do this.#serial = (this.#serial + 1) & 0x7fff_ffff;
     while (this.#calls[this.#serial % slots] !== undefined);
@@ -206,13 +206,13 @@ export class PendingCalls {
     this.#size += 1;
   }
 
-  /** Accepts any number. */
+  /** Returns undefined if no pending call has this serial. Any number is safe to pass. */
   get(serial: number): Call | undefined {
     const slot = serial & (slots - 1);
     return this.#serials[slot] === serial ? this.#calls[slot] : undefined;
   }
 
-  /** Returns whether it was there. */
+  /** Returns whether a call with this serial was pending. */
   delete(serial: number): boolean {
     if (this.get(serial) === undefined) return false;
     this.#calls[serial % slots] = undefined;

@@ -79,7 +79,7 @@ export type { Change, MatchChange, WatchOptions } from './watches.ts';
 type Declared<Related> = unknown extends Related ? AnyRelated : Related;
 
 const defaultTimeoutMs = 15_000;
-/** The node may return fewer. */
+/** A scan asks for this many entries per page. The node may return fewer. */
 const pageEntries = 1_000;
 /** Without an index, each page of a sorted query reads the whole table, so pages are as large as a node allows. */
 const queryPageEntries = 5_000;
@@ -143,14 +143,14 @@ export class Client<Row = unknown, Related = unknown> {
   /** The value of the key, or undefined if there is none. */
   async get(key: Bytes, options: ReadOptions = {}): Promise<Entry | undefined> {
     const [bytes, level] = [bytesOf('key', key), levelOf('get', options)];
-    // Each object is written out here and in `#entryOf`: to spread one into another takes half of the time of a call.
+    // The objects here and in `#entryOf` list every member, because object spread would take half of a call's time.
     const table = this.#table;
     const parameters = () => ({ table, key: bytes, consistency: level, positions: this.#positionsFor(level) });
     const reading = await this.#calls.call({ message: 'get', bytes: bytes.length, parameters });
     return this.#entryOf(reading as ReadingData);
   }
 
-  /** One outcome for each key, in their order. Keys in the node's memory are read from one state. */
+  /** Returns one outcome for each key, in order. All keys that the node has in memory are read from the same state of the table. */
   async getMany(keys: readonly Bytes[], options: ReadOptions = {}): Promise<PromiseSettledResult<Entry | undefined>[]> {
     const list = listOf('keys', keys).map((key) => bytesOf('key', key));
     const level = levelOf('getMany', options);
@@ -255,7 +255,7 @@ export class Client<Row = unknown, Related = unknown> {
     }
   }
 
-  /** How many entries `query` would return. */
+  /** Returns the number of entries that `query` would return. */
   async count(options: CountOptions = {}): Promise<number> {
     checkOptions('count', options, ['where', 'prefix', 'consistency']);
     return (await this.#ask<CountedData>('count', this.#filterOf(options))).count;
@@ -276,7 +276,7 @@ export class Client<Row = unknown, Related = unknown> {
     }
   }
 
-  /** `most` limits the items of all pages together. */
+  /** Yields the pages of a result. `most` limits the items of all pages together. */
   async *#pages<Page extends QueryPageData | GroupPageData>(
     message: 'query' | 'queryIncluding' | 'groups',
     request: FilterRequest,
@@ -342,7 +342,7 @@ export class Client<Row = unknown, Related = unknown> {
     return this.#writtenOf(written as WrittenData);
   }
 
-  /** Deletes the key. It need not exist. */
+  /** Deletes the key. The key need not exist. */
   delete(key: Bytes, options: WriteOptions = {}): Promise<Written> {
     return this.#change('remove', key, options);
   }

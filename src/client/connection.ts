@@ -29,21 +29,21 @@ const pingTypes: Types = {
   errors: new CheckedType<unknown>(typeOf(['string'])),
   takesTable: true,
 };
-/** More than any node sends. */
+/** This limit is higher than any response that a node sends. */
 const responseBytesMax = 128 * 1024 * 1024;
 const callBytesMax = 16 * 1024 * 1024;
-/** Calls wait in the client while the socket holds this much. They are known not to have been sent. */
+/** Calls stay in the client's queue while the socket buffers this many bytes. A queued call is known not to have been sent. */
 const unsentBytesMax = 256 * 1024;
 const silentChecksMax = 3;
 const closedHere = 'the client closed the connection';
 
 interface Types {
-  /** Empty metadata, and the message's name. */
+  /** The bytes in front of the parameters: empty metadata and the message's name. */
   readonly prefix: Buffer;
   readonly requestType: Type;
   readonly responses: CheckedType<unknown>;
   readonly errors: CheckedType<unknown>;
-  /** Older nodes have one table, and would ignore the name of another. */
+  /** Whether the node's message has the parameter `table`. Older nodes serve one table, and would ignore that parameter. */
   readonly takesTable: boolean;
 }
 
@@ -52,9 +52,9 @@ export type TlsOptions = Pick<ConnectionOptions, 'ca' | 'cert' | 'key' | 'server
 export interface NodeAddress {
   readonly host: string;
   readonly port: number;
-  /** Sent once: it counts for all calls of a connection. */
+  /** The token is sent once, in the handshake, and applies to all calls of the connection. */
   readonly token: string | undefined;
-  /** undefined: no TLS. */
+  /** The connection uses no TLS if this is undefined. */
   readonly tls: TlsOptions | undefined;
   /** How often to check a node that owes a response. After three checks without a sign of life it counts as silent. */
   readonly checkEveryMs: number;
@@ -196,7 +196,7 @@ export class NodeConnection {
       call.sent = { node: this, serial };
       this.#pendingBytes += call.options.bytes;
     } catch (error) {
-      // Later, because the caller of `sendFrom` expects no events while it runs.
+      // The failure is reported later, because the caller of `sendFrom` expects no events while it runs.
       queueMicrotask(() => this.#events.failed(this, call, error));
     }
   }
@@ -261,7 +261,7 @@ export class NodeConnection {
     if (serverProtocol !== null) this.#server = foreignProtocol(serverProtocol);
     if (match === 'NONE') {
       if (request.clientProtocol !== null) throw new MalformedError('the handshake rejects the protocol it was sent');
-      // With its own hash, the node does not send its protocol again.
+      // The offer names the node's own hash, so that the node does not send its protocol again.
       const hash = serverProtocol === null ? own.hash : (serverHash ?? own.hash);
       this.#offer({ clientHash: own.hash, clientProtocol: own.text, serverHash: hash }, settle);
       return;
@@ -275,7 +275,7 @@ export class NodeConnection {
 
   #takeResponse(serial: number, walk: Walk): void {
     const call = this.#pending.get(serial);
-    // The response to a ping, or to a call that was given up.
+    // No call waits for the response to a ping, or to a call that was given up.
     if (call === undefined) return;
     callMetadata().pass(walk);
     const isError = walk.byte() !== 0;
@@ -302,7 +302,7 @@ export class NodeConnection {
         prefix: Buffer.concat([Buffer.from([0]), text.toBuffer(message)]),
         requestType: ours.requestType,
         responses: new CheckedType(ours.responseType, theirs.responseType),
-        // As the node writes them: `errorOf` also reads error types that this version does not know.
+        // Errors are read with the node's schema, because `errorOf` also understands error types that this version does not know.
         errors: new CheckedType(theirs.errorType),
         takesTable:
           'fields' in theirs.requestType &&
@@ -334,14 +334,14 @@ export class NodeConnection {
   }
 
   /**
-   * A ping tells a node that is busy with a long call from a process that hangs with its connections open. Checks are counted
-   * rather than timed, because after a pause of its own this program checks once before it reads what has arrived.
+   * Pings a quiet node, to tell a node that is busy with a long call from a process that hangs with its connections open. Silence is counted
+   * in checks and not in time: after this program has paused, its timer fires before it reads the bytes that have arrived.
    */
   #check(): void {
     const { bytesRead: read, bytesWritten, writableLength } = this.#socket;
     const flushed = bytesWritten - writableLength;
     const { read: readBefore, flushed: flushedBefore, hadBacklog } = this.#checked;
-    // The kernel buffers what is sent, so that sending counts as a sign of life only if there was no room before.
+    // The kernel accepts bytes even for a dead node. So flushed bytes count as a sign of life only if the kernel's buffer was full before.
     const isAlive = read !== readBefore || (hadBacklog && flushed > flushedBefore);
     this.#silentChecks = isAlive ? 0 : this.#silentChecks + 1;
     this.#checked = { read, flushed, hadBacklog: writableLength > 0 };
@@ -367,7 +367,7 @@ function oneTableOnly(): DatabaseError {
   return new DatabaseError('message_unknown', 'The node is of an older version, which serves only one table.', 404);
 }
 
-/** A host name with several addresses gives one error for each, and no message around them. */
+/** Returns an error's message. If a host name has several addresses, Node.js throws an `AggregateError` whose own message is empty. */
 function reasonOf(error: Error): string {
   const [first] = error instanceof AggregateError ? (error.errors as Error[]) : [];
   return first?.message ?? error.message;

@@ -17,7 +17,7 @@ export class DatabaseError extends Error {
   readonly detail: string;
   /** The HTTP status of the same error: 503 when nothing was done and the call may be retried. */
   readonly status: number;
-  /** Only with `condition_failed`: the version that the key has; undefined: it has no value. */
+  /** The key's current version, after `condition_failed`. It is undefined if the key has no value, and with other codes. */
   readonly current: { readonly partition: number; readonly offset: number; readonly topic?: string } | undefined;
 
   constructor(code: string, detail: string, status = 0, options: ErrorFacts = {}) {
@@ -30,9 +30,9 @@ export class DatabaseError extends Error {
   }
 }
 
-/** The topic ends before positions that the session has seen, because it was recreated or has lost records, or they are of another topic. */
+/** The session's positions are not in the node's topic: the topic was recreated or has lost records, or the positions belong to another topic. */
 export class PositionUnknownError extends DatabaseError {
-  /** Where these partitions end now. */
+  /** The current ends of the affected partitions. */
   readonly ends: readonly PositionData[];
 
   constructor(detail: string, status: number, ends: readonly PositionData[]) {

@@ -4,7 +4,7 @@ import { FrameError } from './wire/frames.ts';
 
 const retryFirstMs = 50;
 const retryCapMs = 1_000;
-/** A node closes connections after ten idle minutes; no call should be caught by that. */
+/** The client replaces a connection that was idle this long. A node closes it after ten idle minutes, which could interrupt a call. */
 const idleMsMax = 540_000;
 const returnAfterMs = 1_000;
 /** By default, a node's Avro port is this much above its HTTP port. */
@@ -18,7 +18,7 @@ export interface FailoverOptions {
   readonly attemptTimeoutMs: number;
   readonly checkEveryMs: number;
   readonly events: ConnectionEvents;
-  /** An attempt to connect has succeeded or failed. */
+  /** Runs after each attempt to connect, whether it succeeded or failed. */
   readonly onAttempted: () => void;
 }
 
@@ -27,7 +27,7 @@ export class Failover {
   readonly #options: FailoverOptions;
   readonly #backoff = new Backoff(retryFirstMs, retryCapMs);
   readonly #closing = new AbortController();
-  /** Includes nodes that were left and still owe responses. */
+  /** All open connections, including those to nodes that the client has left and that still owe responses. */
   readonly #connections = new Set<NodeConnection>();
   /** The last error of each node. */
   readonly #errors = new Map<number, string>();
@@ -36,7 +36,7 @@ export class Failover {
   #current: { readonly node: NodeConnection; readonly index: number } | undefined;
   /** Whether the current node has answered a call. */
   #hasAnswered = false;
-  /** Nodes that failed in a row without answering a call. */
+  /** How many nodes in a row have failed without answering a call. */
   #failures = 0;
   #retryAtMs = 0;
   /** When each node was last left. */
@@ -53,7 +53,7 @@ export class Failover {
   }
 
   /**
-   * Whether another node was not left just now. Without this limit, nodes that all refuse now and then would cause a storm of
+   * Whether there is another node that the client has not left recently. Without this limit, nodes that all refuse now and then would cause a storm of
    * connections.
    */
   get mayLeave(): boolean {
@@ -61,7 +61,7 @@ export class Failover {
     return this.#leftAtMs.some((leftMs, index) => index !== this.#current?.index && nowMs - leftMs > returnAfterMs);
   }
 
-  /** Each node with its last error, for a person. */
+  /** Lists each node with its last error, for an error message. */
   get errors(): string {
     const names = this.#options.nodes.map(({ host, port }, index) => {
       const error = this.#errors.get(index);
@@ -70,7 +70,7 @@ export class Failover {
     return names.join(', ');
   }
 
-  /** Whether every address is that of an HTTP server, so that it makes no sense to wait. */
+  /** Whether every address leads to an HTTP server. Retrying cannot help then. */
   get isMisconfigured(): boolean {
     return this.#httpPorts.size === this.#options.nodes.length;
   }
@@ -89,7 +89,7 @@ export class Failover {
     return undefined;
   }
 
-  /** The node has answered a call. */
+  /** Records that the node has answered a call, which resets the backoff. */
   answered(node: NodeConnection): void {
     if (this.#hasAnswered || node !== this.current) return;
     this.#hasAnswered = true;
@@ -104,7 +104,7 @@ export class Failover {
     this.#retire();
   }
 
-  /** The connection has ended. */
+  /** Records that the connection to `node` has ended. */
   lost(node: NodeConnection, why: string): void {
     if (node !== this.current) return;
     this.#noteError(why);
@@ -126,7 +126,7 @@ export class Failover {
     node?.retire();
   }
 
-  /** A node that never answered a call counts like one that could not be reached. */
+  /** Records the current node's error. If the node never answered a call, it counts as unreachable. */
   #noteError(why: string): void {
     this.#errors.set(this.#current!.index, `(${why})`);
     if (!this.#hasAnswered) this.#countFailure();

@@ -1,19 +1,19 @@
 import { isPlainObject, type Where, warnOfOption, whereJson } from '../formats/query/javascript.ts';
 
 const example = "such as ['customer', 'lines'] or { lines: { limit: 5 } }";
-/** A node allows fewer. This only ends an include that contains itself. */
+/** This limit only stops an include that contains itself. A node allows fewer levels. */
 const levelsMax = 8;
 
-/** The parameter `include` of `queryIncluding`. Throws a `TypeError` for all that JSON would drop or change. The node checks the rest. */
+/** Encodes the parameter `include` of `queryIncluding`. Throws a `TypeError` for anything that JSON would drop or change. The node checks the rest. */
 export function includeText(include: unknown): string {
-  // A name with a comma or a brace would be read as something else.
+  // The node would misread a name with a comma or a brace as a list or as JSON.
   const odd = isNames(include) ? include.find((name) => /^\s*$|[,{]/.test(name)) : undefined;
   if (odd !== undefined)
     throw new TypeError(`include has ${JSON.stringify(odd)}. Give one name in each item, ${example}`);
   return isNames(include) ? include.join(',') || '{}' : includeJson(include, 'include', 1);
 }
 
-/** For methods that take any option, and would return no related rows. */
+/** Warns if `include` is passed to a method that accepts unknown options and returns no related rows. */
 export function warnOfInclude(method: string, options: unknown): void {
   warnOfOption(method, options, 'include', 'it returns bytes. Use query, or get of the web client');
 }

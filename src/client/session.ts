@@ -7,9 +7,9 @@ const partitionsMax = 4_096;
 interface Seen {
   readonly partition: number;
   position: number;
-  /** '' stands for the name of the table. */
+  /** The position's topic, or '' if the topic has the table's name. */
   topic: string;
-  /** `topicChanges` when the position got its topic. */
+  /** The value of `topicChanges` when this position last moved to another topic. */
   since: number;
 }
 
@@ -20,12 +20,12 @@ export class SessionPositions {
   #hasOverflowed = false;
   #topicChanges = 0;
 
-  /** Grows whenever a position gets another topic. */
+  /** Counts how often a position has moved to another topic. */
   get topicChanges(): number {
     return this.#topicChanges;
   }
 
-  /** `topic` is what the response names. */
+  /** Records a position from a response, with the topic that the response names. */
   saw(partition: number, position: number, topic: string | null): void {
     // No node would accept such a position.
     if (position <= 0 || partition < 0) return;
@@ -43,15 +43,15 @@ export class SessionPositions {
   }
 
   /**
-   * Forgets positions that no longer exist: these partitions have been recreated, truncated or swapped, and end here now. `topicChanges`
-   * is from before the failed call was sent.
+   * Moves positions back to `ends` after their partitions were recreated, truncated or swapped. `topicChanges`
+   * is the count from before the failed call was sent.
    */
   restart(ends: readonly PositionData[], topicChanges: number): void {
     for (const { partition, position, topic } of ends) {
       const known = this.#byPartition.get(partition);
-      // The call did not fail for a position that it did not have, and that one may be past these ends.
+      // Skip a position that moved to another topic after the call was sent. It did not cause the failure, and may be newer than `ends`.
       if (known === undefined || known.since > topicChanges) continue;
-      // All that is in the partition now counts as seen, so that the client's own latest writes do.
+      // The whole partition counts as seen, so that reads include the client's own latest writes.
       if (known.topic !== (topic ?? '')) this.#move(known, Math.max(0, position), topic);
       else known.position = Math.max(0, Math.min(known.position, position));
     }
@@ -64,7 +64,7 @@ export class SessionPositions {
     known.since = this.#topicChanges;
   }
 
-  /** The array stays in use: encode it at once. Throws a `DatabaseError` when it is incomplete, since reads could go back in time. */
+  /** Returns the live array of positions, so encode it at once. Throws a `DatabaseError` if positions were dropped, since reads could go back in time. */
   data(): readonly PositionData[] {
     if (!this.#hasOverflowed) return this.#list;
     const detail = `A session covers at most ${partitionsMax} partitions; read with another consistency.`;
@@ -72,19 +72,19 @@ export class SessionPositions {
   }
 }
 
-/** One write, of one key or of several. */
+/** Identifies one write call, which may have several keys, in a `WriteOrder`. */
 export interface Ticket {
   readonly number: number;
   /** The keys in latin1, which can represent any bytes. */
   readonly names: readonly string[];
-  /** Whether it was sent to a node that the client has left. */
+  /** Whether the write is in progress at a node that the client has left. */
   isLeft: boolean;
 }
 
 /**
- * Keeps the writes of each key in order while the client moves between nodes. A refused write is retried only if it is the latest
- * of its keys, or else it would bring back an older value. A write that a left node has not answered yet delays later writes of
- * its keys, which could overtake it at the next node.
+ * Keeps the writes of each key in order while the client moves between nodes. A refused write is retried only if it is the latest write
+ * of its keys, because it would otherwise restore an older value. While a write is unanswered at a node that the client has left, later writes of
+ * its keys wait, because they could overtake it at the next node.
  */
 export class WriteOrder {
   /** The number of each key's latest write in progress. */
@@ -109,13 +109,13 @@ export class WriteOrder {
     return this.#left.size > 0 && names.some((name) => this.#left.has(name));
   }
 
-  /** The client leaves the node that the write was sent to. */
+  /** Records that the client has left the node to which the write was sent. */
   leave(ticket: Ticket): void {
     ticket.isLeft = true;
     for (const name of ticket.names) this.#left.set(name, (this.#left.get(name) ?? 0) + 1);
   }
 
-  /** The write is no longer in progress at a node that was left. Returns whether that may unblock others. */
+  /** Undoes `leave` once the old node no longer works on the write. Returns whether other writes may be unblocked. */
   rejoin(ticket: Ticket): boolean {
     if (!ticket.isLeft) return false;
     ticket.isLeft = false;
@@ -127,7 +127,7 @@ export class WriteOrder {
     return true;
   }
 
-  /** The write has its outcome. Returns whether that may unblock others. */
+  /** Forgets a write that has its outcome. Returns whether other writes may be unblocked. */
   end(ticket: Ticket): boolean {
     for (const name of ticket.names) if (this.#latest.get(name) === ticket.number) this.#latest.delete(name);
     return this.rejoin(ticket);

@@ -13,9 +13,9 @@ export interface ConnectOptions {
   readonly timeoutMs?: number;
   /** The name of a table that the nodes serve. By default, the first one that each node serves. */
   readonly table?: string;
-  /** Needed if the nodes have an `ACCESS_FILE`. */
+  /** The access token. It is needed if the nodes have an `ACCESS_FILE`. */
   readonly token?: string;
-  /** Needed if the nodes speak TLS: `true`, or options of Node's `tls.connect`, such as `ca`, `cert` and `key`. */
+  /** Turns on TLS. Pass `true`, or options of Node's `tls.connect`, such as `ca`, `cert` and `key`. */
   readonly tls?: TlsOptions | boolean;
 }
 
@@ -23,7 +23,7 @@ export interface ConnectOptions {
 export interface Version {
   readonly partition: number;
   readonly offset: number;
-  /** Only if the topic is not the name of the table. It belongs to the version. */
+  /** The topic is part of the version. It is present only if its name differs from the table's. */
   readonly topic?: string;
   readonly timestampMs: number;
   readonly expiresAtMs: number | undefined;
@@ -32,7 +32,7 @@ export interface Version {
 
 export interface Entry extends Version {
   readonly value: Buffer;
-  /** `log`: from the node's own copy of the topic. `peer`: from another node. */
+  /** The value came from the node's own copy of the topic (`log`), or from another node (`peer`). */
   readonly source: 'log' | 'peer';
 }
 
@@ -47,14 +47,14 @@ export interface ReadOptions {
   readonly consistency?: Consistency;
 }
 
-/** Keys that are within all of the bounds, in byte order. */
+/** A scan returns the keys that are within all of these bounds, in byte order. */
 export interface ScanRange extends ReadOptions {
   readonly prefix?: Bytes;
-  /** The first key. */
+  /** The start of the range, inclusive. */
   readonly from?: Bytes;
-  /** The end, exclusive. */
+  /** The end of the range, exclusive. */
   readonly to?: Bytes;
-  /** The start, exclusive: to continue a scan, its last key. */
+  /** The start of the range, exclusive. To continue a scan, pass its last key. */
   readonly after?: Bytes;
   /** The most entries to return. Unlimited by default. */
   readonly limit?: number;
@@ -71,12 +71,12 @@ export interface ScannedEntry extends ScannedKey {
 export interface CountOptions extends ReadOptions {
   /** By default, every value that is JSON matches. */
   readonly where?: Where;
-  /** Only keys that begin with this. */
+  /** Only keys that begin with this prefix match. */
   readonly prefix?: Bytes;
 }
 
 export interface QueryOptions extends CountOptions {
-  /** Fields, of which `-price` is descending. Keys decide last. */
+  /** The fields to sort by. A leading minus, as in `-price`, sorts descending. Ties are sorted by key. */
   readonly sort?: readonly string[];
   /** Return only these fields of each value. */
   readonly fields?: readonly string[];
@@ -87,14 +87,14 @@ export interface QueryOptions extends CountOptions {
 export interface GroupOptions<By extends string = string, Values extends Aggregates = Aggregates>
   extends CountOptions,
     GroupBy<By, Values> {
-  /** Fields of `by` and names of `values`, of which `-worth` is descending. The fields of `by` decide last. */
+  /** The fields of `by` and names of `values` to sort by. A leading minus, as in `-worth`, sorts descending. Ties are sorted by the fields of `by`. */
   readonly sort?: readonly string[];
   /** The most groups to return. Unlimited by default. */
   readonly limit?: number;
 }
 
 export interface Match<T = unknown> extends ScannedKey {
-  /** Nobody checks that it really is a `T`. A number that JavaScript would round is a string with all its digits. */
+  /** The parsed value, which is not checked against `T`. A number that JavaScript would round is a string with all its digits. */
   readonly value: T;
   /** The value as JSON text. */
   readonly json: string;
@@ -103,7 +103,7 @@ export interface Match<T = unknown> extends ScannedKey {
 export interface WriteOptions {
   /** `applied` (default): resolve when reads at the node see the write. `logged`: resolve as soon as Kafka has it. */
   readonly wait?: 'applied' | 'logged';
-  /** Write only if this is true of the key. Otherwise the call rejects with `condition_failed`. */
+  /** Write only if the key meets this condition. Otherwise the call rejects with `condition_failed`. */
   readonly onlyIf?: OnlyIf;
 }
 
@@ -130,7 +130,7 @@ export interface ManyWriteOptions extends Pick<WriteOptions, 'wait'> {
 export interface Written {
   readonly partition: number;
   readonly offset: number;
-  /** Only if the topic is not the name of the table. It belongs to the version. */
+  /** The topic is part of the version. It is present only if its name differs from the table's. */
   readonly topic?: string;
   readonly timestampMs: number;
   /** Whether reads at the node see the write already. */

@@ -8,11 +8,11 @@ import type { ScannedEntry } from './types.ts';
 import type { ChangePageData } from './wire/database-data.ts';
 
 export interface WatchOptions {
-  /** Watch only keys that begin with this. */
+  /** Watch only keys that begin with this prefix. */
   readonly prefix?: Bytes;
   /** Watch only this key. */
   readonly key?: Bytes;
-  /** Watch only values that match. One that stops matching comes as `delete`. */
+  /** Watch only values that match this filter. A value that stops matching is reported as `delete`. */
   readonly where?: Where;
   /** Begin with the entries that exist; true by default. */
   readonly initial?: boolean;
@@ -48,7 +48,7 @@ const waitMs = 10_000;
 const timeoutMs = 3 * waitMs;
 const retryFirstMs = 50;
 const retryCapMs = 1_000;
-/** Less than the number of calls that a connection may have in progress. */
+/** Each watch has one call in progress, so this limit stays below a connection's limit of pending calls. */
 const connectionWatchesMax = 900;
 const noBytes = Buffer.alloc(0);
 
@@ -57,7 +57,7 @@ interface WatchConnection {
   readonly watches: Set<AbortController>;
 }
 
-/** The watches of a client. They have their own connections, because waiting calls would take the place of others. */
+/** The watches of a client. They get separate connections, because their long polls would crowd out other calls. */
 export class Watches {
   readonly #options: Omit<CallQueueOptions, 'timeoutMs'>;
   readonly #table: string | null;
@@ -74,7 +74,7 @@ export class Watches {
     const watch = new AbortController();
     const changes = this.#changes(options, watch);
     const end = changes.return.bind(changes);
-    // A generator would end only after the next change.
+    // Abort the pending call on `return`. A plain generator would end only after the next change.
     changes.return = (value) => {
       watch.abort();
       return end(value);
@@ -110,7 +110,7 @@ export class Watches {
     signal: AbortSignal,
   ): AsyncGenerator<MatchChange, void> {
     const bytes = request.prefix.length + (request.key?.length ?? 0) + (request.where?.length ?? 0);
-    // Nodes of earlier releases refuse the message. They would ignore a new parameter of `watch`.
+    // A filter uses its own message, which older nodes refuse. They would silently ignore a new parameter of `watch`.
     const message = request.where === undefined ? 'watch' : 'watchMatches';
     const backoff = new Backoff(retryFirstMs, retryCapMs);
     let position: string | null = null;

@@ -24,7 +24,7 @@ export function completeNote(since, zone) {
     : `Complete since ${time ? zone.text(time.ms, time.fraction) : since}. Older records are left out.`;
 }
 
-/** A table with hidden records is not complete, but it may lack older ones too. @param {import('./api.js').Table} table @param {string | undefined} since @param {import('./time.js').Zone} zone */
+/** Says which records the table lacks: hidden ones, old ones or both. @param {import('./api.js').Table} table @param {string | undefined} since @param {import('./time.js').Zone} zone */
 export function coverageNote(table, since, zone) {
   const hidden = hiddenNote(table);
   if (hidden === undefined) return completeNote(since, zone);
@@ -38,7 +38,7 @@ export function keepNote(table) {
   return `Read-only: the node keeps only ${table.keepFields ? `the fields ${table.keepFields.join(', ')}` : 'the rows'}.`;
 }
 
-/** Changes in the console are conditional writes, which make a node the owner. @param {import('./api.js').Table | undefined} table */
+/** Warns that an edit, which is a conditional write, may add old records to the topic. @param {import('./api.js').Table | undefined} table */
 export function oldRecordsWarning(table) {
   const why = table?.ownership?.whyOldRecords;
   return (
@@ -53,7 +53,7 @@ export function oldRecordsWarning(table) {
 }
 
 /**
- * A button, and the panel that it opens.
+ * Returns a button and its panel with facts about the table.
  * @param {import('./api.js').Table} table
  * @param {import('./query.js').Page} page
  * @param {import('./app.js').Host} host

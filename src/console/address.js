@@ -12,7 +12,6 @@ const names = /** @type {const} */ ([
 
 /** @typedef {Record<'table' | typeof names[number], string>} Place `columns` have cards, `fields` are shown, `time` is the field of the histogram, and `every` is the length of its bars */
 
-/** This change of a place shows all rows. */
 export const unfiltered = { search: '', filter: '', from: '', to: '', sort: '', after: '' };
 
 /** Reads `#/PAGE/TABLE?PARAMETERS`. The filter is in `q`. Links of earlier releases have it in `filter`, in a syntax with times in UTC. @param {string} hash */
@@ -40,7 +39,7 @@ export function changedAddress(change) {
   return addressOf(page, { ...place, ...change });
 }
 
-/** Returns the parameter as links have it, however somebody has typed it. @param {string} parameter */
+/** Normalizes the percent-encoding of a parameter. @param {string} parameter */
 function canonical(parameter) {
   try {
     return encodeURIComponent(decodeURIComponent(parameter));

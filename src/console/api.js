@@ -20,7 +20,7 @@ import { pause } from './dom.js';
  *   logAnswers?: boolean, partitions?: { table: string, topic?: string, partition: number, lag: number, position: number, end: number, blocked?: number }[] }} Member
  */
 
-/** The node's refusal, in its words. */
+/** An error response of the node. */
 export class ApiError extends Error {
   /** @param {number} status @param {{ title?: string, detail?: string, code?: string, position?: number, hint?: string }} problem */
   constructor(status, problem) {
@@ -43,13 +43,13 @@ export function login() {
   return stored === null ? undefined : JSON.parse(stored);
 }
 
-/** Forgets the login without arguments. @param {Login} [next] */
+/** Stores the login, or forgets it if none is given. @param {Login} [next] */
 export function setLogin(next) {
   if (next === undefined) sessionStorage.removeItem(storageName);
   else sessionStorage.setItem(storageName, JSON.stringify(next));
 }
 
-/** A proxy may serve the node under a path. @param {string} path */
+/** Returns a URL of the node, which a proxy may serve under a path. @param {string} path */
 export function nodeUrl(path) {
   return location.origin + location.pathname.replace(/\/[^/]*$/, '') + path;
 }
@@ -73,7 +73,7 @@ export async function request(path, { headers = {}, ...options } = {}) {
       ...options,
       headers: { ...headers, ...authorization },
       cache: 'no-store',
-      // A browser that does not tell the node that a script asks would open its own window for the password after a 401.
+      // Without TLS, the browser does not tell the node that a script is asking, and would prompt for a password after a 401.
       credentials: isSecureContext ? 'same-origin' : 'omit',
     });
   };
@@ -131,7 +131,7 @@ export function parseEntries(text) {
   return JSON.parse(changed + text.slice(copied));
 }
 
-/** The lines of a response that does not end, in portions as they arrive. @param {Response} response */
+/** Yields the lines of a streamed response in batches, as they arrive. @param {Response} response */
 export async function* lines({ body }) {
   const reader = /** @type {ReadableStream<Uint8Array>} */ (body).getReader();
   const decoder = new TextDecoder();
@@ -165,7 +165,7 @@ export function hex(bytes) {
   return Array.from(bytes, (byte) => byte.toString(16).padStart(2, '0'));
 }
 
-/** A key as it stands in a URL, whatever its bytes are. @param {string} key @param {string} [encoding] */
+/** Percent-encodes a key of any bytes for a URL. @param {string} key @param {string} [encoding] */
 export function keyParameter(key, encoding) {
   return encoding === 'base64'
     ? hex(fromBase64(key))
@@ -174,12 +174,12 @@ export function keyParameter(key, encoding) {
     : encodeURIComponent(key);
 }
 
-/** A key for people: bytes that are not text become \xFF. @param {string} parameter */
+/** Decodes a key for display. Bytes that are not text become \xFF. @param {string} parameter */
 export function keyText(parameter) {
   try {
     return decodeURIComponent(parameter);
   } catch {
-    // The mark of `linkedKey` is no part of the key.
+    // Drop the extra % that `linkedKey` adds.
     return parameter.replace(/^%%/, '%').replace(/%([0-9a-f]{2})/gi, (_, digits) => {
       const code = Number.parseInt(digits, 16);
       return code >= 0x20 && code < 0x7f ? String.fromCharCode(code) : `\\x${digits}`;
@@ -188,7 +188,7 @@ export function keyText(parameter) {
 }
 
 export const eventsMax = 200;
-/** It has the version of no entry. */
+/** The partition and offset of this event match no entry. */
 const reset = { event: 'reset', partition: -1, offset: -1 };
 
 /**
@@ -220,7 +220,7 @@ export async function watch(query, { signal, onEvents, onProblem, onOpen }) {
       if (hasMissed) await onEvents([reset]);
       hasMissed = false;
       for await (const part of lines(response)) {
-        // Nobody reads more at once.
+        // No page shows more events at once.
         const events = part.slice(-eventsMax).map(isLive ? (line) => ({ event: line && 'put' }) : parseEntries);
         id = events.at(-1).id ?? '';
         const last = events.findLastIndex(({ event }) => event === 'reset');

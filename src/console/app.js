@@ -15,7 +15,7 @@ import { utc, Zone } from './time.js';
 
 const pollEveryMs = 2_000;
 const progressEveryMs = 250;
-/** A node that hangs keeps its connections open. */
+/** A poll needs a timeout, because a hung node keeps its connections open. */
 const pollTimeoutMs = 10_000;
 const withoutKafka =
   'Kafka does not respond to this node, so writes fail and reads may be out of date. Run "bitacora status" to find the cause.';
@@ -29,20 +29,20 @@ export class Session {
   name = '';
   /** The table that the page with keys or changes shows. */
   shown = '';
-  /** The state of that page, while it is open. @type {KeysPage | ChangesPage | undefined} */
+  /** The state of the open page with keys or changes. @type {KeysPage | ChangesPage | undefined} */
   page;
   /** The address of the last page with keys or changes. The links at the top lead to its table. */
   last = { table: '', prefix: '' };
   /** The last address of the page with keys, to which the user returns from the changes. */
   lastKeys = { table: '', prefix: '', hash: '' };
-  /** A table that is closed must not give way to another one, which may have the same keys. @type {Set<string>} */
+  /** The tables seen so far. When one closes, the page must not switch to another, which may have the same keys. @type {Set<string>} */
   seen = new Set();
   queries = new Queries();
   /** @type {import('./sql.js').SqlPage | undefined} */
   sql;
 }
 
-/** The pages with keys and changes get this from the app. It has the choices that last until the login changes. */
+/** The app's interface for its pages. It keeps the user's choices until the login changes. */
 export class Host {
   isLive = true;
   /** The zone of all times. It stays when the user follows a link that names none. */
@@ -55,7 +55,6 @@ export class Host {
   prefixTimer;
   render = () => render();
   table = shownTable;
-  /** Returns undefined on a node. */
   explore = () => app.explore;
   /** @returns {import('./api.js').Table[]} */
   tables = () => app.session.status?.tables ?? [];
@@ -64,7 +63,6 @@ export class Host {
   options = (signal) => ({ ...this.context(), signal });
 }
 
-/** All state of the console is reached from here. */
 const app = {
   session: new Session(),
   host: new Host(),
@@ -79,7 +77,7 @@ const app = {
   pollSoon: () => {},
 };
 
-/** Returns the page and the place that the address names, with what it leaves to defaults. */
+/** Returns the page and the place that the address names, with defaults filled in. */
 function route() {
   const { status, seen } = app.session;
   const { page: name, place } = readAddress(location.hash);
@@ -106,7 +104,7 @@ function hasChanges(name) {
   return !app.host.tables().some(({ table, view }) => view && table === name);
 }
 
-/** Leads to the keys in place of a page that this login does not have. */
+/** Redirects to the keys if this login may not open the page. */
 function leaveClosedPage() {
   const { name, place } = route();
   const isOpen = name === 'keys' || name === 'sql' || (name === 'changes' ? hasChanges(place.table) : hasOverview());
@@ -123,7 +121,7 @@ function followZone() {
     history.replaceState(null, '', changedAddress({ zone: encodeURIComponent(host.zone.name) }));
 }
 
-/** Returns undefined unless the address names a zone that does not exist. */
+/** Returns a notice if the address names an unknown zone. */
 function zoneNotice() {
   const name = keyText(readAddress(location.hash).place.zone);
   if (name === '' || Zone.named(name)) return undefined;
@@ -175,7 +173,7 @@ function open() {
   const hasTable = app.explore?.visit(named.name, named.place.table) !== false;
   const { name, place } = route();
   if (name !== session.name) scrollTo(0, 0);
-  // A prefix that the user has just typed would lead back.
+  // A pending change of the prefix would navigate back to the old page.
   if (name !== session.name || place.table !== session.shown) clearTimeout(app.host.prefixTimer);
   session.name = name;
   session.shown = name === 'keys' || name === 'changes' ? place.table : '';
@@ -207,7 +205,7 @@ function needsLogin() {
   return app.problem instanceof ApiError && app.problem.status === 401;
 }
 
-/** The pages with keys and with changes know themselves when they have something new. */
+/** Polls may skip the main part, because the pages with keys and changes redraw on new data. */
 function render(withMain = true) {
   const { status, name: page, queries } = app.session;
   const { explore, problem } = app;
@@ -249,7 +247,6 @@ function render(withMain = true) {
   else show(part('main'), pageView() ?? overview(status, { traffic: app.traffic, queries, render }));
 }
 
-/** Returns undefined unless the page with keys, changes or SQL is open. */
 function pageView() {
   const { page, name, sql } = app.session;
   if (name === 'sql') return sql?.view() ?? [h('p.hint', 'Loading …')];
@@ -267,12 +264,12 @@ function tableNotice() {
   return `The table “${shown}” is switching to topic “${table.swap.topic}”. Writes are refused until all nodes have switched.`;
 }
 
-/** undefined if the table that the page shows is closed. @returns {import('./api.js').Table | undefined} */
+/** Returns undefined if the shown table is closed. @returns {import('./api.js').Table | undefined} */
 function shownTable() {
   return app.host.tables().find((each) => each.table === app.session.shown);
 }
 
-/** When this changes, the keys on the screen are outdated. */
+/** Returns a fingerprint of the table. When it changes, the shown keys are outdated. */
 function shownSource() {
   const table = shownTable();
   if (table === undefined) return undefined;
@@ -280,7 +277,7 @@ function shownSource() {
   return JSON.stringify([topic, rows, format, keep, keepFields, rights, types, fields]);
 }
 
-/** What the page with keys shows of the table's status. */
+/** Returns the parts of the table's status that the page shows. */
 function shownFacts() {
   const table = shownTable();
   return JSON.stringify([table?.keys, table?.indexes, table?.columns, table?.hiddenOffsets, table?.timeFields]);
@@ -311,7 +308,7 @@ async function takeCode() {
   await (await loadLoginPage()).run(({ finishLogin }) => finishLogin(answer));
 }
 
-/** Asks everything again, as another user. @param {Parameters<typeof setLogin>[0]} [user] */
+/** Starts a new session as another user. @param {Parameters<typeof setLogin>[0]} [user] */
 function begin(user) {
   setLogin(user);
   app.session.page?.close();
@@ -323,7 +320,7 @@ function begin(user) {
 }
 
 async function poll() {
-  // The responses to an earlier login do not count.
+  // Responses for an earlier session are ignored.
   const { session } = app;
   const isFirst = session.status === undefined;
   const namesBefore = tableNames();
@@ -352,7 +349,7 @@ async function poll() {
     if (metrics !== undefined) await refreshQueries(session.queries, metrics, options);
   } catch (error) {
     const silence = new Error(app.explore?.silence ?? 'The node does not respond. Trying again every two seconds.');
-    // Without a login, only this path tells the mode: it leads to the console, and a node does not have it.
+    // Without a login, only this path reveals the mode: `explore` redirects it to the console, and a node does not.
     // With credentials, a browser without TLS would open its own window for the password.
     if (error instanceof ApiError && error.status === 401)
       await fetch(nodeUrl('/explore/enter'), { ...options, credentials: 'omit' })
@@ -366,7 +363,7 @@ async function poll() {
     app.problem = error instanceof ApiError ? error : silence;
     if (needsLogin()) session.status = undefined;
     if (needsLogin() && app.explore?.borrowToken()) return;
-    // The last response may have said that all is well.
+    // The last status must not keep showing as healthy.
     for (const each of [...(session.status?.tables ?? []), ...(session.status?.members ?? [])]) each.state = 'outdated';
   }
   const lacksPage = !hasOverview() && session.shown === '' && session.name !== 'sql';

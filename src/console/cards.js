@@ -21,7 +21,7 @@ export function chosenFields({ columns }) {
   return columns === '' ? [] : [...new Set(splitFields(keyText(columns)))].slice(0, cardsMax);
 }
 
-/** The address's `columns` with a field added or removed. The oldest card gives way. @param {Place} place @param {string} field */
+/** Adds a field to the address's `columns`, or removes it. At the limit, the oldest card is dropped. @param {Place} place @param {string} field */
 export function toggledColumns(place, field) {
   const fields = chosenFields(place);
   const next = fields.includes(field) ? fields.filter((each) => each !== field) : [field, ...fields];
@@ -39,7 +39,7 @@ export async function loadCards({ place, cards, host }, { isUpdate, shown }, opt
   for (const field of fields) {
     const card = cards.get(field) ?? {};
     cards.set(field, card);
-    // A query that ran out of time would do so after every change.
+    // Do not repeat a query that timed out after every change.
     if (isUpdate && card.problem instanceof ApiError && card.problem.code === 'query_too_slow') continue;
     const onBuilding = () => {
       card.isBuilding = true;
@@ -149,7 +149,7 @@ function valueList(field, { values: { top, isWhole }, histogram }, { filter, app
   return bars.length > 0 && h('div', histogram && h('h3', 'Other values'), h('ul.bars', bars));
 }
 
-/** Quotes tell a text from the number or the word that it looks like. @param {string} json @param {boolean} isMixed other values are numbers or booleans */
+/** Adds quotes to a text that looks like a number or a keyword. @param {string} json @param {boolean} isMixed other values are numbers or booleans */
 export function valueLabel(json, isMixed) {
   const needsQuotes =
     json === '"null"' || /^"\s+"$/.test(json) || (isMixed && /^"(-?\d[\d.e+-]*|true|false)"$/i.test(json));
@@ -193,7 +193,7 @@ function histogramView(field, { ranges, min, max, average = Number.NaN }, { filt
   );
 }
 
-/** A bar of few rows stays visible. @param {number} rows @param {number} most */
+/** Returns a bar's length, with a minimum that keeps it visible. @param {number} rows @param {number} most */
 function percent(rows, most) {
   return `${rows === 0 ? 0 : Math.max(2, (100 * rows) / most).toFixed(1)}%`;
 }

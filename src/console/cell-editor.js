@@ -73,7 +73,7 @@ export function editCell(table, { row, path, type, opener }, onSaved) {
       problem = explanation(/** @type {Error} */ (error));
     }
     isSaving = false;
-    // The user must hear of it, even after closing the dialog.
+    // Reopen the dialog, so that the user sees the problem.
     if (!dialog.open) open();
     draw();
   };
@@ -82,11 +82,11 @@ export function editCell(table, { row, path, type, opener }, onSaved) {
     if (!isPatchable(based, path)) return;
     const data = new FormData(event.target);
     const [typed, chosen] = [String(data.get('value')).replaceAll('\r\n', '\n'), String(data.get('kind'))];
-    // A text area changes line ends, so it must not write what the user has not touched.
+    // A text area changes line ends, so an untouched value is not written.
     if (!hasTried && !isEmpty && chosen === kind && typed === before.replace(/\r\n?/g, '\n')) return dialog.close();
     try {
       const json = jsonOf(before.includes('\r\n') ? typed.replaceAll('\n', '\r\n') : typed, chosen);
-      // A schema's decimals and longs are written as they are shown.
+      // A decimal or long that is shown in quotes is written in quotes.
       void save(isQuoted && isNumber && chosen === 'number' ? `"${json}"` : json);
     } catch (error) {
       problem = /** @type {Error} */ (error).message;
@@ -147,7 +147,7 @@ export function editCell(table, { row, path, type, opener }, onSaved) {
     document.body.append(dialog);
     dialog.showModal();
     const { left, bottom, top } = opener.getBoundingClientRect();
-    // It leaves room for a problem to appear.
+    // Leave room for an error message.
     const fitsBelow = bottom + dialog.offsetHeight + 90 < innerHeight;
     dialog.style.left = `${Math.max(8, Math.min(left, innerWidth - dialog.offsetWidth - 8))}px`;
     dialog.style.top = fitsBelow ? `${bottom + 4}px` : 'auto';
@@ -160,8 +160,8 @@ export function editCell(table, { row, path, type, opener }, onSaved) {
 }
 
 /**
- * The JSON at a path. undefined: the row lacks the field.
- * `isBlocked`: something other than an object stands on the way, and a patch would replace it.
+ * Returns the JSON at a path, which is undefined if the row lacks the field.
+ * `isBlocked` means that the path crosses a non-object, which a patch would replace.
  * @param {Row} row
  * @param {string[]} path
  * @returns {{ json: string | undefined, isBlocked: boolean }}
@@ -177,7 +177,7 @@ function cellAt({ fields }, [first = '', ...rest]) {
   return { json, isBlocked: false };
 }
 
-/** A patch merges objects and cannot replace one, so those are edited with the whole value. @param {Row} row @param {string[]} path */
+/** Whether a patch can set the cell. A patch merges objects, so it cannot replace one. @param {Row} row @param {string[]} path */
 export function isPatchable(row, path) {
   const { json, isBlocked } = cellAt(row, path);
   return !isBlocked && !json?.startsWith('{');

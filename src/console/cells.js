@@ -4,7 +4,7 @@ import { changedNames, itemsOf, membersOf } from './fields.js';
 /** @typedef {import('./fields.js').Row} Row @typedef {import('./fields.js').Fields} Fields */
 
 /**
- * @typedef {{ json: string, path: string[], isParent: boolean }} Cell A cell is a field, or one inside it, under the name that a filter gives it. `isParent`: each of its members has a cell too
+ * @typedef {{ json: string, path: string[], isParent: boolean }} Cell Each member of a parent cell has a cell too.
  */
 
 const depthMax = 4;
@@ -31,7 +31,7 @@ function addCells(cells, fields, above) {
       inner.size <= membersMax &&
       ![member, ...inner.keys()].includes('') &&
       !json.startsWith('{"$');
-    // As in a filter, a path counts before a field with a dot in its name.
+    // As in a filter, a path wins over a field with a dot in its name.
     if (path.length > (cells.get(name)?.path.length ?? 0)) cells.set(name, { json, path, isParent });
     if (isParent) addCells(cells, inner, path);
   }

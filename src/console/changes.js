@@ -1,4 +1,3 @@
-// Changes as they happen.
 import { unfiltered } from './address.js';
 import { eventsMax, watch } from './api.js';
 import { cellsOf, recordKey, recordTime } from './cells.js';
@@ -14,13 +13,10 @@ import { fieldView } from './value.js';
 const knownMax = { rows: 10_000, characters: 4_000_000 };
 const fieldsMax = 20;
 
-/** The state of the page for one address. */
 export class ChangesPage {
-  // The user's choices, besides the address.
   isPaused = false;
 
-  // The node's answers for the address.
-  /** The newest first. @type {(import('./api.js').Entry & { event: string, reason?: string })[]} */
+  /** The changes, newest first. @type {(import('./api.js').Entry & { event: string, reason?: string })[]} */
   changes = [];
   /** The latest version of each key that the page has seen. @type {Map<string, import('./fields.js').Row>} */
   known = new Map();
@@ -29,7 +25,6 @@ export class ChangesPage {
   /** @type {Error | undefined} */
   problem;
 
-  // Transient.
   leave = new AbortController();
   /** @type {ReturnType<typeof setTimeout> | undefined} */
   drawing;
@@ -61,7 +56,7 @@ function follow(page) {
       host.render();
     },
     onOpen: async () => {
-      // Without earlier values, the page shows whole ones.
+      // If this read fails, the page shows whole values instead of differences.
       if (!hasRead && !isRecords()) await readKnown(page).catch(() => {});
       hasRead = true;
     },
@@ -76,7 +71,7 @@ function follow(page) {
         [page.changes, page.wasReset, page.knownCharacters] = [[], true, 0];
         page.known.clear();
       } else page.changes = [...events.reverse(), ...page.changes].slice(0, eventsMax);
-      // A table may change a thousand times a second.
+      // Batch redraws, because a table may change a thousand times a second.
       page.drawing ??= setTimeout(() => {
         page.drawing = undefined;
         host.render();
@@ -93,7 +88,7 @@ async function readKnown(page) {
   for (const row of (await readAll(search, knownMax, options)).rows) remember(page, row);
 }
 
-/** Forgets the keys that have not changed for the longest time, to make room. @param {ChangesPage} page @param {import('./fields.js').Row} row */
+/** Remembers a row, and evicts the least recently changed keys. @param {ChangesPage} page @param {import('./fields.js').Row} row */
 function remember(page, row) {
   const length = (/** @type {typeof row | undefined} */ each) => (each?.valueJson ?? each?.value ?? '').length;
   const forget = (/** @type {string} */ key) => {
@@ -110,7 +105,7 @@ function remember(page, row) {
   }
 }
 
-/** Gives the event a view of the fields that it changes. @param {ChangesPage} page @param {any} event */
+/** Adds `difference`, which draws the changed fields, to the event. @param {ChangesPage} page @param {any} event */
 function compare(page, event) {
   const { fields: before, partition, offset = 0 } = page.known.get(event.key) ?? {};
   // The page may have read a later version than this event has.

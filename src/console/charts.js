@@ -7,7 +7,7 @@ import { digits, duration, h, show, svg } from './dom.js';
  */
 
 const windowMs = 5 * 60_000;
-/** On all ports: paths and methods of HTTP, messages of Avro, commands of Redis. */
+/** Matches the metric labels of reads over HTTP, Avro and Redis. */
 export const readNames =
   /route="\/rpc(\/scan)?",method="(GET|HEAD)"|route="\/rpc\/(batch|query)"|message="(get|multiGet|scan|query|count|getValue)"|command="(h?(get|mget|strlen|exists|scan|keys)|h(getall|vals|len|randfield)|getrange|type|ttl|pttl|dbsize)"/;
 
@@ -70,7 +70,7 @@ function points({ samples }, measure) {
 const rate = (traffic, kind) =>
   points(traffic, (before, after) => ((after[kind] - before[kind]) * 1000) / Math.max(1, after.atMs - before.atMs));
 
-/** The time in ms that 99 of 100 requests took at most. @param {Traffic} traffic @param {'reads' | 'writes'} kind */
+/** Returns the p99 latency in ms. @param {Traffic} traffic @param {'reads' | 'writes'} kind */
 const percentile99 = (traffic, kind) =>
   points(traffic, ({ slow: { [kind]: before } }, { slow: { [kind]: after } }) => {
     const rows = [...after].map(([bound, value]) => ({ bound, below: value - (before.get(bound) ?? 0) }));
@@ -169,7 +169,7 @@ function point(traffic, next) {
   if (section !== null) show(section, charts(traffic));
 }
 
-/** To 1, 2 or 5 times a power of ten, so that the scale seldom changes. @param {number} value */
+/** Rounds up to 1, 2 or 5 times a power of ten, so that the scale seldom changes. @param {number} value */
 export function roundUp(value) {
   if (value === 0) return 1;
   const power = 10 ** Math.floor(Math.log10(value));

@@ -1,4 +1,4 @@
-// Which columns the rows have on the screen, and the panel in which the user chooses them.
+// Decides which columns are shown, and draws the panel that chooses them.
 import { keyText } from './api.js';
 import { recordKey } from './cells.js';
 import { quotedName } from './conditions.js';
@@ -9,7 +9,7 @@ import { splitFields } from './where.js';
 
 const columnsMax = 40;
 const listedMax = 300;
-/** The address's `fields` for no column at all. An empty one stands for the usual columns. */
+/** This value of `fields` selects no column. An empty value selects the default columns. */
 const none = '%2C';
 
 /**
@@ -25,7 +25,7 @@ export function shownColumns(all, fields, lead) {
   return [...new Set(names)].filter((name) => name !== lead?.time).slice(0, columnsMax);
 }
 
-/** The split's field and a record's key come first, and its place in the log last. @param {string[]} all @param {Lead} lead */
+/** Orders columns: the split's field and a record's key first, its partition, offset and headers last. @param {string[]} all @param {Lead} lead */
 function choices(all, lead) {
   if (lead === undefined) return all;
   const rank = (/** @type {string} */ name) => {
@@ -37,7 +37,6 @@ function choices(all, lead) {
 }
 
 /**
- * A button, and the panel that it opens.
  * @param {{ all: string[], shown: string[], lead: Lead, typeOf: (name: string) => string }} columns
  * @param {(fields: string) => void} choose
  * @param {import('./app.js').Host} host

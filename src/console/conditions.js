@@ -2,7 +2,7 @@
 import { isAtMost } from './ranges.js';
 import { expressionOf, termsOf } from './where.js';
 
-/** A field's name as the short syntax and lists of fields take it. @param {string} field */
+/** Quotes a field's name if the filter syntax needs that. @param {string} field */
 export function quotedName(field) {
   return /^(\$record\.)?[\p{L}_][\p{L}\d_.]*$/u.test(field) ? field : JSON.stringify(field);
 }
@@ -29,7 +29,7 @@ export function jsonOf(filter, adjust) {
   return expressionOf(filter, (text, why) => new Error(`“${text}” is not a condition. ${why}`), adjust);
 }
 
-/** The filter with more conditions. It loses the bounds that they make needless. @param {string} filter @param {string[]} added */
+/** Adds conditions to a filter, and drops the bounds that they imply. @param {string} filter @param {string[]} added */
 export function narrowed(filter, added) {
   const kept = termsOf(filter).filter((old) => !added.some((each) => implies(each, old)));
   return [...kept, ...added].join(' ');
@@ -43,7 +43,7 @@ function implies(condition, other) {
   return start.endsWith('<') ? isAtMost(bound, otherBound) : isAtMost(otherBound, bound);
 }
 
-/** The filter without some conditions. @param {string} filter @param {(condition: string) => boolean} isRemoved */
+/** @param {string} filter @param {(condition: string) => boolean} isRemoved */
 export function widened(filter, isRemoved) {
   const conditions = termsOf(filter);
   return conditions.some(isRemoved) ? conditions.filter((each) => !isRemoved(each)).join(' ') : filter;

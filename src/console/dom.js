@@ -24,7 +24,7 @@ export function button(text, onclick, props) {
   return h('button', { type: 'button', onclick, ...props }, text);
 }
 
-/** Of SVG. @param {string} tag @param {Props} props @param {...Child} children */
+/** @param {string} tag @param {Props} props @param {...Child} children */
 export function svg(tag, props, ...children) {
   return fill(document.createElementNS('http://www.w3.org/2000/svg', tag), props, children);
 }
@@ -57,7 +57,7 @@ export function show(parent, ...children) {
   const focused = /** @type {HTMLElement | null} */ (document.activeElement);
   const keeper = /** @type {HTMLElement | null | undefined} */ (focused?.closest('[data-keeps-focus]'));
   morph(parent, [...h('div', {}, ...children).childNodes]);
-  // An element loses the focus when it moves. If it is gone, its keeper takes the focus.
+  // Moving an element drops its focus, so restore it. If the element is gone, focus its `data-keeps-focus` ancestor.
   if (keeper && document.activeElement !== focused)
     (focused?.isConnected ? focused : keeper).focus({ preventScroll: true });
 }
@@ -93,7 +93,7 @@ function morph(parent, wanted) {
 
 /** @param {Element} old @param {Element} next */
 function update(old, next) {
-  // What the user types is no attribute. It gives way only when the page itself wants another text.
+  // Typed text is replaced only when the page changes the `value` attribute.
   const isOther = old instanceof HTMLInputElement && old.getAttribute('value') !== next.getAttribute('value');
   for (const { name } of [...old.attributes]) if (!next.hasAttribute(name)) old.removeAttribute(name);
   for (const { name, value } of next.attributes) if (old.getAttribute(name) !== value) setAttribute(old, name, value);
@@ -109,10 +109,10 @@ function idOf(node) {
   return node instanceof Element ? node.id : '';
 }
 
-/** The properties of an input for text that is no prose. */
+/** These properties turn off an input's automatic corrections. */
 export const verbatim = { spellcheck: 'false', autocapitalize: 'none', autocomplete: 'off' };
 
-/** Leaves out the facts without a value. @param {[Child, Child | Child[]][]} facts */
+/** @param {[Child, Child | Child[]][]} facts */
 export function factList(facts) {
   const rows = facts.map(([name, value]) => value && h('div', h('dt', name), h('dd', value)));
   return h('dl', rows);
@@ -151,7 +151,7 @@ export function copyButton(title) {
   return h('button.primary', { type: 'button', 'aria-live': 'polite', onclick }, title);
 }
 
-/** A part of index.html. @param {string} id */
+/** @param {string} id */
 export function part(id) {
   return /** @type {HTMLElement} */ (document.getElementById(id));
 }
@@ -176,7 +176,7 @@ export async function pause(ms, signal) {
 
 const whole = new Intl.NumberFormat('en');
 
-/** 1234567 → 1,234,567 @param {number} value */
+/** @param {number} value */
 export function count(value) {
   return whole.format(value);
 }
@@ -186,7 +186,7 @@ export function rowCount(rows) {
   return rows === 1 ? '1 row' : `${count(rows)} rows`;
 }
 
-/** 0.12, 4.5, 1,240 @param {number} value */
+/** Formats a number like 0.12, 4.5 or 1,240. @param {number} value */
 export function digits(value) {
   return value >= 100 ? count(Math.round(value)) : String(Number(value.toPrecision(2)));
 }
@@ -199,7 +199,7 @@ export function bytes(value) {
   return `${power === 0 || scaled >= 100 ? Math.round(scaled) : scaled.toFixed(1)} ${units[power]}`;
 }
 
-/** The largest unit that fits: 350 ms, 12 s, 5 min, 3 h, 2 d. @param {number} ms */
+/** Formats a time in the largest unit that fits, such as 350 ms or 5 min. @param {number} ms */
 export function duration(ms) {
   if (ms < 1000) return `${Math.round(ms)} ms`;
   if (ms < 60_000) return `${Math.floor(ms / 1000)} s`;

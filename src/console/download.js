@@ -9,13 +9,13 @@ const limits = { rows: 100_000, characters: 50_000_000 };
 /** Objects with more names than this are maps, not rows. */
 const columnsMax = 200;
 
-/** @typedef {{ stop?: AbortController, text?: string, problem?: string }} Download it runs while it has `stop` */
+/** @typedef {{ stop?: AbortController, text?: string, problem?: string }} Download `stop` is set while the download runs. */
 
 /** @param {import('./keys.js').KeysPage} page @param {import('./api.js').Table} table */
 export async function download(page, table) {
   if (page.download.stop) return;
   const { place, host } = page;
-  // Without a choice of fields, the file has all.
+  // If the user has chosen no fields, the file gets all of them.
   const chosen = place.fields === '' ? undefined : [...(page.lead ? [page.lead.time] : []), ...page.shownNames];
   const stop = new AbortController();
   const { signal } = stop;
@@ -40,7 +40,7 @@ function recordColumns(rows) {
   return [...new Set([recordTime, recordKey, ...columnsOf(rows, new Map(), undefined).keys()])];
 }
 
-/** A column for each field. A value that has no fields stands in the column `_value`. @param {import('./fields.js').Row[]} rows @param {string[]} [chosen] only these columns */
+/** Returns CSV with a column for each field. A value without fields goes into the column `_value`. @param {import('./fields.js').Row[]} rows @param {string[]} [chosen] only these columns */
 export function csvOf(rows, chosen) {
   const all = chosen ?? namesOf(rows);
   const names = all.length > columnsMax ? [] : all;
@@ -66,7 +66,7 @@ export function guarded(text) {
   return /^(?:[=+\-@'\s]|$)/.test(text) ? `'${text}` : text;
 }
 
-/** A spreadsheet may split at semicolons and tabs too. @param {string[]} cells */
+/** Returns a line of CSV. Cells with semicolons or tabs are quoted too, because a spreadsheet may split there. @param {string[]} cells */
 export function line(cells) {
   return `${cells.map((each) => (/[",;\t\r\n]/.test(each) ? `"${each.replaceAll('"', '""')}"` : each)).join()}\n`;
 }

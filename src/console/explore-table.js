@@ -15,13 +15,13 @@ import { parses } from './where.js';
  * @property {string} topic as the address has it
  * @property {import('./explore.js').Host} host
  * @property {'asking' | 'reading' | 'ready' | 'refused' | 'closed'} phase
- * @property {number} sinceMs a status that was asked for earlier may be that of the table before
+ * @property {number} sinceMs a status requested before this time may describe the previous table
  * @property {AbortController} leave
  * @property {string} addressed the settings that the address had last, as JSON
- * @property {boolean} [showsSettings] on a narrow screen
+ * @property {boolean} [showsSettings] whether the settings are unfolded on a narrow screen
  * @property {Opening} [opening]
  * @property {boolean} [hasGuessedAgain]
- * @property {Settings | undefined} [pending] what the user has chosen and the node has not confirmed
+ * @property {Settings | undefined} [pending] the user's choices that the node has not confirmed
  * @property {import('./api.js').Table | undefined} [table]
  * @property {Error | undefined} [problem] why the last request was refused
  */
@@ -111,7 +111,7 @@ async function ask(at, choices) {
   } catch (error) {
     if (signal.aborted) return;
     const isUnknown = error instanceof ApiError && error.code === 'table_unknown';
-    // It was closed a moment ago.
+    // The table was closed a moment ago, so open it again.
     if (isUnknown && choices === undefined) return ask(at, { ...choicesOf(at.topic), ...addressedSettings() });
     at.problem = /** @type {Error} */ (error);
   }
@@ -128,13 +128,13 @@ function reopen(at, choices) {
   at.host.open();
 }
 
-/** @param {Visit} at @param {Settings} change undefined as a value leaves the setting to the guess */
+/** @param {Visit} at @param {Settings} change a setting that is undefined is guessed again */
 function choose(at, change) {
   const choices = { ...(at.pending ?? choicesOf(at.topic)), ...change };
   if (choices.rows === 'keys' || !choices.since) delete choices.since;
   // Keys and fields mean something else with other formats or rows.
   if (!('since' in change || change.types)) history.replaceState(null, '', location.hash.split('?')[0]);
-  // A range of time needs a field that stays a time.
+  // Drop the range of time if the type of its field changes.
   const field = keyText(readAddress(location.hash).place.time);
   if (change.types && change.types[field] !== at.opening?.settings.types?.[field])
     history.replaceState(null, '', changedAddress({ time: '', from: '', to: '', after: '' }));
@@ -295,7 +295,7 @@ function obstacleView(at) {
   }
   if (opening === undefined) {
     const why = problem instanceof ApiError ? problem.detail : '“bitacora explore” has not responded.';
-    // Earlier choices may be what is refused, and there is no form to change them.
+    // Retry without the earlier choices: they may be the cause, and there is no form to change them.
     return view(
       'This topic cannot be opened',
       why,

@@ -9,7 +9,7 @@ import { moveFocus } from './list.js';
  * @typedef {import('./api.js').Table} Table
  */
 
-/** The page draws only so many topics at first. The search and the order cover all of them. */
+/** The page draws this many topics at first. Searching and sorting cover all topics. */
 const pageTopics = 100;
 const kinds = {
   compacted: ['Compacted', 'Kafka keeps the last value of each key'],
@@ -45,7 +45,7 @@ export class TopicList {
   isBusy = false;
 }
 
-/** The earlier list stays until the new one is there. @param {TopicList} list @param {() => void} render */
+/** Loads the topics. The old list stays visible until the new one arrives. @param {TopicList} list @param {() => void} render */
 export async function loadTopics(list, render) {
   if (list.isBusy) return;
   list.isBusy = true;
@@ -84,7 +84,7 @@ function topicCount(topics, kind = '') {
   return `${count(topics)} ${kind}${topics === 1 ? 'topic' : 'topics'}`;
 }
 
-/** @param {TopicList} list @param {Table[]} tables those that are open @param {import('./explore.js').Host} host */
+/** @param {TopicList} list @param {Table[]} tables the open tables @param {import('./explore.js').Host} host */
 export function topicsPage(list, tables, host) {
   const { listed, problem, isBusy, showsInternal, shownMax } = list;
   const { render } = host;
@@ -142,13 +142,13 @@ export function topicsPage(list, tables, host) {
   ];
 }
 
-/** @param {TopicList} list @param {Topic | undefined} first Enter opens it @param {() => void} render */
+/** @param {TopicList} list @param {Topic | undefined} first the topic that Enter opens @param {() => void} render */
 function searchField(list, first, render) {
   return h('input', {
     ...{ type: 'search', value: list.search, placeholder: 'Search topics', 'aria-label': 'Search topics' },
     ...verbatim,
     maxlength: 500,
-    // On a phone, the keyboard would cover the list.
+    // Do not focus on a phone, where the keyboard would cover the list.
     autofocus: matchMedia('(pointer: fine)').matches,
     oninput: ({ target }) => {
       [list.search, list.shownMax] = [target.value, pageTopics];

@@ -9,7 +9,7 @@ import { lacksKafka } from './overview.js';
 import { quoted } from './terminal.js';
 
 /**
- * @typedef {object} Host what these pages ask of app.js
+ * @typedef {object} Host the functions that app.js provides to these pages
  * @property {() => void} render
  * @property {() => void} open shows what the address names
  * @property {() => import('./time.js').Zone} zone
@@ -50,7 +50,7 @@ export class Explore {
     });
   }
 
-  /** Logs in with the token that another tab has, unless this one has tried it. Returns whether it does. */
+  /** Logs in with another tab's token, unless this tab has already tried it. Returns whether a login was started. */
   borrowToken() {
     const shared = localStorage.getItem(tokenName);
     if (shared === null || shared === login()?.token) return false;
@@ -112,7 +112,7 @@ export class Explore {
     };
   }
 
-  /** The newest rows stay on the page until the first result is there. @param {import('./time.js').Context} context */
+  /** Returns the preview of the newest rows, which is shown until the first result arrives. @param {import('./time.js').Context} context */
   preview(context) {
     const { preview = [], settings } = this.opened?.opening ?? {};
     return preview.length > 0 && previewTable(preview, settings?.valueFormat, context);

@@ -46,12 +46,12 @@ export function itemsOf(json) {
   return items;
 }
 
-/** The names of all fields, in the order in which they first appear. @param {Row[]} rows */
+/** @param {Row[]} rows */
 export function namesOf(rows) {
   return [...new Set(rows.flatMap(({ fields }) => [...(fields?.keys() ?? [])]))];
 }
 
-/** The names of the fields that were changed, added or removed. @param {Fields | undefined} before @param {Fields | undefined} after */
+/** @param {Fields | undefined} before @param {Fields | undefined} after */
 export function changedNames(before, after) {
   if (before === undefined || after === undefined) return [];
   return [...new Set([...after.keys(), ...before.keys()])].filter((name) => before.get(name) !== after.get(name));

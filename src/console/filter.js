@@ -66,7 +66,7 @@ export function learnNames({ known }, rows) {
 }
 
 /**
- * The beginning of a field's name at the end of `text`. undefined: a value or JSON is being typed.
+ * Returns the partial field name at the end of `text`, or undefined if a value or JSON is being typed.
  * @param {string} text
  */
 export function typedName(text) {
@@ -103,7 +103,7 @@ function accept(state, input, name) {
 const filterInput = () => /** @type {HTMLInputElement} */ (document.querySelector('#filter input'));
 const activeId = (/** @type {Completion} */ { offers, active }) => (active in offers ? `offer-${active}` : undefined);
 
-/** Draws only the offers, since the rows would take too long for each letter. @param {Completion} state */
+/** Redraws only the offers, because redrawing the rows on each keystroke is too slow. @param {Completion} state */
 function draw(state) {
   const list = document.getElementById('offers');
   if (list === null) return;
@@ -131,7 +131,7 @@ function offerList(state) {
   return options.length > 0 && h('ul', { role: 'listbox', 'aria-label': 'Fields' }, options);
 }
 
-/** The properties of the input. @param {Completion} state @param {(text: string) => void} onText */
+/** @param {Completion} state @param {(text: string) => void} onText */
 function completing(state, onText) {
   return {
     'aria-autocomplete': 'list',

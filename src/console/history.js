@@ -12,14 +12,14 @@ import { preview } from './value.js';
  * @typedef {import('./key.js').KeyPanel} KeyPanel
  * @typedef {object} View
  * @property {KeyPanel} panel
- * @property {Page} page the last one, with the versions of all
+ * @property {Page} page the last page, with the versions of all pages
  * @property {boolean} isLoading
  * @property {string} [problem]
  * @property {string} [message]
  * @property {Version | undefined} [chosen] the version to restore
  */
 
-/** A search of a large topic goes on only if the user asks. */
+/** After this many pages, the search continues only if the user asks. */
 const pagesAtOnce = 5;
 const versionsAtOnce = 20;
 const changesMax = 50;
@@ -30,7 +30,7 @@ export function openHistory(panel, news) {
   return search(panel.history);
 }
 
-/** Shows a new version. While the user decides, the list stays, since the restore is conditional on it. @param {KeyPanel} panel */
+/** Reloads the history, unless the user is confirming a restore, which is conditional on the listed version. @param {KeyPanel} panel */
 export function refreshHistory(panel) {
   const { history } = panel;
   if (history && history.chosen === undefined) void openHistory(panel, { message: history.message ?? '' });

@@ -11,7 +11,7 @@ function partsOf(key) {
   return key.startsWith('{"') && parses(key) ? membersOf(compact(key)) : undefined;
 }
 
-/** The names of the fields, if all keys are objects with the same ones. Otherwise ''. @param {string[]} keys */
+/** Returns the keys' field names if all keys are objects with the same fields, and otherwise ''. @param {string[]} keys */
 export function keyFields(keys) {
   const [first = '', ...others] = new Set(keys.map((key) => [...(partsOf(key)?.keys() ?? [])].join(' · ')));
   return others.length === 0 ? first : '';
@@ -29,7 +29,7 @@ export function keyLabel(key, isNamed) {
   });
 }
 
-/** Long keys mostly differ at their end. @param {string} text */
+/** Cuts the middle out of a long key, because keys mostly differ at their end. @param {string} text */
 function shortened(text) {
   return text.length > keyLengthMax
     ? `${text.slice(0, keyLengthMax / 3)}…${text.slice((-2 * keyLengthMax) / 3)}`

@@ -13,7 +13,7 @@ import { parses } from './where.js';
 
 /** @import { Found, Header, KeyPanel, Task } from './key.js' */
 
-/** Returns undefined if there is nothing to show. @param {KeyPanel} panel */
+/** @param {KeyPanel} panel */
 export function keyDetail(panel) {
   const { page, host, key, task } = panel;
   if (task?.conflict) return conflictView(panel, task, task.conflict);
@@ -151,7 +151,7 @@ function editor(panel, current) {
     const written = hasCrlf ? given('value') : given('value').replaceAll('\r\n', '\n');
     const isJson = parses(written);
     const wasCompact = based?.forms.json !== undefined && !based.forms.json.includes('\n');
-    // A table with a format makes its own bytes of JSON.
+    // A table with a format needs the JSON content type to encode the value.
     const guess = isJson && format !== 'string' ? 'application/json' : isPlain ? '' : 'text/plain';
     const key = based === undefined ? encodeURIComponent(given('key')) : panel.key;
     const text = isJson && wasCompact ? compact(written) : written;
@@ -207,7 +207,7 @@ function editor(panel, current) {
   );
 }
 
-/** Both versions, and the choice between them. @param {KeyPanel} panel @param {Task} current @param {{ theirs: Found | undefined }} conflict */
+/** Shows both versions of a conflict for the user to choose. @param {KeyPanel} panel @param {Task} current @param {{ theirs: Found | undefined }} conflict */
 function conflictView(panel, current, { theirs }) {
   const { kind, based, mine } = current;
   const key = mine?.key ?? panel.key;

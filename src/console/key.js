@@ -29,8 +29,7 @@ export class KeyPanel {
   /** The tab "History", if it is open. @type {import('./history.js').View | undefined} */
   history;
 
-  // The node's answers for the key.
-  /** It is undefined while loading, and null if the key has no value. @type {Found | null | undefined} */
+  /** The key's value: undefined while loading, and null if there is none. @type {Found | null | undefined} */
   found;
   /** The entry of a key that does not fit the format. @type {import('./api.js').Entry | undefined} */
   misfit;
@@ -39,14 +38,13 @@ export class KeyPanel {
   /** @type {Error | undefined} */
   problem;
 
-  // Transient: the user's edit, and requests that are under way.
   /** @type {Task | undefined} */
   task;
   tasks = 0;
   /** The value has changed since the task began. */
   isOutdated = false;
   leave = new AbortController();
-  /** Browsers open only six connections to a node, so each version ends the requests for the headers and relations of the one before. */
+  /** Aborts the requests for an older version's headers and relations. Browsers open only six connections to a node. */
   extras = new AbortController();
 
   /** @param {import('./keys.js').KeysPage} page @param {string} key empty if no key is open */
@@ -74,7 +72,7 @@ export class KeyPanel {
   }
 }
 
-/** A view has no watches, and the row need not be on the page that its live query follows. @param {KeyPanel} panel */
+/** Polls a view's row. A view has no watches, and its live query may not include this row. @param {KeyPanel} panel */
 async function loadRepeatedly(panel) {
   const { signal } = panel.leave;
   for (await pause(viewRowEveryMs, signal); !signal.aborted; await pause(viewRowEveryMs, signal)) await load(panel);
@@ -134,8 +132,8 @@ export async function load(panel) {
 }
 
 /**
- * Returns the headers of this version, or why there are none to show. undefined: the key has another version.
- * The node gets them from Kafka, so they load apart from the value, which shows even while Kafka is away.
+ * Returns this version's headers, an error, or undefined if the key has another version by now.
+ * Headers come from Kafka. They load separately, so that the value shows even while Kafka is down.
  * @param {string} path
  * @param {import('./api.js').Entry} entry
  * @param {AbortSignal} signal

@@ -144,7 +144,7 @@ function rowsView(page, table, list, all) {
     host.render();
   };
   const openInSql = () => location.assign(addressOf('sql', { ...place, every: page.timeline.chart?.step.text ?? '' }));
-  // The histogram's hints repeat those of the rows if both are about one field.
+  // Skip the histogram's hint if the rows have one about the same field.
   const fields = hints.map(({ field }) => field);
   const ofChart = page.timeline.hints.find(({ field }) => field && !fields.includes(field));
   const told = [...hints, ...(ofChart ? [ofChart] : [])].filter((hint) => !undecodedNote([hint]));

@@ -35,13 +35,11 @@ const clockEveryMs = 5_000;
 
 /** The state of the page for one table. */
 export class KeysPage {
-  // The user's choices that are not in the address.
   /** A click on a cell edits it. */
   isEditing = false;
-  /** Where the pages up to this one begin. */
+  /** The cursor of each page that the user has visited. */
   trail = [''];
 
-  // The node's answers for the address.
   /** @type {import('./query.js').Page | undefined} */
   list;
   /** The count of all pages, or why the node could not count. @type {number | Error | undefined} */
@@ -58,7 +56,6 @@ export class KeysPage {
   quotedNumbers = new Map();
   timeline = new Timeline();
 
-  // Transient: requests that are under way, and what the user is typing.
   /** The cells that the last update has changed, by key. @type {Map<string, string[]>} */
   changed = new Map();
   /** The rows on the screen are those of an earlier address. */
@@ -67,7 +64,7 @@ export class KeysPage {
   isBuilding = false;
   /** Something has changed since the last load began. */
   isStale = false;
-  /** Until a load has ended and the node has had a rest, changes only set `isStale`. */
+  /** This is true during a load and the pause after it. Changes then only set `isStale`. */
   isResting = false;
   isClosed = false;
   loading = new AbortController();
@@ -165,7 +162,7 @@ export class KeysPage {
     else if (!keeps('fields')) void loadTypes(this);
     if (isSamePage && !keeps('split', 'every')) void loadTimeline(this);
     if (keeps('key')) return showTab(this.panel);
-    // On a phone, the list and the key take turns, and the focus must not be on what is hidden or gone.
+    // A phone shows either the list or the key, so move the focus off a hidden element.
     queueMicrotask(() => {
       const { activeElement, body } = document;
       if (activeElement !== body && activeElement?.checkVisibility()) return;
@@ -177,14 +174,14 @@ export class KeysPage {
     showTab(this.panel);
   }
 
-  /** The table was closed, opened, or switched to another topic. The open key has a watch of its own. */
+  /** Reloads the rows after the table was closed, opened or swapped. The open key has its own watch. */
   reload() {
     this.quotedNumbers.clear();
     this.timeline.question = '';
     void load(this);
   }
 
-  /** Loads the rows that the table's status tells of, if no watch does. @param {import('./api.js').Table} before the last status */
+  /** Reloads the rows if the table's status shows a change that no watch reports. @param {import('./api.js').Table} before the last status */
   observe(before) {
     const table = this.host.table();
     // The node finds the fields with times in a sample of the rows, so an empty table has none yet.
@@ -220,7 +217,7 @@ async function loadTypes({ host, list, shownNames: names, quotedNumbers, loading
   if (table && list && (await learnTypes(table, { rows: list.rows, names, quotedNumbers, signal }))) host.render();
 }
 
-/** @param {KeysPage} page @param {boolean} [isUpdate] a change has caused it, not the user */
+/** @param {KeysPage} page @param {boolean} [isUpdate] a change in the table caused the load */
 export async function load(page, isUpdate = false) {
   if (page.isClosed) return;
   page.loading.abort();
@@ -233,7 +230,7 @@ export async function load(page, isUpdate = false) {
   }
   let startMs = performance.now();
   [page.isStale, page.isResting, page.isBuilding] = [false, true, false];
-  // Columns are built once, so that time says nothing about the next load.
+  // Columns are built only once, so their time does not count toward the pause.
   const waitForColumns = (/** @type {boolean} */ isForRows) => {
     if (signal.aborted) return;
     [startMs, page.isBuilding] = [performance.now(), isForRows];
@@ -255,7 +252,7 @@ export async function load(page, isUpdate = false) {
     if (isUpdate && page.isView && page.panel.key !== '') void loadKey(page.panel);
     void loadTypes(page);
     void loadTimeline(page);
-    // The user is about to correct a filter that finds nothing.
+    // The user will correct a filter that finds nothing, so fetch field names for completion.
     if (found.rows.length === 0 && place.filter !== '' && completion.known.size === 0) {
       const all = { ...place, ...unfiltered };
       readPage(all, pageKeys, options).then(
@@ -266,7 +263,7 @@ export async function load(page, isUpdate = false) {
     if (place.after === '' && found.next === undefined) page.total = found.rows.length;
     // The node's status has the count of a whole table.
     else if (page.isWholeTable) page.total = undefined;
-    // A count that ran out of time would do so after every change.
+    // Do not repeat a failed count after every change.
     else if (page.showsRows && !(isUpdate && page.total instanceof Error)) {
       host.render();
       const counted = await readCount(place, options).catch((error) => error);
@@ -292,7 +289,7 @@ export async function load(page, isUpdate = false) {
     page.isResting = false;
     if (page.isStale && page.live !== undefined) void load(page, true);
   }, restMs);
-  // The live query of a view tells only of this page, while counts and bars are of all pages.
+  // Poll too, because a view's live query covers only this page, while counts and bars cover all.
   if (followsClock(place) || (page.isView && (place.after !== '' || page.list?.next !== undefined)))
     void pause(Math.max(restMs, clockEveryMs), signal).then(() =>
       signal.aborted ? undefined : page.live && load(page, true),

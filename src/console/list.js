@@ -1,4 +1,4 @@
-// What the pages with keys and with changes have in common.
+// The toolbar and list that the pages with keys and changes share.
 import { addressOf } from './address.js';
 import { keyText } from './api.js';
 import { h, verbatim } from './dom.js';
@@ -9,7 +9,6 @@ import { shortTime } from './time.js';
 import { preview } from './value.js';
 
 /**
- * The choice of a table and a prefix.
  * @param {string} page
  * @param {import('./app.js').Host} host
  * @param {import('./address.js').Place} place
@@ -54,7 +53,7 @@ export function toolbar(page, host, place, ...more) {
 }
 
 /**
- * Keys with the beginning of their values. Arrow keys go from key to key.
+ * Lists keys with a preview of their values.
  * @param {(import('./api.js').Entry & { event?: string, reason?: string, difference?: () => Node[] })[]} entries
  * @param {(key: string) => string} address
  * @param {import('./time.js').Context} context

@@ -9,7 +9,7 @@ import * as oauth from './oauth4webapi.js';
 
 /** The tab keeps the state, the verifier and the page under this name while the user is at the provider. */
 const attemptName = 'bitacora-login-attempt';
-/** This is set while the provider may still have the session of a user who has logged out. */
+/** This storage key is set while the provider may still have a session for a user who has logged out. */
 const loggedOutName = 'bitacora-logged-out';
 const timeoutMs = 8_000;
 const retryAfterMs = 5_000;
@@ -64,11 +64,11 @@ export async function finishLogin(answer) {
   }
 }
 
-/** Replaces the token of this login by a new one, unless another request has tried that meanwhile. @param {import('./api.js').Login} old */
+/** Replaces the login's token with a new one, unless another request has already tried to. @param {import('./api.js').Login} old */
 export function renew(old) {
   const { name, grant } = old;
   const isCurrent = () => JSON.stringify(login()) === JSON.stringify(old);
-  // A provider may take a refresh token only once.
+  // The lock is needed because a provider may accept a refresh token only once.
   return navigator.locks.request('bitacora-renewal', async () => {
     if (grant?.refreshToken === undefined || !isCurrent()) return;
     const { client, refreshToken } = grant;

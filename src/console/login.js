@@ -9,7 +9,7 @@ export class LoginPage {
   clients = [];
   /** Why the last step at a provider failed. @type {string | undefined} */
   problem;
-  /** The browser may be about to leave for the provider, so a click on a login button would be lost. */
+  /** Hides the login buttons while the browser may be leaving for the provider, because a click would be lost. */
   isLoggingOut = false;
 
   /** @param {{ render: () => void, begin: (user?: import('./api.js').Login) => void }} host */

@@ -1,4 +1,4 @@
-// A key whose bytes do not fit the table's format. In a URL, the node would take them for the text of another key.
+// Reads keys whose bytes do not fit the table's format. In a URL, the node would mistake them for the text of another key.
 import { base64, keyParameter, readEntries } from './api.js';
 import { h } from './dom.js';
 import { curlView } from './terminal.js';
@@ -11,12 +11,12 @@ export function isMisfit({ keyEncoding }, table) {
   return keyEncoding !== undefined && !/^(auto|string|bytes)$/.test(table?.format.key ?? 'auto');
 }
 
-/** An entry's key in an address of the console. A second % marks a misfit: no other key begins so. @param {Entry} entry @param {Table} table */
+/** Returns an entry's key for an address. An extra % marks a key that does not fit the format. @param {Entry} entry @param {Table} table */
 export function linkedKey(entry, table) {
   return (isMisfit(entry, table) ? '%' : '') + keyParameter(entry.key, entry.keyEncoding);
 }
 
-/** The request that reads a marked key; undefined for any other. Only a batch names a key by its bytes. @param {{ table: string, key: string }} place */
+/** Returns the batch request that reads a marked key by its bytes, or undefined for other keys. @param {{ table: string, key: string }} place */
 export function misfitRequest({ table, key }) {
   if (!/^%(%[\da-f]{2})+$/i.test(key)) return undefined;
   const bytes = Uint8Array.from(key.slice(2).split('%'), (digits) => Number.parseInt(digits, 16));

@@ -1,11 +1,11 @@
-// The first page: how the node, its tables and the other nodes are.
+// The overview of the node, its tables and its peers.
 import { charts } from './charts.js';
 import { bytes, count, duration, h } from './dom.js';
 import { failureNotice, queryState, recentOf, slowSection } from './slow-queries.js';
 
 /** @typedef {import('./api.js').Table} Table @typedef {import('./api.js').Member} Member */
 
-/** What each state means, and its color. @type {Record<string, [string, string]>} */
+/** @type {Record<string, [string, string]>} */
 const states = {
   serving: ['Ready', 'good'],
   connecting: ['Connecting to Kafka', 'warn'],
@@ -121,7 +121,7 @@ export function overview({ tables: all, members }, { traffic, queries, render })
   ];
 }
 
-/** What this node does in a swap, and its color. @type {Record<string, [string, string]>} */
+/** @type {Record<string, [string, string]>} */
 const swapStates = {
   waiting: ['Waiting', 'warn'],
   reading: ['Reading the new topic', 'warn'],
@@ -150,7 +150,7 @@ function swapSection(table, { topic, state, reason, progress, nodes }, selfId) {
   return section(`Swap of ${table}`, ['Node', 'State', 'Serves topic'], rows, summary);
 }
 
-/** The address is what another node has announced. @param {string} id @param {string} url */
+/** Links only to HTTP addresses, because the URL comes from another node. @param {string} id @param {string} url */
 function nodeLink(id, url) {
   return /^https?:/.test(url) ? h('a', { href: url }, id) : id;
 }
@@ -174,7 +174,7 @@ function progressOf({ percent, offsetsDone, offsetsTotal, offsetsPerSecond, rema
 }
 
 /**
- * A titled table. Columns whose title begins with # have numbers.
+ * Draws a titled table. A title that begins with # marks a column of numbers.
  * @param {string} name
  * @param {string[]} titles
  * @param {(import('./dom.js').Child | import('./dom.js').Child[])[][]} rows

@@ -19,7 +19,7 @@ export const buildingNote =
 const attemptsMax = 30;
 export const timeAdvice = 'Write a time such as 2026-03-01 14:30, now or now-2h.';
 
-/** Without a search, a filter and an order, a scan also shows the values that are not JSON. @param {Search} search */
+/** Whether the address needs a query. Otherwise a scan is used, which also returns non-JSON values. @param {Search} search */
 export function isQuery(search) {
   return isNarrowed(search) || search.sort !== '';
 }
@@ -40,7 +40,7 @@ export function timeFieldOf({ time }, table) {
   return keyText(time) || table?.timeFields?.[0];
 }
 
-/** The order of records if the address names none. Only an address that names a time field is sorted by it, so older links keep their order. @param {Search} search */
+/** Returns the default order of records: by the address's time field if it names one, so that older links keep their order. @param {Search} search */
 export function newestFirst({ time }) {
   const field = /^[^-,][^,]*$/.exec(keyText(time))?.[0] ?? '$record.time';
   // Producers give many records the same millisecond.
@@ -112,7 +112,7 @@ export async function readPage(search, limit, options) {
     const order = sort === '' ? undefined : keyText(sort).split(',');
     return pageOf(await query(search, { sort: order, limit, after: keyText(after) || undefined }, options), 'json');
   }
-  // A prefix goes by bytes, and so its keys are found fastest in their order.
+  // A prefix selects by bytes, so its keys are fastest to scan in byte order.
   const range = `${prefix ? `&prefix=${prefix}` : '&order=key'}${after && `&after=${after}`}`;
   const path = `/rpc/scan?table=${table}&limit=${limit}${range}`;
   return pageOf({ text: await (await request(path, { signal })).text(), sent: { path } }, options.table?.format.value);
@@ -124,7 +124,7 @@ export async function readCount(search, options) {
   return isQuery(search) ? count : count + notJson;
 }
 
-/** Reads pages up to the limits. @param {Search} search @param {{ rows: number, characters: number }} limits @param {Options} options */
+/** @param {Search} search @param {{ rows: number, characters: number }} limits @param {Options} options */
 export async function readAll(search, limits, options) {
   /** @type {Page['rows']} */
   const rows = [];
@@ -179,7 +179,7 @@ async function query(search, members, options, also) {
   }
 }
 
-/** The node goes on with the columns after such a refusal. @param {unknown} error */
+/** Whether the query timed out while the node is still building its columns. @param {unknown} error */
 function isBuilding(error) {
   return (
     error instanceof ApiError && error.code === 'query_too_slow' && /columns?\b.* being built/i.test(error.message)

@@ -2,14 +2,14 @@
 
 const rangesMax = 20n;
 
-/** The number is `units` × 10 ^ `power`. Returns undefined for other JSON, and for numbers too long to work with. @param {string} json */
+/** Parses a number as `units` × 10 ^ `power`. Returns undefined for other JSON and very long numbers. @param {string} json */
 function decimalOf(json) {
   const [, whole, fraction = '', exponent = '0'] = /^(-?\d+)(?:\.(\d+))?(?:e([-+]?\d{1,3}))?$/i.exec(json) ?? [];
   if (whole === undefined || json.length > 1_000) return undefined;
   return { units: BigInt(whole + fraction), power: Number(exponent) - fraction.length };
 }
 
-/** Both numbers in one unit, which is a hundredth of their last digit. @param {string} first @param {string} second */
+/** Scales both numbers to one unit, a hundredth of their last digit. @param {string} first @param {string} second */
 function aligned(first, second) {
   const [a, b] = [decimalOf(first), decimalOf(second)];
   if (a === undefined || b === undefined) return undefined;
@@ -28,7 +28,7 @@ function textOf(units, power) {
   return `${sign}${padded.slice(0, exponent)}.${padded.slice(exponent)}`;
 }
 
-/** False unless both are numbers. @param {string} first @param {string} second */
+/** Returns false unless both are numbers. @param {string} first @param {string} second */
 export function isAtMost(first, second) {
   const both = aligned(first, second);
   return both !== undefined && both.low <= both.high;

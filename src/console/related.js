@@ -57,7 +57,7 @@ async function read(path, table, name, relation, signal) {
   return { rows, isList: found.startsWith('['), isCut: entry.cut?.includes(name), values, where };
 }
 
-/** The JSON inside of compact JSON. @param {string | undefined} outer @param {...string} path */
+/** Returns the JSON text at a path. @param {string | undefined} outer @param {...string} path */
 function at(outer, ...path) {
   return path.reduce(
     (text, part) =>

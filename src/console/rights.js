@@ -1,4 +1,4 @@
-// What the user's token may do with a table, so that the page offers nothing that the node would refuse. The node decides in any case.
+// Checks the token's rights, so that the page offers nothing that the node would refuse. The node enforces them.
 
 /** @typedef {'read' | 'write' | 'history' | 'sql' | 'admin'} Right */
 
@@ -17,7 +17,7 @@ export function prefixesOf(table, right) {
  * @param {string} [key] percent-encoded
  */
 export function may(table, right, key) {
-  // Prefixes go by bytes. The page does not know those of a key that is stored as a number or with a schema.
+  // Prefixes compare bytes, which the page does not know for a key that is stored as a number or with a schema.
   const isText = /^(auto|string|json|bytes)$/.test(table?.format.key ?? '') && table?.rows !== 'records';
   return prefixesOf(table, right).some(
     (prefix) => key === undefined || !isText || prefix.startsWith('%00') || beginsWith(key, prefix),
@@ -60,7 +60,7 @@ export function beginsWith(text, prefix) {
   return bytesOf(text).startsWith(bytesOf(prefix));
 }
 
-/** Why a page stays empty. undefined: the token may read some keys. @param {import('./api.js').Table | undefined} table */
+/** Returns a notice if the token may read nothing in the table. @param {import('./api.js').Table | undefined} table */
 export function noRightNote(table) {
   if (table === undefined || may(table, 'read')) return undefined;
   return `In table "${table.table}", "${table.rights?.name}" may read nothing. Choose another table, or log in with another token.`;

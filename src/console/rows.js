@@ -1,4 +1,4 @@
-// Values that are JSON objects, with a column for each field.
+// Draws JSON objects as rows, with a column for each field.
 import { keyParameter, keyText } from './api.js';
 import { chosenFields } from './cards.js';
 import { editCell, isPatchable } from './cell-editor.js';
@@ -19,7 +19,7 @@ import { offerValue } from './value-menu.js';
  * @typedef {{ table: import('./api.js').Table, toggle: (field: string) => void }} View `toggle` opens or closes a card
  */
 
-/** A longer value would not fit into an address. */
+/** A click cannot filter by a longer value, which would not fit into an address. */
 const filteredLengthMax = 4_000;
 
 /** In a table of records, the time heads each row, and not the key. @param {Row[]} rows @param {KeysPage} page @param {View} view */
@@ -110,7 +110,7 @@ export function timeLabel(row, context, field = recordTime) {
   return json === 'null' ? row.key : cellView(json, field, context);
 }
 
-/** The head of a column. @param {string} name @param {string} type @param {KeysPage} page @param {View} view */
+/** @param {string} name @param {string} type @param {KeysPage} page @param {View} view */
 function title(name, type, page, { table, toggle }) {
   const [first] = keyText(page.place.sort).split(',');
   const order = first === name ? 'ascending' : first === `-${name}` ? 'descending' : undefined;
@@ -142,7 +142,7 @@ function title(name, type, page, { table, toggle }) {
   );
 }
 
-/** Arrow keys go from key to key, and to the values, on which Enter is a click. @param {KeyboardEvent & { target: HTMLElement }} event */
+/** Moves the focus between keys and values with the arrow keys. Enter clicks a value. @param {KeyboardEvent & { target: HTMLElement }} event */
 function moveFocus(event) {
   if (event.key === 'Enter' && event.target.matches('.pick')) {
     event.preventDefault();

@@ -1,4 +1,3 @@
-// The search box.
 import { keyText } from './api.js';
 import { h, svg, verbatim } from './dom.js';
 

@@ -17,7 +17,7 @@ export class Queries {
   recent = new Map();
   /** @type {SlowQuery[]} */
   slowest = [];
-  /** The node logs each refusal, so a login is refused only once. */
+  /** After one 403 the page stops asking, because the node logs each refusal. */
   isRefused = false;
 }
 
@@ -44,7 +44,7 @@ export async function refreshQueries(queries, metrics, options) {
   }
 }
 
-/** Says so if queries have failed lately. @param {Queries} queries */
+/** @param {Queries} queries */
 export function failureNotice({ recent, slowest, isRefused }) {
   const sum = (/** @type {keyof Recent} */ name) => [...recent.values()].reduce((all, each) => all + each[name], 0);
   if (sum('failed') === 0) return undefined;
@@ -57,7 +57,7 @@ export function failureNotice({ recent, slowest, isRefused }) {
   return h('p.problem', { id: 'query-failures' }, h('strong.bad', what), ` ${where}`);
 }
 
-/** The line below a table's state. @param {Recent} recent */
+/** @param {Recent} recent */
 export function queryState({ all, slow, failed }) {
   if (failed > 0)
     return h('div', h('span', { class: 'state bad' }, `${count(failed)} of ${count(all)} queries failed`));

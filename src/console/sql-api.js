@@ -22,7 +22,7 @@ export function sqlName(name) {
   return /^[a-z_][a-z\d_]*$/.test(name) && !reserved.includes(name) ? name : `"${name.replaceAll('"', '""')}"`;
 }
 
-/** An editor changes line ends, so control characters become escapes. @param {string} text */
+/** Returns an SQL string literal. Control characters are escaped, because the editor would change line ends. @param {string} text */
 export function sqlText(text) {
   const quoted = `'${text.replaceAll("'", "''")}'`;
   if (!/\p{Cc}/u.test(text)) return quoted;
@@ -56,7 +56,7 @@ export async function readColumns(table) {
 }
 
 /**
- * Reads a result up to the limits. Rejects unless the node has sent all rows up to there.
+ * Reads a result up to the limits. Rejects if the response breaks off before that.
  * @param {{ sql: string, zone: string }} statement
  * @param {{ rows: number, cells: number, characters: number }} limits
  * @param {AbortSignal} signal

@@ -51,7 +51,7 @@ function textOf(json = 'null') {
   return json.startsWith('"') ? String(JSON.parse(json)).slice(0, 200) : json;
 }
 
-/** Returns a range that has zero and all values. @param {Point[]} points */
+/** Returns a range that includes zero and all values. @param {Point[]} points */
 function rangeOf(points) {
   const values = points.map(({ value }) => value).filter(Number.isFinite);
   return { low: Math.min(0, ...values), high: Math.max(0, ...values) };

@@ -1,4 +1,4 @@
-// "Open in SQL": turns the view of a table into statements. A note tells of each part that means something else in SQL, or is left out.
+// "Open in SQL": turns the view of a table into statements. A note reports each part that differs in SQL or is left out.
 import { keyText } from './api.js';
 import { chosenFields } from './cards.js';
 import { itemsOf, membersOf } from './fields.js';
@@ -18,14 +18,14 @@ import { splitFields } from './where.js';
 const signs = { $eq: '=', $gt: '>', $gte: '>=', $lt: '<', $lte: '<=' };
 /** @type {Record<string, string>} */
 const unitNames = { s: 'second', m: 'minute', h: 'hour', d: 'day', w: 'week', mo: 'month', y: 'year' };
-/** Has the column for each member of `$record`. @type {Record<string, string>} */
+/** The SQL column for each member of `$record`. @type {Record<string, string>} */
 const recordColumns = {
   ...{ time: '_timestamp', partition: '_partition', offset: '_offset', key: '_record_key', value: '_value' },
   ...{ headers: '_headers', headerValues: '_header_values', type: '_type' },
 };
 const ownColumns = ['_key', '_version', '_timestamp', '_rest', '_value'];
 
-/** SQL cannot say a part of the view. The message says why. */
+/** SQL cannot express a part of the view. The message says why. */
 class Unsayable extends Error {}
 
 /**
@@ -68,7 +68,7 @@ class Writer {
     this.isRecords = context.table?.rows === 'records';
   }
 
-  /** Returns nothing, and notes why, if SQL cannot say the part. @param {string} part @param {() => string} write */
+  /** Returns the part's SQL in an array. If SQL cannot express it, adds a note and returns []. @param {string} part @param {() => string} write */
   attempt(part, write) {
     try {
       return [write()];
@@ -84,7 +84,7 @@ class Writer {
     const [first = '', ...rest] = field.split('.');
     const isOfRecord = this.isRecords && first === '$record';
     const [name, path] = isOfRecord ? [recordColumns[rest[0] ?? ''], rest.slice(1)] : [first, rest];
-    // A field that has the name of one of these columns gets another one.
+    // SQL renames a field whose name collides with one of these columns.
     const taken = isOfRecord ? [] : [...ownColumns, ...(this.isRecords ? Object.values(recordColumns) : [])];
     const find = (/** @type {string | undefined} */ sought) =>
       this.columns.find((column) => column.name === sought && !taken.includes(sought));
@@ -118,7 +118,7 @@ class Writer {
     return conditions.length === 0 ? '' : `where ${conditions.join('\n  and ')}`;
   }
 
-  /** The condition may be null where the filter is false, so its opposite is `is not true`. @param {string} json @returns {string} */
+  /** Translates a filter. The SQL may be null where the filter is false, so negate it with `is not true`. @param {string} json @returns {string} */
   filter(json) {
     const conditions = [...membersOf(json)].map(([name, value]) => {
       if (name === '$search') return this.search(JSON.parse(value));
@@ -136,7 +136,7 @@ class Writer {
     );
     const unread = ['_version', '_timestamp', ...(this.isRecords ? ['_key', '_partition', '_offset', '_type'] : [])];
     const names = this.columns.flatMap(({ name }) => (unread.includes(name) ? [] : sqlName(name)));
-    // A function takes up to 100 arguments.
+    // An SQL function takes at most 100 arguments.
     const lists = names.flatMap((_, at) => (at % 99 === 0 ? names.slice(at, at + 99).join(', ') : []));
     const tests = lists.map((list) => `concat_ws(E'\\n', ${list}) ilike ${pattern('%', text)}`);
     return joined(tests, 'or');
@@ -269,7 +269,7 @@ class Writer {
     return [...new Set(['_key', ...list])].join(', ');
   }
 
-  /** Missing fields come first, and the key decides last. @param {string} sort */
+  /** Returns ORDER BY as in a query: missing fields sort lowest, and the key breaks ties. @param {string} sort */
   order(sort) {
     const list = (sort === '' ? [] : sort.split(',')).flatMap((item) =>
       this.attempt(`the order by “${item}”`, () => {
@@ -304,7 +304,7 @@ class Writer {
     return [`${list.join(', ')}, count(*)`, `group by ${places(list.length)}`, order(list.length)];
   }
 
-  /** The ranges are round in the zone of the statement, but a date has no zone. @param {Source} source @param {string} every */
+  /** Returns the start of a time's range, rounded in the statement's zone. A date has no zone. @param {Source} source @param {string} every */
   ranges(source, every) {
     const { sql, type, field } = source;
     const [, amount, unit = ''] = /^(\d+)(s|mo|m|h|d|w|y)$/.exec(every) ?? [];
@@ -319,7 +319,7 @@ class Writer {
   }
 }
 
-/** Splits a filter into the parts that must all hold, so that only the part is left out that SQL cannot say. @param {string} json @returns {string[]} */
+/** Splits a filter into the parts that must all hold, so that SQL omits only those that it cannot express. @param {string} json @returns {string[]} */
 function partsOf(json) {
   return [...membersOf(json)].flatMap(([name, value]) =>
     name === '$and' ? itemsOf(value).flatMap(partsOf) : `{${JSON.stringify(name)}:${value}}`,

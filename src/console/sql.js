@@ -36,7 +36,7 @@ export class SqlPage {
   /** The last statement, and what became of it. @type {{ sql: string, zone: import('./time.js').Zone, result?: Result, problem?: Error, tookMs?: number } | undefined} */
   last;
 
-  // Transient.
+  // The state of the current request.
   /** The request that is under way. @type {{ stop: AbortController, startMs: number } | undefined} */
   running;
   note = '';
@@ -56,7 +56,7 @@ export class SqlPage {
     if (keyText(place.sql) !== this.text) this.begin(keyText(place.sql));
   }
 
-  /** Forgets the last statement, whose result must not stand under another one. @param {string} text */
+  /** Sets a new statement, and forgets the last one's result. @param {string} text */
   begin(text) {
     this.cancel();
     this.setText(text);
@@ -144,7 +144,7 @@ export class SqlPage {
     editor()?.setSelectionRange(place.start, place.end);
   }
 
-  /** A result that is cut short runs again for the file. @param {NonNullable<SqlPage['last']>} last */
+  /** Saves the result as CSV. If it was cut short, the statement runs again. @param {NonNullable<SqlPage['last']>} last */
   async download(last) {
     const result = last.result?.isWhole ? last.result : await this.ask(last, fileLimits);
     if (result === undefined) return;
@@ -355,7 +355,7 @@ function tablesView(page) {
   );
 }
 
-/** Inserts a name at the cursor, apart from the word before it. @param {SqlPage} page @param {string} name */
+/** Inserts a name at the cursor, with a space before it if needed. @param {SqlPage} page @param {string} name */
 function insert(page, name) {
   const area = /** @type {HTMLTextAreaElement} */ (editor());
   const isApart = /(^|[\s.(])$/.test(area.value.slice(0, area.selectionStart).slice(-1));

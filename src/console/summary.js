@@ -9,7 +9,7 @@ import { leftOutNote, readBars, readExtent } from './time-counts.js';
 /**
  * @typedef {{ top: { json: string, rows: number }[], isWhole: boolean, isTooMany?: boolean, note?: string | undefined }} Values
  * @typedef {{ ranges: { from: string, to: string, rows: number }[], min?: string, max?: string, average?: number }} Histogram
- * @typedef {{ values: Values, histogram?: Histogram, hasChoice?: boolean }} Summary with a histogram, `values` has what is no number
+ * @typedef {{ values: Values, histogram?: Histogram, hasChoice?: boolean }} Summary with a histogram, `values` has the non-numbers
  * @typedef {(members: object, also?: string) => ReturnType<typeof readGroups>} Ask
  */
 
@@ -25,7 +25,7 @@ const counted = { $count: {} };
  * @param {import('./query.js').Search} search
  * @param {string} field
  * @param {object} view
- * @param {boolean | undefined} view.wantsRanges undefined: if most values are numbers
+ * @param {boolean | undefined} view.wantsRanges by default, whether most values are numbers
  * @param {import('./fields.js').Row[]} view.shown some of the matching rows
  * @param {import('./query.js').Options} options
  * @returns {Promise<Summary>}

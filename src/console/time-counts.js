@@ -5,7 +5,7 @@ import { dayMs, isDate, isoText, shifted, timeOf, unitMs, utc } from './time.js'
 
 /**
  * @typedef {{ amount: number, unit: string, ms: number, text: string }} Step
- * @typedef {{ from: number, to: number }} Span in milliseconds, without `to` itself
+ * @typedef {{ from: number, to: number }} Span in milliseconds, `to` excluded
  * @typedef {Span & { rows: number, parts: number[] }} Bar `parts` has the rows of each value of the split
  * @typedef {{ span: Span | undefined, timeless: number, distant: number, zone: Zone }} Extent `distant` rows lie far outside of `span`, and the bars are round in `zone`
  * @typedef {import('./query.js').Search} Search @typedef {import('./query.js').Options} Options @typedef {import('./time.js').Zone} Zone
@@ -20,18 +20,18 @@ const chosenBarsMax = 400;
 /** Rows count as outliers if a gap of this length separates them from the others, and they are at most this share of all. */
 const outliers = { gapMs: 90 * dayMs, share: 0.05 };
 
-/** The shortest step that makes at most about `most` ranges. @param {Span} span @param {number} most @returns {Step} */
+/** Returns the shortest step that makes at most about `most` ranges. @param {Span} span @param {number} most @returns {Step} */
 export function stepFor({ from, to }, most) {
   return steps.find(({ ms }) => (to - from) / ms <= most) ?? /** @type {Step} */ (steps.at(-1));
 }
 
-/** The node counts in units that lie within one bar in every zone, and the page adds them up. @param {Step} step */
+/** Returns the step in which the node counts. It lies within one bar in every zone, and the page adds up the counts. @param {Step} step */
 function countedStep({ amount, unit }) {
   const part = unit === 'w' ? '1d' : `${unit === 's' || unit === 'm' ? Math.min(15, amount) : 1}${unit}`;
   return /** @type {Step} */ (steps.find(({ text }) => text === part));
 }
 
-/** The steps that the user may choose. The node's groups must suffice for each value of a split. @param {Span} span */
+/** Returns the steps that the user may choose: those whose groups fit the limit even with a split. @param {Span} span */
 export function stepsWithin({ from, to }) {
   const ranges = (/** @type {Step} */ { ms }) => (to - from) / ms;
   return steps.filter(
@@ -77,14 +77,14 @@ async function readCounts(search, { field, every, zone, split, also, withEnds },
   return groups.map((group) => {
     const ms = (/** @type {string} */ name) => Number(timeOf(group.get(name) ?? '', options.table?.types?.[field])?.ms);
     const [from, min, max] = [ms(field), ms(`${mark}min`), ms(`${mark}max`)];
-    // The lowest and highest value are no times if a row has a list of times.
+    // `min` and `max` are not times if a row has a list of times.
     const span = min <= max ? { from: min, to: max + 1000 } : { from, to: from + 31 * dayMs };
     const hasDates = isDate(group.get(`${mark}min`) ?? '');
     return { from, span, hasDates, rows: Number(group.get(`${mark}rows`)), json: group.get(split ?? '') ?? 'null' };
   });
 }
 
-/** Tells of the rows that a chart leaves out. @param {Extent} extent */
+/** @param {Extent} extent */
 export function leftOutNote({ timeless, distant }) {
   const parts = [
     timeless > 0 && `${rowCount(timeless)} without a time`,
@@ -93,7 +93,7 @@ export function leftOutNote({ timeless, distant }) {
   return timeless + distant > 0 ? `Not drawn: ${parts.filter(Boolean).join(', ')}.` : undefined;
 }
 
-/** Finds when the rows are. A few of 1970 or of the far future would squeeze all others into one bar. @param {Search} search @param {string} field @param {Options} options @returns {Promise<Extent>} */
+/** Finds the rows' span of time, without outliers, which would squeeze all other rows into one bar. @param {Search} search @param {string} field @param {Options} options @returns {Promise<Extent>} */
 export async function readExtent(search, field, options) {
   const months = await readCounts(search, { field, every: '1mo', zone: options.zone, withEnds: true }, options);
   const sum = (/** @type {{ rows: number }[]} */ all) => all.reduce((total, { rows }) => total + rows, 0);
@@ -119,7 +119,6 @@ export async function readExtent(search, field, options) {
 }
 
 /**
- * Returns a bar for each range, also for the empty ones.
  * @param {Search} search
  * @param {{ field: string, span: Span, zone: Zone, barsMax: number, chosen?: string, split?: string, values?: string[] }} chart `chosen` names a step, and `values` of the split are JSON
  * @param {Options} options

@@ -1,4 +1,3 @@
-// The choice of a range of time.
 import { keyText } from './api.js';
 import { button, h, part, verbatim } from './dom.js';
 import { timeAdvice } from './query.js';
@@ -40,12 +39,12 @@ export function zoomOut(page, field) {
   else showRange(page, field, ['', '']);
 }
 
-/** Both ends can be pasted into a filter. @param {Span} span @param {Zone} zone */
+/** Formats a span so that both ends can be pasted into a filter. @param {Span} span @param {Zone} zone */
 export function spanText({ from, to }, zone) {
   return [from, to].map((ms) => zone.text(ms).replace(/(:\d\d):00(?=[-+Z])/, '$1')).join(' to ');
 }
 
-/** A button, and the panel that it opens. @param {KeysPage} page @param {string} field */
+/** @param {KeysPage} page @param {string} field */
 export function rangePicker(page, field) {
   const { zone } = page.host;
   const [from = '', to = ''] = [page.place.from, page.place.to].map(keyText).map((text) => {

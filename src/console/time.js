@@ -39,7 +39,7 @@ export class Zone {
     return ms + this.offsetMs(ms);
   }
 
-  /** In the hour that occurs twice, it returns the first moment. A skipped time counts by the offset before. @param {number} wall */
+  /** Converts wall time to an instant. A repeated hour gives its first instant, and a skipped time uses the earlier offset. @param {number} wall */
   instant(wall) {
     const [before, after] = [wall - this.offsetMs(wall - dayMs), wall - this.offsetMs(wall + dayMs)];
     return this.wall(before) !== wall && this.wall(after) === wall ? after : before;
@@ -55,13 +55,13 @@ export class Zone {
     return [wall.slice(0, 10), wall.slice(11, 19) + fraction, suffix];
   }
 
-  /** 2026-12-24 13:01:42+01:00 @param {number} ms @param {string} [fraction] */
+  /** Formats a time like 2026-12-24 13:01:42+01:00. @param {number} ms @param {string} [fraction] */
   text(ms, fraction) {
     const [date, time, offset] = this.parts(ms, fraction);
     return `${date} ${time}${offset}`.trim();
   }
 
-  /** Reads a time. Without an offset, it is one of this zone. Returns undefined for other text. @param {string} text */
+  /** Parses a time, in this zone unless it has an offset. Returns undefined for other text. @param {string} text */
   read(text) {
     const [, date, hour = '00', minute = '00', second = '00', fraction = '', offset] = timePattern.exec(text) ?? [];
     const wall = Date.parse(`${date}T${hour}:${minute}:${second}Z`);
@@ -70,7 +70,7 @@ export class Zone {
     return { ms: offset === undefined ? this.instant(wall) : wall - offsetOf(offset), fraction };
   }
 
-  /** Reads a time, or one such as now-1h. Returns NaN for other text. @param {string} text */
+  /** Parses an absolute time or one such as now-1h. Returns NaN for other text. @param {string} text */
   moment(text, nowMs = Date.now()) {
     const [isRelative, amount = '0', unit = 's'] = relativeTime.exec(text) ?? [];
     const time = this.read(text);
@@ -97,7 +97,7 @@ export function shifted(ms, amount, unit) {
 
 /** Whether queries compare the field as a time. @param {import('./api.js').Table | undefined} table @param {string} field */
 export function isTimeField(table, field) {
-  // The node lists only the fields that a few rows have.
+  // `timeFields` comes from a sample of rows, so check `types` too.
   const isTyped = /^(time|epoch)/.test(table?.types?.[field] ?? '');
   return (
     isTyped || Boolean(table?.timeFields?.includes(field)) || (field === '$record.time' && table?.rows === 'records')
@@ -125,7 +125,7 @@ export function timeOf(json, type = '') {
 
 /** @typedef {{ table: import('./api.js').Table | undefined, zone: Zone }} Context */
 
-/** Whether a value is a date without a time. @param {string} json */
+/** @param {string} json */
 export function isDate(json) {
   return /^"\d{4}-\d\d-\d\d"$/.test(json);
 }
@@ -150,7 +150,7 @@ export function shortTime(ms, zone) {
   return h('time', { title: zone.text(ms) }, zone.parts(Date.now())[0] === date ? time : date);
 }
 
-/** Returns a moment as addresses have it. @param {number} ms */
+/** @param {number} ms */
 export function isoText(ms) {
   return new Date(Math.max(firstMs, Math.min(lastMs, ms))).toISOString().replace('.000', '');
 }

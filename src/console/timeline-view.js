@@ -86,7 +86,7 @@ function partsOf({ series }, { rows, parts }) {
   return [...named, { json: undefined, color: series.length > 0 ? 'other' : 'all', rows: other }];
 }
 
-/** Adds bars up. @param {Chart} chart @param {Bar[]} bars */
+/** @param {Chart} chart @param {Bar[]} bars */
 function sumOf({ series }, bars) {
   const sum = (/** @type {(bar: Bar) => number} */ of) => bars.reduce((total, bar) => total + of(bar), 0);
   return { rows: sum(({ rows }) => rows), parts: series.map((_, at) => sum(({ parts }) => Number(parts[at]))) };
@@ -179,7 +179,7 @@ function plot(page, field, chart) {
     ];
   };
   const indexOf = () => bars.findIndex(({ from }) => from === own.cursor);
-  /** Draws only the selection, since the rows would take too long. @param {number | undefined} cursor @param {number} [anchor] */
+  /** Redraws only the selection, because redrawing the rows is too slow. @param {number | undefined} cursor @param {number} [anchor] */
   const point = (cursor, anchor) => {
     if (cursor === own.cursor && anchor === own.anchor) return;
     [own.cursor, own.anchor] = [cursor, anchor];

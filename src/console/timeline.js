@@ -17,11 +17,10 @@ const warningWords = /^"(warn|delayed)/i;
 const errorColors = ['error0', 'error1', 'error2'];
 const warningColors = ['warning0', 'warning1'];
 const hues = ['hue0', 'hue1', 'hue2', 'hue3', 'hue4', 'hue5'];
-/** The bars of a few seconds get this much room on each side, so that one row is no slab. */
+/** A span of a few seconds gets this margin on each side, so that one bar does not fill the chart. */
 const marginMs = 20_000;
 
 export class Timeline {
-  // The node's answers.
   /** The parts of the address that the answers are for. */
   question = '';
   /** @type {Extent | undefined} */
@@ -32,11 +31,10 @@ export class Timeline {
   problem;
   /** @type {NonNullable<import('./query.js').Page['hints']>} */
   hints = [];
-  /** The value that each color stands for, while the split stays. @type {{ split: string, owners: Map<string, string> }} */
+  /** The value that each color stands for, until the split changes. @type {{ split: string, owners: Map<string, string> }} */
   colors = { split: '', owners: new Map() };
 
-  // Transient.
-  /** The first answer to the question is under way. */
+  /** The first load for this address is under way. */
   isBusy = false;
   isResting = false;
   isStale = false;
@@ -63,7 +61,7 @@ function questionOf({ place, host }) {
   ]);
 }
 
-/** Whether the bars are those of an earlier address. They begin to load only after the rows. @param {import('./keys.js').KeysPage} page */
+/** Whether the bars belong to an earlier address. They load after the rows. @param {import('./keys.js').KeysPage} page */
 export function isOutdated(page) {
   return page.timeline.isBusy || page.timeline.question !== questionOf(page);
 }
@@ -77,7 +75,7 @@ export async function loadTimeline(page) {
   const question = questionOf(page);
   const isUpdate = question === own.question;
   own.isStale = isUpdate && own.isResting;
-  // A query that ran out of time would do so after every change.
+  // Do not repeat a query that timed out after every change.
   if (own.isStale || (isUpdate && own.problem instanceof ApiError && own.problem.code === 'query_too_slow')) return;
   own.loading.abort();
   own.loading = new AbortController();
@@ -138,7 +136,7 @@ async function readChart(place, { field, span, zone, owners }, options) {
 }
 
 /**
- * Errors are rare and matter most, so they get a color even if other values are more frequent, and lie on the axis.
+ * Picks the values to color. Errors come first even if they are rare, and are drawn next to the axis.
  * @param {{ json: string, rows: number }[]} top
  * @param {Map<string, string>} owners the value of each color, which it loses only when no color is left for a new value
  */

@@ -5,7 +5,7 @@ import { parses } from './where.js';
 
 /** @typedef {'JSON' | 'Text' | 'Hex'} Form */
 
-/** More would make the browser slow. */
+/** Longer values are cut, because they would slow the browser down. */
 const charactersMax = 100_000;
 const hexBytesMax = 8_192;
 
@@ -14,7 +14,7 @@ const hexBytesMax = 8_192;
 /** @param {import('./api.js').Entry} entry @param {Uint8Array} bytes @returns {Forms} */
 export function formsOf({ value, valueJson, schema }, bytes) {
   const text = textOf(bytes);
-  // The format may make other JSON of it, such as the row of a change event.
+  // The format may decode the bytes to different JSON, such as the row of a change event.
   const isJson = text !== undefined && parses(text) && (valueJson ?? text).trim() === text.trim();
   return { bytes, text, json: isJson ? text : (valueJson ?? (schema ? JSON.stringify(value) : undefined)) };
 }
@@ -94,7 +94,7 @@ export function compact(json) {
   return json.replace(/(".*?(?<!\\)(?:\\\\)*")|\s+/gs, '$1');
 }
 
-/** 8 bytes a line: offset, bytes, text. @param {Uint8Array} bytes */
+/** @param {Uint8Array} bytes */
 function hexLines(bytes) {
   const lines = [];
   for (let at = 0; at < bytes.length; at += 8) {
@@ -105,14 +105,14 @@ function hexLines(bytes) {
   return h('span.hex', lines.join(''));
 }
 
-/** What a list shows of a value. @param {import('./api.js').Entry} entry */
+/** Returns a short form of a value for a list. @param {import('./api.js').Entry} entry */
 export function preview({ value, valueJson, encoding, decodeError }, lengthMax = 200) {
   if (encoding === 'base64') return h('span.muted', hex(fromBase64(value.slice(0, 64))).join(' '));
   const text = valueJson === undefined ? value : compact(valueJson);
   return [decodeError !== undefined && h('span.bad', 'not decoded '), text.slice(0, lengthMax).replace(/\s+/g, ' ')];
 }
 
-/** What a list shows of a field: text without its quotes, everything else as JSON. @param {string | undefined} json */
+/** Returns a short form of a field: text without quotes, anything else as JSON. @param {string | undefined} json */
 export function fieldView(json) {
   if (json === undefined) return undefined;
   if (json === 'null' || json === '""') return h('i.muted', json);
@@ -120,7 +120,7 @@ export function fieldView(json) {
   return /^[[{]/.test(json) ? h('code', json.slice(0, 200)) : json;
 }
 
-/** For the editor: JSON indented, everything else as it is. @param {Forms} forms */
+/** @param {Forms} forms */
 export function editable({ json, text }) {
   return json === undefined ? text : indent(json);
 }

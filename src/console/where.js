@@ -6,7 +6,7 @@ const textOperators = { '^=': '$prefix', '~=': '$contains' };
 const operators = { '=': '$eq', '!=': '$ne', '<': '$lt', '<=': '$lte', '>': '$gt', '>=': '$gte', ...textOperators };
 /** @type {Record<string, string>} */
 const listOperators = { '=': '$in', '!=': '$nin' };
-/** Operators of other languages. Read as ours, their second character would begin a text. @type {Record<string, string>} */
+/** These operators of other languages are refused, because their second character would become part of the value. @type {Record<string, string>} */
 const foreignOperators = { '==': '=', '<>': '!=', '=<': '<=', '=>': '>=' };
 /** A condition begins with its field, so `~=5` compares the field `~`. */
 const operator = '==|<>|=<|=>|(?<!^)~=|[!^<>]=|[=<>]';
@@ -21,7 +21,7 @@ const word = new RegExp(
 const listed = new RegExp(String.raw`(?:^|,)\s*(?:(-?)(${quoted})\s*(?=,|$)|([^,]*))`, 'g');
 /** A time such as `now` or `now-1h`. */
 export const relativeTime = /^now(?:([-+]\d+)(s|mo|m|h|d|w|y))?$/;
-/** Each level may take two of the 16 that a node allows. */
+/** Each level of parentheses may use two of the 16 levels that a node allows. */
 const depthMax = 6;
 const pastedTime = String.raw`\d{4}-\d\d-\d\d \d\d:\d\d[\d:.]*(?:Z|[-+][\d:]+)?`;
 const tokenValue = String.raw`${quoted}|\[(?:${quoted}|[^"])*?\]|${pastedTime}|(?:[^\s()]|\([^\s()]*\))*`;
@@ -35,7 +35,7 @@ const token = new RegExp(
  * @typedef {(field: string, json: string) => string} Adjust may change the constant of a comparison
  */
 
-/** The conditions in the filter of an earlier release's link, where spaces or `and` separate them. @param {string} text */
+/** Splits the filter of an earlier release's link at spaces and `and`. @param {string} text */
 export function splitConditions(text) {
   if (text.trimStart().startsWith('{')) return [text];
   return (text.match(word) ?? []).filter((each) => each.toLowerCase() !== 'and');
@@ -81,7 +81,7 @@ function leadingObject(text) {
 }
 
 /**
- * The filter as JSON for an expression of the filter bar or of `--filter`. `and`, or a space, binds more tightly than `or`.
+ * Translates an expression of the filter bar or of `--filter` to JSON. `and`, or a space, binds more tightly than `or`.
  * @param {string} text
  * @param {Refusal} refusal
  * @param {Adjust} [adjust]
@@ -170,7 +170,7 @@ export function translated(old) {
   return spelled.join(' ');
 }
 
-/** Only an expression has `adjust`, and only there is `now` a time. @param {string} condition @param {(why: string) => Error} refusal @param {Adjust} [adjust] */
+/** Translates one condition to JSON. `now` is a time only if `adjust` is given, as expressions do. @param {string} condition @param {(why: string) => Error} refusal @param {Adjust} [adjust] */
 function conditionOf(condition, refusal, adjust) {
   if (condition.startsWith('{')) {
     if (parses(condition)) return condition;

@@ -4,7 +4,7 @@ import { parse } from './json.ts';
 export interface ConnectOptions {
   /** The address of a node, or of a proxy in front of several, such as `https://db.example.com`. In a page it may be relative. */
   readonly url: string;
-  /** A function is called before the first request, and again when the node refuses its last token. */
+  /** A token, or a function that returns one. The function is called before the first request, and again when the node refuses the token. */
   readonly token?: string | (() => string | Promise<string>) | undefined;
   /** The most time that a call may take, with all its attempts; 15,000 by default. */
   readonly timeoutMs?: number | undefined;
@@ -42,7 +42,7 @@ const firstPauseMs = 100;
 const longestPauseMs = 5_000;
 /** A node needs a moment to read its access file again, or to fetch an issuer's new key. */
 const newTokenPatienceMs = 5_000;
-/** Timers cannot wait much longer. */
+/** Caps `Retry-After`, because a timer cannot wait much longer. */
 const retryAfterMsMax = 2 ** 30;
 
 /** Sends requests with the token, and turns every failure into a `DatabaseError` that says whether a write may have happened. */
@@ -51,7 +51,7 @@ export class Connection {
   readonly #token: ConnectOptions['token'];
   #login: Promise<Login> | undefined;
   #refusedToken: string | undefined;
-  /** The last response had `Cache-Control: no-store`. Older nodes do not send that with rows. */
+  /** Whether the last response had `Cache-Control: no-store`. Older nodes do not send that header with rows. */
   #isCachingForbidden: boolean | undefined;
 
   constructor({ url, token }: ConnectOptions) {
@@ -65,7 +65,7 @@ export class Connection {
     return typeof this.#token === 'function';
   }
 
-  /** Makes one attempt, and more with a new token if the node refuses the first. `read` gets a successful response. */
+  /** Sends the request, and repeats it only to renew a refused token. `read` gets the successful response. */
   async send<R>(request: HttpRequest, signal: AbortSignal, read: (response: Response) => Promise<R>): Promise<R> {
     const { method, path, body, isWrite, via = fetch } = request;
     for (let refusals = 0; ; refusals += 1) {
@@ -88,7 +88,7 @@ export class Connection {
           cause,
         );
       }
-      // Bytes get no Content-Type, so that a table of any format takes them.
+      // The body is sent as bytes, because `fetch` then adds no Content-Type, and a table of any format accepts it.
       const bytes = body === undefined ? null : new TextEncoder().encode(body);
       // With `no-store`, Chromium repeats the preflight. So only a request whose response a cache might store gets that mode.
       const cache = method === 'GET' && !this.#isCachingForbidden ? 'no-store' : 'default';
@@ -105,7 +105,7 @@ export class Connection {
         error = await errorOf(response);
       } catch (cause) {
         error = this.unavailable(cause);
-        // Only Node.js tells that a request was never sent.
+        // A refused connection proves that the request was never sent. Only Node.js reports it.
         if ((cause as { cause?: { code?: string } } | undefined)?.cause?.code === 'ECONNREFUSED') throw error;
       }
       if (isWrite && leavesWriteOpen(error)) {
@@ -114,7 +114,7 @@ export class Connection {
       }
       if (error.status !== 401 || !this.renewsToken) throw error;
       if (Date.now() < login.newUntilMs) {
-        // Yet another token would be unknown to the node too.
+        // The node may not know the new token yet, so wait instead of renewing it again.
         await backOff(refusals, signal);
         if (signal.aborted) throw error;
       } else {
@@ -138,17 +138,17 @@ export class Connection {
   }
 }
 
-/** A proxy's 503, unlike the node's, does not prove that nothing was written. */
+/** Whether a write may have happened despite the error. A proxy's 503, unlike the node's, does not prove that nothing was written. */
 function leavesWriteOpen({ code, status }: DatabaseError): boolean {
   return code === 'unavailable' || code === 'internal' || (code === 'response_unexpected' && status >= 500);
 }
 
-/** Where the headers say more than the error, the response is its cause. */
+/** Turns a failed response into an error. If the caller may need the headers, the response becomes the error's `cause`. */
 async function errorOf(response: Response): Promise<DatabaseError> {
   const { status, headers } = response;
   const text = await response.text();
   const problem = headers.get('Content-Type')?.includes('problem+json') ? (parse(text) as Problem) : undefined;
-  // Every 503 of a node asks for a second, although most of them pass much sooner.
+  // Ignore `Retry-After` in a node's 503: it always asks for a second, although most causes pass much sooner.
   const retryAfterMs = problem?.code && status === 503 ? undefined : pauseOf(headers.get('Retry-After'));
   if (problem?.code) {
     return new DatabaseError({ ...problem, retryAfterMs }, problem.code === 'position_unknown' ? response : undefined);

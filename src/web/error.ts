@@ -8,19 +8,19 @@ export interface Problem {
   /** The HTTP status, or 0 without a response. */
   readonly status: number;
   readonly detail: string;
-  /** The response has asked for a pause this long before the next attempt. */
+  /** The pause that the response asks for before the next attempt. */
   readonly retryAfterMs?: number | undefined;
 }
 
-/** Every error of the client, except for invalid arguments and a read that its caller has aborted. */
+/** The client throws this for every failure, except for invalid arguments and a read that its caller has aborted. */
 export class DatabaseError extends Error implements Problem {
-  /** The minifier shortens the names of classes. */
+  /** The name is set explicitly, because the minifier shortens class names. */
   static override readonly name = 'DatabaseError';
   override readonly name = 'DatabaseError';
   readonly code: ErrorCode;
   readonly status: number;
   readonly detail: string;
-  /** true: the write may take effect, now or later. false: nothing was written. */
+  /** Whether the write may still take effect, now or later. If false, nothing was written. */
   readonly mayBeWritten: boolean;
   readonly retryAfterMs?: number | undefined;
 

@@ -1,8 +1,8 @@
-// JSON that keeps all digits. The scanners of `formats` are too large for this client, and need Node.js.
+// Parses and writes JSON without losing digits. The scanners in src/formats are too large for this client, and need Node.js.
 
 /** A number that JavaScript would round. It keeps its digits when you print it, filter by it, or write it back. */
 export class ExactNumber {
-  /** The minifier shortens the names of classes. */
+  /** The name is set explicitly, because the minifier shortens class names. */
   static readonly name = 'ExactNumber';
   readonly text: string;
 
@@ -27,7 +27,7 @@ export class ExactNumber {
 
 const stringOrNumber = /"[^"\\]*(?:\\.[^"\\]*)*"|-?\d[-+.\de]*/gi;
 
-/** Neighboring integers are the same double here. From 1e21 on, JavaScript writes an exponent, and nobody expects every digit. */
+/** Whether a number is too large to tell neighboring integers apart. From 1e21 on, JavaScript writes an exponent, so rounding is expected. */
 function isUnsafeInteger(number: number): boolean {
   return Math.abs(number) > Number.MAX_SAFE_INTEGER && Math.abs(number) < 1e21;
 }
@@ -36,7 +36,7 @@ function significantDigits(number: string): string | undefined {
   return /[1-9](\d*[1-9])?/.exec(number.replace(/\.|e.*/gi, ''))?.[0];
 }
 
-/** Like `JSON.parse`, but a number that JavaScript would not write again as the same one becomes an `ExactNumber`. */
+/** Works like `JSON.parse`, but a number that JavaScript would round becomes an `ExactNumber`. */
 export function parse(json: string): unknown {
   const value: unknown = JSON.parse(json);
   // A double holds every number of up to 15 digits without an exponent.
@@ -55,7 +55,7 @@ export function parse(json: string): unknown {
 }
 
 /**
- * Like `JSON.stringify`, but throws a `TypeError` for what that would change. `path` names the value in the error. Members that are
+ * Like `JSON.stringify`, but throws a `TypeError` for a value that JSON would change. `path` names the value in the error. Members that are
  * undefined are left out, except within a query's `where` and `on`: a filter without them would match more.
  */
 export function stringify(value: unknown, path: string): string {
@@ -77,7 +77,7 @@ export function stringify(value: unknown, path: string): string {
   return `{${members}}`;
 }
 
-/** false for arrays, maps, dates and the like. */
+/** Whether the value is a plain object, and not an array, a map, a date or the like. */
 export function isObject(value: unknown): value is Record<string, unknown> {
   return Object.prototype.toString.call(value) === '[object Object]' && !(value instanceof ExactNumber);
 }

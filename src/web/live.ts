@@ -3,7 +3,7 @@ import { DatabaseError, type Problem } from './error.ts';
 import { parse } from './json.ts';
 import { socketOrStream } from './socket.ts';
 
-/** `willRetry`: the query goes on, and its next result always comes. Otherwise it has ended. */
+/** If `willRetry` is true, the query continues, and its next result is delivered even if unchanged. Otherwise the query has ended. */
 export type LiveErrorListener = (error: DatabaseError, willRetry: boolean) => void;
 
 interface Subscription {
@@ -11,7 +11,7 @@ interface Subscription {
   readonly query: string;
   readonly onResult: (result: never) => void;
   readonly onError: LiveErrorListener;
-  /** The last result, as far as the node compares it. */
+  /** The significant members of the last result, as JSON. They serve to skip a repeated result. */
   last?: string;
 }
 
@@ -21,7 +21,7 @@ interface Line {
   readonly error?: Problem;
 }
 
-/** A stream that ends sooner counts as a failure, also after results: each new one makes the node send them all again. */
+/** A stream that ends within this time counts as a failure even if it had results, because each new stream makes the node send them all again. */
 const steadyMs = 5_000;
 
 /** All live queries of a client. They share one stream. */
@@ -49,7 +49,7 @@ export class LiveQueries {
     };
   }
 
-  /** The changes of one turn of the event loop lead to one request. */
+  /** Restarts the stream. All restarts in one turn of the event loop lead to one request. */
   #restart(): void {
     this.#running?.abort();
     this.#running = new AbortController();
@@ -88,7 +88,7 @@ export class LiveQueries {
   }
 
   /**
-   * Throws when the stream ends, unless that may be due to a token that has expired and can be renewed. The next attempt shows whether it was.
+   * Reads the stream, and throws when it ends. If a renewable token may just have expired, it returns instead, so that the caller reconnects.
    * Without `onLine`, this only finds out whether the node accepts the queries.
    */
   #stream(subscriptions: readonly Subscription[], outer: AbortSignal, onLine?: (line: Line) => void): Promise<void> {
@@ -126,7 +126,7 @@ export class LiveQueries {
       : status === 501 || (status < 500 && !isTransient(error));
   }
 
-  /** The node refuses a whole request for one query, or for one too many. This finds those, oldest first, so that the others go on. */
+  /** Ends the queries that the node refuses. One bad or surplus query fails the whole request, so this adds them one by one, oldest first. */
   async #endRefused(all: readonly Subscription[], signal: AbortSignal): Promise<void> {
     const accepted: Subscription[] = [];
     for (const subscription of all) {
@@ -162,7 +162,7 @@ export class LiveQueries {
     });
   }
 
-  /** A listener that throws causes an uncaught error, as that of an event does, and leaves the stream alone. */
+  /** Calls a listener in a microtask. If the listener throws, the error is uncaught, as with DOM events, and the stream continues. */
   #tell(subscription: Subscription, call: () => void): void {
     queueMicrotask(() => {
       if (this.#subscriptions.has(subscription)) call();

@@ -17,7 +17,7 @@ export function socketOrStream(silenceMs: number): Fetch {
       options.signal.throwIfAborted();
       openWithinMs = silenceMs / 4;
       hasSocketWorked ||= response?.ok === true;
-      // A proxy that adds or exchanges tokens cannot do so inside of a socket.
+      // After a 401, try a stream: a proxy that adds or exchanges tokens cannot do that inside a WebSocket.
       if (response && (response.status !== 401 || hasSocketWorked)) return response;
     }
     prefersStream = false;
@@ -74,7 +74,7 @@ function fetchBySocket(
   });
 }
 
-/** Rejects if something other than a node has sent the message. */
+/** Turns the node's refusal into a `Response`. Rejects if the message did not come from a node. */
 async function refusalOf(message: string): Promise<Response> {
   const { status = 0, retryAfter = 0 } = JSON.parse(message);
   return new Response(message, {

@@ -56,7 +56,7 @@ export class Table<T, R = AnyRelated> {
   readonly #parts: TableParts;
   /** The entry of `Bitacora-Position` after this client's last write, by partition. */
   readonly #positions = new Map<number, string>();
-  /** Settles when the writes to a key are done, by the key's parameter. */
+  /** For each key's URL parameter, a promise that settles when all writes to the key are done. */
   readonly #writes = new Map<string, Promise<unknown>>();
 
   constructor(name: string | undefined, parts: TableParts) {
@@ -90,7 +90,7 @@ export class Table<T, R = AnyRelated> {
     return this.#write('PATCH', key, options, rowJson(patch));
   }
 
-  /** The key need not exist. */
+  /** Deletes the key. The key need not exist. */
   delete(key: Key, options: DeleteOptions = {}): Promise<Written> {
     return this.#write('DELETE', key, options);
   }
@@ -138,7 +138,7 @@ export class Table<T, R = AnyRelated> {
     }
   }
 
-  /** `session` covers only this table. The positions of included tables show whether the node had this client's writes to them. */
+  /** Whether an included table lacked some of this client's writes. The consistency `session` covers only this table. */
   #missesWrites({ positions = {} }: Partial<Positions>): boolean {
     return Object.entries(positions).some(([name, position]) => {
       const table = this.#parts.tables.get(name) as this | undefined;
@@ -152,7 +152,7 @@ export class Table<T, R = AnyRelated> {
   async #write(method: string, key: Key, options: WriteOptions, body?: string): Promise<Written> {
     checkOptions(options, ['onlyIf', 'ttlMs', 'signal']);
     const { onlyIf, ttlMs, signal } = options;
-    // `get` returns undefined for a missing key. A write without a condition would replace what others have written since.
+    // Refuse an undefined `onlyIf`, which `get` returns for a missing key. Writing without a condition would overwrite the writes of others.
     if (onlyIf === undefined && 'onlyIf' in options)
       throw new TypeError("onlyIf is undefined. Write entry ?? 'absent'.");
     const text = keyParameter(key);
@@ -178,7 +178,7 @@ export class Table<T, R = AnyRelated> {
     return writing;
   }
 
-  /** Tries until the signal aborts, unless a write may have taken effect. */
+  /** Retries transient failures until the signal aborts, but never a write that may have taken effect. */
   async #call(request: () => HttpRequest, signal: AbortSignal): Promise<unknown> {
     for (let failures = 0; ; failures += 1) {
       try {
@@ -198,27 +198,27 @@ export class Table<T, R = AnyRelated> {
     if (isAhead(position, this.#positions.get(partition))) this.#positions.set(partition, position);
   }
 
-  /** The topic was swapped, recreated or truncated. The response says where its partitions end now. */
+  /** Takes the new ends of the partitions from the response, after the topic was swapped, recreated or truncated. */
   #resetPositions({ headers }: Response): void {
     const ends = headers.get('Bitacora-Position');
     if (ends) for (const end of ends.split(',')) this.#positions.set(Number.parseInt(end, 10), end);
     else this.#positions.clear();
   }
 
-  /** `key` is percent-encoded already. */
+  /** Builds the query string. The parameter `key` is already percent-encoded. */
   #search(parameters: object): string {
     const given = Object.entries({ table: this.#name, ...parameters }).filter(([, value]) => value !== undefined);
     return `?${given.map(([name, value]) => `${name}=${name === 'key' ? value : encodeURIComponent(value!)}`).join('&')}`;
   }
 }
 
-/** Throws a `TypeError`. A misspelled `onlyIf` must not become an unconditional write. */
+/** Throws a `TypeError` for an unknown option, so that a misspelled `onlyIf` cannot become an unconditional write. */
 export function checkOptions(options: object, known: readonly string[]): void {
   const unknown = Object.keys(options).find((name) => !known.includes(name));
   if (unknown) throw new TypeError(`There is no option "${unknown}". Use ${known.join(', ')}.`);
 }
 
-/** Compares two entries of `Bitacora-Position` for one partition. One of another topic counts as ahead. */
+/** Whether one entry of `Bitacora-Position` is ahead of another for the same partition. An entry with a different topic counts as ahead. */
 function isAhead(position: string, known = ''): boolean {
   const [, offset, topic] = position.split(/[:@]/);
   const [, knownOffset = 0, knownTopic] = known.split(/[:@]/);
@@ -229,7 +229,7 @@ function topicSuffix({ topic }: Version): string {
   return topic ? `@${topic}` : '';
 }
 
-/** A text and its bytes give the same parameter. `URLSearchParams` would silently replace half a surrogate pair, and so name another key. */
+/** Percent-encodes a key, alike for a text and its bytes. `URLSearchParams` would silently replace a lone surrogate, and so name another key. */
 function keyParameter(key: Key): string {
   if (key instanceof Uint8Array) {
     const encode = (byte: number) =>
@@ -245,14 +245,14 @@ function rowJson(value: unknown): string {
   return json;
 }
 
-/** Throws for a page that a proxy or another server has sent with 200. */
+/** Parses a successful response. Throws if the body is not a node's, as when a proxy sends its own page with status 200. */
 async function bodyOf(response: Response): Promise<unknown> {
   const body = parse(await response.text());
   if (!isObject(body) || !('offset' in body || 'entries' in body)) throw new Error('This is no response of a node.');
   return body;
 }
 
-/** The formats `auto`, `string` and `bytes` return a row's JSON as text or in base64. */
+/** Parses an entry's value into an object. The formats `auto`, `string` and `bytes` return a row's JSON as text or in base64. */
 function entryOf(body: unknown): unknown {
   const { encoding, decodeError, ...entry } = body as { value: unknown; encoding?: string; decodeError?: string };
   let { value } = entry;

@@ -8,13 +8,13 @@ export type Decimal = `${number}`;
 export interface Version {
   readonly partition: number;
   readonly offset: number;
-  /** Only if the topic's name is not the table's. */
+  /** The topic is present only if its name differs from the table's. */
   readonly topic?: string;
 }
 
 export interface Entry<T> extends Version {
   readonly key: string;
-  /** Only if the key's bytes do not fit the table's format. To name such a key, decode it and pass the bytes. */
+  /** This is present only if the key's bytes do not fit the table's format. To name such a key, decode it and pass the bytes. */
   readonly keyEncoding?: 'base64';
   readonly value: T;
   readonly timestamp: number;
@@ -35,7 +35,7 @@ type Scalar = string | boolean | null | undefined | Date | Numeric;
 type Item<V> = V extends readonly (infer I)[] ? I : V;
 type IsDecimal<V> = string extends V ? false : Decimal extends V ? true : false;
 
-/** What a program may send for a value of this type. */
+/** The values that a program may write for the type `V`. */
 export type Writable<V> = unknown extends V
   ? V
   : V extends Numeric
@@ -59,7 +59,7 @@ export type Patch<T> = unknown extends T
     ? Writable<T>
     : { readonly [K in keyof T]?: Patch<T[K]> | (undefined extends T[K] ? null : never) | undefined };
 
-/** The names of all fields, with dots. Below five levels any name compiles, so that a type may contain itself. */
+/** The dotted names of all fields. Beyond five levels any name compiles, so that a type may contain itself. */
 export type Field<T, Above extends unknown[] = []> = unknown extends T
   ? string
   : T extends Scalar
@@ -149,8 +149,8 @@ interface Grouping<T> {
 type Sort<Name> = Name | `-${Name & string}`;
 
 /**
- * A table's second type says what its includes find: `{ customer: Customer; lines: Line[] }`. A row type may say the same for the next
- * level in `$included`. This is the default, which allows any name.
+ * The default for a table's second type parameter, which declares the types of included rows: `{ customer: Customer; lines: Line[] }`.
+ * A row type may declare the next level in `$included`. This default allows any name.
  */
 export type AnyRelated = Record<string, unknown>;
 
@@ -209,7 +209,7 @@ export type Include<T, R = AnyRelated> =
 /** The body of a query. docs/QUERIES.md describes its members. */
 export interface Query<T, R = AnyRelated> {
   readonly where?: Where<T> | undefined;
-  /** With `group`, these are members of the groups. `Checked` decides; the fields here are for editors to suggest. */
+  /** The fields to sort by, or with `group` the members of the groups. `Checked` validates them; this type only helps editors to suggest names. */
   readonly sort?: readonly (Sort<Field<T>> | (string & {}))[] | undefined;
   readonly fields?: readonly Field<T>[] | undefined;
   readonly include?: Include<T, R> | undefined;
@@ -220,7 +220,7 @@ export interface Query<T, R = AnyRelated> {
   readonly prefix?: string | undefined;
 }
 
-/** Nothing has this type. It only puts the name into the compiler's error. */
+/** No value has this type. It only makes the compiler's error show the unexpected name. */
 interface Unexpected<Name> {
   readonly unexpected: Name;
 }
@@ -246,7 +246,7 @@ type NameOf<I> = I extends { readonly field: infer F extends string } ? F : Extr
 type By<G> = NameOf<ByItem<G>>;
 type Values<G> = G extends { readonly values: infer V } ? V : Record<never, never>;
 
-/** The rules that depend on the query itself. */
+/** Checks the rules that depend on the query's own members, such as which names `sort` may use. */
 export type Checked<T, Q, R = AnyRelated> =
   Query<T, R> extends Q
     ? unknown
@@ -276,7 +276,7 @@ type Picked<T, F> = T extends Scalar
         };
 type Below<F, K> = F extends `${K & string}.${infer Rest}` ? Rest : never;
 
-/** A value as a group has it. */
+/** The type that a field of type `V` has in a group. */
 type Grouped<V> = V extends undefined ? null : IsDecimal<V> extends true ? number | ExactNumber : V;
 
 type Aggregated<T, A> = A extends { readonly $count: unknown }
@@ -304,7 +304,7 @@ type IncludedRow<Declared, J> = J extends { readonly include: infer I extends ob
   ? Selected<RowOf<Declared>, J> & { readonly $included: Included<RelatedOf<Declared>, I> }
   : Selected<RowOf<Declared>, J>;
 
-/** `key` and `on` decide between a row and a list. For a named relation, only its declared type tells. */
+/** The result of one include: a row with `key`, and a list with `on`. For a named relation, its declared type decides. */
 type Found<Declared, J, Row = IncludedRow<Declared, J>> = J extends undefined
   ? undefined
   : J extends { readonly key: string | object }
@@ -317,14 +317,14 @@ type Found<Declared, J, Row = IncludedRow<Declared, J>> = J extends undefined
           ? Row[]
           : Row | null;
 
-/** The names `N` as an object of includes. */
+/** Converts the dotted names `N` to an object of includes. */
 type Joins<N> = {
   [Name in N extends `${infer Head}.${string}` ? Head : N & string]: [Below<N, Name>] extends [never]
     ? object
     : { include: [Below<N, Name>] };
 };
 
-/** What the include `I` finds. An array of unknown length may lack any of its names. */
+/** The type of the rows that the include `I` finds. If `I` is an array of unknown length, each name is optional. */
 type Included<R, I> = I extends readonly (infer N)[]
   ? Included<R, number extends I['length'] ? Partial<Joins<N>> : Joins<N>>
   : { -readonly [N in keyof I]: Found<N extends keyof R ? R[N] : unknown, I[N]> };
@@ -342,17 +342,17 @@ export interface Positions {
 }
 
 interface Page {
-  /** Pass it as `after` to get the next page. The last page has none. */
+  /** Pass this cursor as the query's `after` to get the next page. The last page has none. */
   readonly after?: string;
   /** Why the result may be empty, incomplete, or not what was meant. */
   readonly hints?: readonly Hint[];
   readonly index: readonly string[] | null;
   readonly examined: number;
-  /** Only for a table of records: it has all since this time, or since the `beginning` of its topic. */
+  /** A table of records has all records since this time, or since the `beginning` of its topic. Other tables lack this member. */
   readonly completeSince?: string;
 }
 
-/** What the query `Q` returns. */
+/** The result of the query `Q`. */
 export type Result<T, Q, R = AnyRelated> = Page &
   (Q extends { readonly group: infer G extends object }
     ? { readonly groups: Group<T, G>[] }

@@ -12,13 +12,13 @@ export type { DeleteOptions, Key, ReadOptions, Table, WriteOptions, Written } fr
 export type { Decimal, Entry, Field, Hint, Include, Patch, Query, Result, Version, Where } from './types.ts';
 
 export interface Database {
-  /** Without a name, this is the node's default table. `R` says what its includes find: `{ customer: Customer; lines: Line[] }`. */
+  /** Returns a table, or the node's default table without a name. `R` has the types of included rows: `{ customer: Customer; lines: Line[] }`. */
   table<T extends object = Record<string, unknown>, R extends object = AnyRelated>(name?: string): Table<T, R>;
 }
 
 const timerMsMax = 2 ** 31 - 1;
 
-/** Sends nothing yet, and needs no closing: only live queries keep a connection open. */
+/** Creates a client. It sends nothing yet, and needs no closing: only live queries keep a connection open. */
 export function connect(options: ConnectOptions): Database {
   checkOptions(options, ['url', 'token', 'timeoutMs', 'silenceMs']);
   const { timeoutMs = 15_000, silenceMs = 35_000 } = options;
@@ -26,7 +26,7 @@ export function connect(options: ConnectOptions): Database {
     throw new TypeError(`timeoutMs and silenceMs must be from 1 to ${timerMsMax}.`);
   }
   const connection = new Connection(options);
-  // One object for each name, because it remembers the client's writes.
+  // Each name gets one `Table`, because that object remembers the client's writes.
   const tables = new Map<string | undefined, unknown>();
   const parts = { connection, liveQueries: new LiveQueries(connection, silenceMs), timeoutMs, tables };
   return {

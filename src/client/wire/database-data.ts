@@ -3,14 +3,14 @@
 export type ConsistencySymbol = 'LOCAL' | 'SESSION' | 'LINEARIZABLE';
 export type WaitSymbol = 'APPLIED' | 'LOGGED';
 
-/** In responses, a `topic` of null is the name of the table. In requests, '' is, and null is not checked. */
+/** In a response, a null `topic` means the topic with the table's name. In a request, '' means that, and null skips the check of the topic. */
 export interface PositionData {
   readonly partition: number;
   readonly position: number;
   readonly topic: string | null;
 }
 
-/** What `Value` and `Entry` have in common. */
+/** The fields that the Avro records `Value` and `Entry` share. */
 export interface VersionData {
   readonly partition: number;
   readonly offset: number;
@@ -58,7 +58,7 @@ export interface ScanPageData {
   readonly topic: string | null;
 }
 
-/** What `QueryPage`, `GroupPage` and `Counted` have in common. */
+/** The fields that the Avro records `QueryPage`, `GroupPage` and `Counted` share. */
 export interface QueryFactsData {
   readonly index: string | null;
   readonly examined: number;
@@ -140,7 +140,7 @@ export interface QueryParameters extends CountParameters {
   readonly fields: readonly string[] | null;
   readonly after: string | null;
   readonly limit: number;
-  /** Only `queryIncluding` has it. */
+  /** Only the message `queryIncluding` has this parameter. */
   readonly include?: string;
 }
 

@@ -1,6 +1,6 @@
-/** Bytes from a socket that are no valid frame. Nothing after them can be understood. */
+/** The socket delivered bytes that are not a valid frame. The rest of the stream cannot be parsed. */
 export class FrameError extends Error {
-  /** `http`: the other side speaks HTTP. */
+  /** The reason `http` means that the other side speaks HTTP. */
   readonly reason: 'malformed' | 'too_large' | 'http';
   /** The serial of the invalid message, if it can still be answered. */
   readonly serial: number | undefined;
@@ -20,10 +20,10 @@ export interface Frame {
   readonly body: Buffer;
 }
 
-/** Serial and buffer count, each a big-endian int32. */
+/** A frame begins with its serial and its number of buffers, each a big-endian int32. */
 const headBytes = 8;
 const lengthBytes = 4;
-/** Avro's own writers cut messages into buffers of 8 KiB. */
+/** The limit on a message's buffers assumes this many bytes in each. Avro's own writers use buffers of 8 KiB. */
 const smallestBuffers = 1024;
 const firstBodyBytes = 4096;
 const nothing: Buffer = Buffer.alloc(0);
@@ -56,7 +56,7 @@ export class FrameReader {
   #serial = 0;
   #buffersLeft = 0;
   #contentLeft = 0;
-  /** A body that arrives in parts; the first `#bodyBytes` are filled. */
+  /** Collects a body that arrives in parts. Its first `#bodyBytes` bytes are filled. */
   #body: Buffer | undefined;
   #bodyBytes = 0;
   #bodyDue = 0;
@@ -67,7 +67,7 @@ export class FrameReader {
     this.#buffersMax = Math.ceil(bodyBytesMax / smallestBuffers) + 1;
   }
 
-  /** Call it only after `next` has returned undefined. */
+  /** Adds the next chunk of input. Call it only after `next` has returned undefined. */
   feed(chunk: Buffer): void {
     this.#input = chunk;
     this.#at = 0;
@@ -113,7 +113,7 @@ export class FrameReader {
     }
   }
 
-  /** All input has been read. Keeping it would cost an idle connection 64 KiB. */
+  /** Drops the chunk after it has been read. Keeping it would cost an idle connection 64 KiB. */
   #releaseInput(): undefined {
     this.#input = nothing;
     this.#at = 0;
@@ -176,7 +176,7 @@ export class FrameReader {
     return { serial, body };
   }
 
-  /** A big-endian int32, once its four bytes have arrived. */
+  /** Returns the next big-endian int32, or undefined until all four bytes have arrived. */
   #takeWord(): number | undefined {
     const input = this.#input;
     if (this.#wordBytes === 0 && input.length - this.#at >= 4) {

@@ -7,7 +7,7 @@ const usefulBytes = 1_024;
 
 /** Writes values of one Avro type. avsc's types are encoders. */
 export interface Encoder<T = unknown> {
-  /** Returns where the value ends. If there is no room for it, returns a number below zero: how many bytes are missing. */
+  /** Returns the offset at which the value ends. If the buffer is too small, returns minus the number of missing bytes. */
   encode(value: T, buffer: Buffer, at: number): number;
 }
 
@@ -42,7 +42,7 @@ export class Outbox {
     this.#start = slab.filled;
   }
 
-  /** Bytes that the other side has not taken. Valid between `open` and `send`. */
+  /** The number of bytes that still wait to be written. It is valid only between `open` and `send`. */
   get waitingBytes(): number {
     return this.#slab.filled - this.#start + this.#socket.writableLength;
   }
@@ -100,7 +100,7 @@ export class Outbox {
   }
 }
 
-/** Copies into memory of its own, since Buffer's shared pool would be kept like the slab. */
+/** Copies the bytes into a new allocation. A slice of Buffer's shared pool would keep the whole pool in memory. */
 function copyOf(bytes: Buffer): Buffer {
   const copy = Buffer.allocUnsafeSlow(bytes.length);
   bytes.copy(copy);

@@ -17,7 +17,7 @@ export interface MessageTypes {
 }
 
 export interface Protocol {
-  /** With its namespace. */
+  /** The protocol's name, including its namespace. */
   readonly name: string;
   readonly text: string;
   /** MD5 of the text, by which a handshake names the protocol. */
@@ -28,12 +28,12 @@ export interface Protocol {
 const avsc = packageOnDemand<typeof import('avsc')>('avsc');
 const hashBytes = 16;
 export const protocolTextBytesMax = 65_536;
-/** Objects, arrays and names in a protocol's JSON. */
+/** A protocol's JSON may have at most this many objects, arrays and names. */
 const nodesMax = 3_000;
-/** Named types and messages; avsc compiles functions for each. */
+/** Limits named types and messages together, because avsc compiles functions for each. */
 const namedTypesMax = 100;
 const depthMax = 32;
-/** avsc splits and joins names at each use. */
+/** Limits the length of names, because avsc splits and joins a name at each use. */
 const nameCharactersMax = 256;
 /**
  * The attributes needed to read what the other side writes. Aliases and defaults are not: they belong to the reader. avsc checks
@@ -113,8 +113,8 @@ function checkName(name: string): void {
   if (name.length > nameCharactersMax) {
     throw new SchemaRefusedError(`a name in a protocol has at most ${nameCharactersMax} characters`);
   }
-  // avsc looks names up in plain objects, which have these already: it would find a type that was never defined, and read fields
-  // at the wrong places. It ignores a dot at the beginning.
+  // avsc looks names up in plain objects, which inherit names such as `toString`. It would find a type that was never defined, and read fields
+  // at the wrong offsets. avsc ignores a leading dot.
   if (name.replace(/^\./, '') in Object.prototype) {
     throw new SchemaRefusedError(`${JSON.stringify(name)} is not allowed as a name`);
   }
@@ -124,7 +124,7 @@ function isObject(value: unknown): value is Record<string, unknown> {
   return typeof value === 'object' && value !== null;
 }
 
-/** Opens a connection, in front of the first call (Avro specification, "Handshake"). */
+/** The client sends this in front of a connection's first call (Avro specification, "Handshake"). */
 export interface HandshakeRequest {
   readonly clientHash: Buffer;
   readonly clientProtocol: string | null;
