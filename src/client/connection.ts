@@ -93,7 +93,7 @@ export class NodeConnection {
   #usedMs = systemClock.monotonicMs();
   #cancelCheck: (() => void) | undefined;
   #silentChecks = 0;
-  /** What the socket had read and flushed at the last check, and whether it had more to send. */
+  /** The socket's byte counts at the last check, and whether it had unsent bytes then. */
   #checked = { read: 0, flushed: 0, hadBacklog: false };
 
   private constructor({ host, port, token, tls, checkEveryMs }: NodeAddress, events: ConnectionEvents) {

@@ -106,7 +106,7 @@ export function versionOf({ partition, offset, topic }) {
 }
 
 /**
- * Parses a response that has entries. A `value` that is no string becomes `valueJson`, its text, because the browser would round its numbers.
+ * Parses a response with entries. A non-string `value` is kept as text in `valueJson`, because the browser would round its numbers.
  * @param {string} text
  */
 export function parseEntries(text) {
@@ -192,8 +192,8 @@ export const eventsMax = 200;
 const reset = { event: 'reset', partition: -1, offset: -1 };
 
 /**
- * Calls `onEvents` with up to `eventsMax` changes at a time until `signal` aborts, and waits for it. When the connection breaks or the page
- * was hidden, it continues after the last change. `onProblem` gets the reason while there is no connection, then undefined.
+ * Calls and awaits `onEvents` with up to `eventsMax` changes at a time, until `signal` aborts. When the connection breaks or the page
+ * was hidden, the watch continues after the last change. `onProblem` gets the reason while there is no connection, then undefined.
  * The event `reset` means that changes were missed, for example because the table has switched to another topic.
  * @param {string} query the parameters of a watch, or the body of a live query, each of whose results counts as a `put`
  * @param {{ signal: AbortSignal, onEvents: (events: any[]) => unknown, onProblem: (error?: Error) => void,
@@ -203,7 +203,7 @@ export async function watch(query, { signal, onEvents, onProblem, onOpen }) {
   let id = '';
   let hasMissed = false;
   while (!signal.aborted) {
-    // Browsers open only six connections to a node, for all of its pages together.
+    // A hidden page gives up its connection, because all tabs share six connections to a node.
     const hidden = new AbortController();
     const hide = () => document.hidden && hidden.abort();
     document.addEventListener('visibilitychange', hide);

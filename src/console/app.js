@@ -1,4 +1,4 @@
-// Chooses the page that the address names, and asks the node every two seconds how it is.
+// Shows the page that the address names, and polls the node's status.
 import { addressOf, changedAddress, readAddress } from './address.js';
 import { ApiError, json, keyText, login, nodeUrl, request, setLogin } from './api.js';
 import { ChangesPage, changesView } from './changes.js';
@@ -45,7 +45,7 @@ export class Session {
 /** The app's interface for its pages. It keeps the user's choices until the login changes. */
 export class Host {
   isLive = true;
-  /** The zone of all times. It stays when the user follows a link that names none. */
+  /** The time zone of the page. A link without a zone does not change it. */
   zone = Zone.named(localStorage.getItem(zoneStorageName) ?? 'UTC') ?? utc;
   /** The text in the chooser of columns. */
   soughtField = '';
@@ -59,7 +59,7 @@ export class Host {
   /** @returns {import('./api.js').Table[]} */
   tables = () => app.session.status?.tables ?? [];
   context = () => ({ table: this.table(), zone: this.zone });
-  /** The options of a query. @param {AbortSignal} signal */
+  /** @param {AbortSignal} signal */
   options = (signal) => ({ ...this.context(), signal });
 }
 
@@ -99,7 +99,7 @@ function hasOverview() {
   return app.session.status?.members.length !== 0;
 }
 
-/** A view has no watches. @param {string} name */
+/** A view has no page of changes, because it has no watches. @param {string} name */
 function hasChanges(name) {
   return !app.host.tables().some(({ table, view }) => view && table === name);
 }
@@ -128,7 +128,7 @@ function zoneNotice() {
   return `The address names the time zone “${name}”, which does not exist. Times are in UTC.`;
 }
 
-/** The address of a link at the top. @param {string} name */
+/** @param {string} name */
 function linkOf(name) {
   const { last, lastKeys, name: page } = app.session;
   const { table, prefix } = last;
@@ -138,7 +138,7 @@ function linkOf(name) {
   return addressOf(name, { table, prefix });
 }
 
-/** The link of `bitacora explore` has a token, which must not stay in the address. Returns it as a login. */
+/** Removes the token of `bitacora explore` from the address, and returns it as a login. */
 function takeToken() {
   const [, token, view = '/'] = /^#token=([\w.~-]+)(?:&open=(\/.*))?$/.exec(location.hash) ?? [];
   if (token === undefined) return undefined;

@@ -1,4 +1,4 @@
-// The dialog in which the user changes one cell, and the write. The dialog lies outside of the page, whose rows may change and move meanwhile.
+// The dialog that edits one cell. It lies outside of the page, because the rows may move meanwhile.
 import { oldRecordsWarning } from './about.js';
 import { ApiError, keyParameter, keyText, readEntries, request, versionOf } from './api.js';
 import { button, h, show } from './dom.js';
@@ -52,7 +52,7 @@ export function editCell(table, { row, path, type, opener }, onSaved) {
   let based = row;
   let problem = '';
   let isSaving = false;
-  /** After an attempt, even one without a response, the cell may no longer have the value that the dialog began with. */
+  /** Whether a save was attempted. The cell may then have changed, even without a response. */
   let hasTried = false;
 
   const save = async (/** @type {string} */ json) => {
@@ -186,7 +186,7 @@ export function isPatchable(row, path) {
 /**
  * Writes a merge patch on the version of the row that the user has seen. Values stay JSON text, so no number is rounded.
  * Sets the cell to `json`; `null` removes the field. If others have changed only other fields, it tries again on their version.
- * Returns undefined if the cell has the value now, and otherwise the row that was in the way. Throws what `request` throws.
+ * Returns undefined if the cell has the value now, and otherwise the conflicting row. Throws what `request` throws.
  * @param {import('./api.js').Table} table
  * @param {{ row: Row, path: string[], json: string }} edit
  * @returns {Promise<Row | undefined>}

@@ -1,4 +1,4 @@
-// The cells of a row: its fields, and the fields inside them, under the names that a filter gives them.
+// Splits a row into cells: its fields and nested fields, named as in a filter.
 import { changedNames, itemsOf, membersOf } from './fields.js';
 
 /** @typedef {import('./fields.js').Row} Row @typedef {import('./fields.js').Fields} Fields */
@@ -8,7 +8,7 @@ import { changedNames, itemsOf, membersOf } from './fields.js';
  */
 
 const depthMax = 4;
-/** An object with more members is a map, and would push all other columns out. */
+/** An object with more members stays one cell, because it would push the other columns out. */
 const membersMax = 24;
 export const recordTime = '$record.time';
 export const recordKey = '$record.key';

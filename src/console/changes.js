@@ -9,7 +9,7 @@ import { may, noRightNote } from './rights.js';
 import { recordKeyView, timeLabel } from './rows.js';
 import { fieldView } from './value.js';
 
-/** An event has only the new value, so the page keeps earlier ones to compare with. */
+/** Limits the earlier values that the page keeps to compare events with. */
 const knownMax = { rows: 10_000, characters: 4_000_000 };
 const fieldsMax = 20;
 

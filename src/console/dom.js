@@ -4,7 +4,7 @@
 /** @typedef {Record<string, string | number | boolean | undefined | ((event: any) => unknown)>} Props */
 
 /**
- * An element: `h('p.hint', { id: 'a' }, 'text')`. The properties may be left out. Functions become event handlers (`onclick`), `true` an
+ * Creates an element: `h('p.hint', { id: 'a' }, 'text')`. The properties are optional. A function becomes an event handler, and `true` an
  * attribute without a value.
  * @param {string} name with a class, if it has one
  * @param {Props | Child | Child[]} [first]
@@ -125,7 +125,7 @@ export function opening(href) {
   };
 }
 
-/** Opens a dialog in place of any other. It leaves the page when it closes. @param {string} title @param {...(Child | Child[])} content */
+/** Opens a dialog in place of any other, and removes it when it closes. @param {string} title @param {...(Child | Child[])} content */
 export function openDialog(title, ...content) {
   const props = { id: 'dialog', 'aria-label': title, onclose: () => dialog.remove() };
   const dialog = /** @type {HTMLDialogElement} */ (h('dialog.panel', props, h('h2', title), ...content));
@@ -168,7 +168,7 @@ export function saveFile(name, text, type) {
   setTimeout(() => URL.revokeObjectURL(href), 60_000);
 }
 
-/** Waits for `ms`, and again while the page is hidden. @param {number} ms @param {AbortSignal} signal */
+/** Waits for `ms`, repeatedly while the page is hidden. @param {number} ms @param {AbortSignal} signal */
 export async function pause(ms, signal) {
   do await new Promise((resolve) => setTimeout(resolve, ms));
   while (document.hidden && !signal.aborted);

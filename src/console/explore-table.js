@@ -59,7 +59,7 @@ function fits(wanted, { settings }) {
   return names.length === 0 || (names.every(isSame) && isSame('since'));
 }
 
-/** Puts the settings into the address, also the guessed ones, because a guess on another day may differ. @param {Visit} at */
+/** Writes the settings into the address. Guessed ones are included, because a later guess may differ. @param {Visit} at */
 function writeAddress(at) {
   if (at.opening === undefined) return;
   const settings = at.opening.guess.sampled === 0 ? choicesOf(at.topic) : { types: {}, ...at.opening.settings };
@@ -90,7 +90,7 @@ export function openTopic(topic, isOpen, host) {
   return visit;
 }
 
-/** Opens the table with these choices. Without any, it asks how the table was opened. @param {Visit} at @param {Settings} [choices] @returns {Promise<void>} */
+/** Opens the table with these choices. Without choices, asks the node for the settings of the open table. @param {Visit} at @param {Settings} [choices] @returns {Promise<void>} */
 async function ask(at, choices) {
   at.leave.abort();
   at.leave = new AbortController();
@@ -132,7 +132,7 @@ function reopen(at, choices) {
 function choose(at, change) {
   const choices = { ...(at.pending ?? choicesOf(at.topic)), ...change };
   if (choices.rows === 'keys' || !choices.since) delete choices.since;
-  // Keys and fields mean something else with other formats or rows.
+  // Clear the address's parameters, because keys and fields mean something else with other formats or rows.
   if (!('since' in change || change.types)) history.replaceState(null, '', location.hash.split('?')[0]);
   // Drop the range of time if the type of its field changes.
   const field = keyText(readAddress(location.hash).place.time);
@@ -158,7 +158,7 @@ export function observeTopic(at, tables, askedAtMs) {
   at.table = table;
   if (table === undefined) at.phase = 'closed';
   else if (table.state === 'refused') at.phase = 'refused';
-  // A table that stays behind a busy topic is never ready, but has rows.
+  // A table that lags behind a busy topic never becomes ready, so show its rows anyway.
   else if (table.ready || (table.state === 'serving' && (before === 'ready' || table.lagMs > 1_000)))
     at.phase = 'ready';
   else at.phase = 'reading';
@@ -191,7 +191,7 @@ export function topicPage(visit, ordinary = []) {
   return [head, phase === 'asking' || phase === 'reading' ? loadingView(visit) : obstacleView(visit)];
 }
 
-/** Says if the format that the user has chosen does not read the newest values. @param {Opening} opening @param {Settings} choices */
+/** Returns a note if the format that the user has chosen cannot decode some of the newest values. @param {Opening} opening @param {Settings} choices */
 function misfitNote({ preview, settings }, { valueFormat }) {
   if (valueFormat === undefined) return undefined;
   const reasons = preview.flatMap((entry) => {

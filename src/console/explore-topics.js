@@ -213,7 +213,7 @@ function openMark({ table, state }, host) {
     state === 'refused' ? ['Cannot be shown', 'bad'] : state.endsWith('-up') ? ['Reading', 'warn'] : ['Open', 'good'];
   const close = async () => {
     await request(`/explore/table?topic=${encodeURIComponent(table)}`, { method: 'DELETE' }).catch(() => {
-      // The mark stays, and the next poll says what is wrong.
+      // Ignore the error: the table stays marked as open, and the next poll reports the problem.
     });
     host.pollSoon();
   };

@@ -17,7 +17,7 @@ import { quoted } from './terminal.js';
  * @property {(user: { name: string, token: string }) => void} begin
  */
 
-/** Tabs do not share a login, so a topic that is opened in a new tab finds the token here. It is void once the command ends. */
+/** Tabs do not share a login, so a new tab finds the token under this storage key. The token is valid until the command ends. */
 const tokenName = 'bitacora-explore-token';
 const withoutKafka = 'Kafka does not respond, so the rows may be out of date.';
 

@@ -31,7 +31,7 @@ export function membersOf(json) {
   );
 }
 
-/** The text between the commas of a compact array or object. @param {string} json */
+/** Splits a compact array or object into its items. @param {string} json */
 export function itemsOf(json) {
   const items = [];
   let [depth, start] = [0, 1];

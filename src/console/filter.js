@@ -71,7 +71,7 @@ export function learnNames({ known }, rows) {
  */
 export function typedName(text) {
   if (text.trimStart().startsWith('{')) return undefined;
-  // No name is completed in or right after a text or a list, whatever spaces it has.
+  // Hide texts and lists, because no name is completed inside or right after one.
   const bare = text.replace(/"(?:[^"\\]|\\.)*"|\[[^\]]*\]?/g, '=').replace(/(?<=^|\s)\(+/g, ' ');
   const [, before = '', typed = ''] = /^(.*?)("[^"]*|[^\s"]*)$/s.exec(bare) ?? [];
   const isValue = /\S$|\s[!^~]?[=<>]+\s+$/.test(before) || (!typed.startsWith('"') && /[=<>!^~]/.test(typed));
@@ -116,7 +116,7 @@ function draw(state) {
 /** @param {Completion} state */
 function offerList(state) {
   const options = state.offers.map((name, at) => {
-    // A click would take the focus from the input first.
+    // Use mousedown, because a click would first take the focus from the input.
     const onmousedown = (/** @type {MouseEvent & { currentTarget: Element }} */ event) => {
       event.preventDefault();
       accept(state, filterInput(), event.currentTarget.textContent ?? '');
@@ -148,7 +148,7 @@ function completing(state, onText) {
     },
     onblur: () => {
       state.offers = [];
-      // The input also loses the focus while the page removes it.
+      // Draw later, because blur also fires while the page removes the input.
       queueMicrotask(() => draw(state));
     },
     onkeydown: (/** @type {KeyboardEvent & { target: HTMLInputElement }} */ event) => {

@@ -74,7 +74,7 @@ function valueDetail(panel, { entry, forms, headers }) {
     Size: isStored && bytes(forms.bytes.length),
     Schema: isStored && (schema ? `${schema.type} ${schema.id ?? ''}` : 'none'),
   });
-  // With `auto`, the node would store JSON in place of a value whose schema is not of the topic's subject.
+  // Not editable with `auto` and a schema: the node would store plain JSON if the schema is not of the topic's subject.
   const canEdit = (forms.json ?? forms.text) !== undefined && !(schema && table?.format.value === 'auto');
   return [
     task === undefined

@@ -159,7 +159,7 @@ async function read(path, isView = false) {
       if (isView) return { entry, etag: '', forms: formsOf(entry, new Uint8Array()) };
       const raw = await request(path, { headers: { Accept: 'application/octet-stream' } });
       const forms = formsOf(entry, new Uint8Array(await raw.arrayBuffer()));
-      // If the key changes all the time, the bytes may be newer. A write over them then fails, as it should.
+      // If the key keeps changing, the bytes may be newer than the entry. A write based on them then fails safely.
       const isSame = raw.headers.get('bitacora-offset') === String(entry.offset);
       if (isSame || attempt === 5) return { entry, etag: response.headers.get('etag') ?? '', forms };
     }

@@ -30,7 +30,7 @@ import { closeValueMenu } from './value-menu.js';
 /** @typedef {{ query: string, stop: AbortController, problem?: Error | undefined }} Live */
 
 const pageKeys = 100;
-/** Rows enter and leave a relative range without any change to the table. */
+/** The page reloads this often if its range is relative, because rows leave the range as time passes. */
 const clockEveryMs = 5_000;
 
 /** The state of the page for one table. */
@@ -60,7 +60,7 @@ export class KeysPage {
   changed = new Map();
   /** The rows on the screen are those of an earlier address. */
   isBusy = false;
-  /** The rows or their count wait for the node's columns. */
+  /** Whether the rows or their count wait for the node to build columns. */
   isBuilding = false;
   /** Something has changed since the last load began. */
   isStale = false;
@@ -75,10 +75,10 @@ export class KeysPage {
   /** @type {import('./search.js').Box} */
   searchBox = {};
   completion = new Completion();
-  /** The notice of the last edit of a key. */
+  /** The message about the last edit, such as “Saved.” */
   done = { key: '', text: '' };
 
-  /** `visit` gives the page its table. @param {import('./app.js').Host} host @param {Place} before the address until now */
+  /** @param {import('./app.js').Host} host @param {Place} before the address until now */
   constructor(host, before) {
     this.host = host;
     this.place = { ...before, table: '' };
@@ -98,7 +98,7 @@ export class KeysPage {
     return this.hasObjects || this.isView || isQuery(place) || place.columns !== '' || place.fields !== '';
   }
 
-  /** The fields that lead a table of records. Returns undefined for a table of keys. @returns {import('./chooser.js').Lead} */
+  /** The fields whose columns come first. Only a table of records has them. @returns {import('./chooser.js').Lead} */
   get lead() {
     if (!this.isRecords) return undefined;
     return { time: timeFieldOf(this.place, this.host.table()) ?? recordTime, split: keyText(this.place.split) };
@@ -243,7 +243,7 @@ export async function load(page, isUpdate = false) {
     const before = new Map(isUpdate ? page.list?.rows.map((row) => [row.key, row]) : []);
     page.changed = new Map(found.rows.map((row) => [row.key, changedCells(before.get(row.key), row)]));
     [page.list, page.isBusy] = [found, false];
-    // Rows that lack the field come first, and the user needs its column to change the order.
+    // Keep the sort field's column even if these rows lack it, so that the user can change the order.
     const sortedBy = /^-?([^,]+)$/.exec(keyText(place.sort))?.[1];
     if (found.rows.length > 0) page.columns = columnsOf(found.rows, page.columns, sortedBy);
     if (found.rows.length > 0)

@@ -112,7 +112,7 @@ async function discover(client) {
   const issuer = new URL(client.issuer);
   const resource = client.parameters?.resource;
   const options = {
-    // The node has decided whether an issuer may lack TLS.
+    // Allow HTTP, because the node has already decided whether this issuer may lack TLS.
     [oauth.allowInsecureRequests]: issuer.protocol === 'http:',
     signal: () => AbortSignal.timeout(timeoutMs),
     additionalParameters: resource === undefined ? [] : [['resource', resource]],

@@ -21,7 +21,7 @@ const states = {
 
 /** @typedef {{ state: string, ready: boolean, logAnswers?: boolean }} Condition */
 
-/** A node stays ready without Kafka, because it still serves reads. @param {Condition} of */
+/** Whether a running node cannot reach Kafka. It stays ready, because it still serves reads. @param {Condition} of */
 export function lacksKafka({ state, logAnswers }) {
   return logAnswers === false && (state === 'serving' || state === 'catching-up');
 }

@@ -35,7 +35,10 @@ export function followsClock({ from, to, filter }) {
   return from.startsWith('now') || to.startsWith('now') || withFixedTimes(text, () => '') !== text.trimEnd();
 }
 
-/** The field of the histogram and the range. The node lists a row's own times before `$record.time`. @param {Search} search @param {Options['table']} table */
+/**
+ * Returns the field of the histogram and the range. By default, a row's own time wins over `$record.time`.
+ * @param {Search} search @param {Options['table']} table
+ */
 export function timeFieldOf({ time }, table) {
   return keyText(time) || table?.timeFields?.[0];
 }
@@ -43,7 +46,7 @@ export function timeFieldOf({ time }, table) {
 /** Returns the default order of records: by the address's time field if it names one, so that older links keep their order. @param {Search} search */
 export function newestFirst({ time }) {
   const field = /^[^-,][^,]*$/.exec(keyText(time))?.[0] ?? '$record.time';
-  // Producers give many records the same millisecond.
+  // The offset breaks ties, because many records share a millisecond.
   return encodeURIComponent(`-${field},-$record.offset`);
 }
 
@@ -57,7 +60,7 @@ export function midnightNote({ filter }, { table, zone }) {
   return `${date} means only its midnight in ${zone.name}. The whole day is ${field}>=${date} ${field}<${next}.`;
 }
 
-/** The filter bar as JSON, in which times without an offset get that of the zone. Throws if its syntax is wrong. @param {Search} search @param {import('./time.js').Context} context */
+/** Translates the filter bar to JSON. Times without an offset are in the page's zone. Throws on a syntax error. @param {Search} search @param {import('./time.js').Context} context */
 function whereOf({ filter }, { table, zone }) {
   return jsonOf(keyText(filter), (field, json) => {
     if (zone.name === 'UTC' || !isTimeField(table, field)) return json;

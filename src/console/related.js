@@ -13,7 +13,7 @@ import { compact, fieldView } from './value.js';
 
 const rowsMax = 10;
 const columnsMax = 12;
-/** A watch of the key does not tell of changes in other tables. */
+/** Related rows are polled, because the key's watch does not cover other tables. */
 const refreshEveryMs = 3_000;
 
 /** Reads the related rows now, and again from time to time. @param {import('./key.js').KeyPanel} panel @param {AbortSignal} signal */

@@ -24,12 +24,15 @@ export function may(table, right, key) {
   );
 }
 
-/** `admin` with a prefix does not include `sql`. @param {import('./api.js').Table} table */
+/** Whether the token may query the table in SQL. `admin` with a prefix is not enough. @param {import('./api.js').Table} table */
 export function maySql(table) {
   return prefixesOf(table, 'sql').includes('') && may(table, 'read') && !table.hasClaims;
 }
 
-/** A query of a view may name only its fields, and what lies inside them. @param {import('./api.js').Table | undefined} table @param {string} name */
+/**
+ * Whether a query may name the field. A view allows only its fields and their members.
+ * @param {import('./api.js').Table | undefined} table @param {string} name
+ */
 export function mayName(table, name) {
   return table?.fields?.some((field) => `${name}.`.startsWith(`${field}.`)) ?? true;
 }
@@ -40,7 +43,7 @@ export function showsRecords(table) {
 }
 
 /**
- * The prefix to list and to watch. If the token may read only a part of what the address names, it is that part.
+ * Returns the prefix to list and watch: the address's, narrowed to what the token may read.
  * @param {import('./api.js').Table | undefined} table
  * @param {{ prefix: string, key: string }} place
  */

@@ -22,7 +22,7 @@ import { offerValue } from './value-menu.js';
 /** A click cannot filter by a longer value, which would not fit into an address. */
 const filteredLengthMax = 4_000;
 
-/** In a table of records, the time heads each row, and not the key. @param {Row[]} rows @param {KeysPage} page @param {View} view */
+/** Draws the rows. In a table of records, each row begins with its time instead of its key. @param {Row[]} rows @param {KeysPage} page @param {View} view */
 export function rowTable(rows, page, view) {
   const { shownNames: names, isRecords, lead, changed, isBusy } = page;
   const context = page.host.context();
@@ -119,7 +119,7 @@ function title(name, type, page, { table, toggle }) {
   const orders = isTime ? { ascending: '', descending: name } : { ascending: `-${name}`, descending: '' };
   const next = order === undefined ? (isTime ? '' : name) : orders[order];
   const choose = () => location.assign(page.address({ sort: encodeURIComponent(next), after: '' }));
-  // A query cannot name such a field.
+  // A query cannot name an empty field, or one that begins with $.
   const canName = !/^(\$(?!record\.)|$)/.test(name) && mayName(table, name);
   const canSort = canName && !/^-|,/.test(name);
   const label = `Values of ${name}`;

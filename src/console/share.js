@@ -5,7 +5,7 @@ import { button, copyButton, h, openDialog, show, verbatim } from './dom.js';
 import { isoText, Zone } from './time.js';
 import { withFixedTimes } from './where.js';
 
-/** The browser keeps the last choice for addresses that name no zone. */
+/** The last chosen zone is stored under this key, for addresses that name none. */
 export const zoneStorageName = 'bitacora-zone';
 
 /** @param {import('./app.js').Host} host @param {import('./explore.js').Explore | undefined} explore */

@@ -11,14 +11,14 @@ import { fieldView } from './value.js';
 
 const chartsMax = 4;
 const barsMax = 20;
-/** timeline.css has this many colors. */
+/** timeline.css has colors for this many lines. */
 const linesMax = 6;
 
 /** @param {import('./sql-api.js').Result} result @param {Zone} pageZone */
 export function chartView({ columns, rows, isWhole }, pageZone) {
   const all = columns.map((column, at) => ({ ...column, at }));
   const others = all.filter((column) => !isNumber(column));
-  // A first column of numbers, such as a year, names the rows if no other does.
+  // If all columns are numbers, the first one, such as a year, labels the rows.
   const axes = others.length > 0 ? others : all.slice(0, 1);
   const measures = all.filter((column) => !axes.includes(column));
   if (rows.length < 2) return undefined;

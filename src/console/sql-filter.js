@@ -198,11 +198,11 @@ class Writer {
     return text === undefined ? undefined : literal(text);
   }
 
-  /** A time without a zone counts as UTC. @param {Source} source @param {string} json */
+  /** Translates a time constant. A time without a zone counts as UTC. @param {Source} source @param {string} json */
   time(source, json) {
     const [, sign, amount, unit = ''] = /^\{"\$now":"([-+]?)(\d+)(\w+)"\}$/.exec(json) ?? [];
     if (amount !== undefined) {
-      // A day of a filter has 24 hours, and its months go by UTC.
+      // In a filter, a day has 24 hours and months are counted in UTC.
       const isInUtc = !hasZone(source) || /^(d|w|mo|y)$/.test(unit);
       const shift = Number(amount) === 0 ? '' : ` ${sign || '+'} interval '${amount} ${unitNames[unit]}'`;
       const now = `now()${isInUtc ? " at time zone 'UTC'" : ''}${shift}`;
@@ -226,7 +226,7 @@ class Writer {
     return `${this.value(source)} ilike ${pattern('%', text)}`;
   }
 
-  /** Like a filter, a JSON path looks at each item of an array, and compares only values of one kind. @param {Source} source @param {string[]} constants @param {string} sign */
+  /** Compares inside JSON with a JSON path. Like a filter, it tests each item of an array, and compares only values of one kind. @param {Source} source @param {string[]} constants @param {string} sign */
   inJson(source, constants, sign) {
     const { field, path, sql } = source;
     if (this.isTyped(source)) throw new Unsayable(`“${field}” has its type only in filters, and is JSON in SQL`);

@@ -35,7 +35,7 @@ export async function readSummary(search, field, { wantsRanges, shown }, options
   /** @type {Ask} */
   const ask = (members, also) => readGroups(search, members, also && `{${JSON.stringify(field)}:${also}}`, options);
   const readTop = () => readValues(ask, field, valuesMax);
-  // A few values need no histogram, and many are slow to group.
+  // Group only if the page shows few distinct values: they need no histogram, and many are slow to group.
   const hasMany = new Set(shown.map((row) => cellsOf(row).get(field)?.json)).size > valuesMax + 1;
   const values = hasMany ? undefined : await readTop();
   if (values?.isWhole) return { values };

@@ -39,10 +39,10 @@ export function stepsWithin({ from, to }) {
   );
 }
 
-/** The starts of the ranges that cover the span, and the end of the last one. They are round in the zone. @param {Span} span @param {Step} step @param {Zone} zone */
+/** Returns the edges of the ranges that cover the span. They are round times in the zone. @param {Span} span @param {Step} step @param {Zone} zone */
 export function edgesOf({ from, to }, { amount, unit, ms }, zone) {
   const rest = (/** @type {number} */ value, size = ms) => ((value % size) + size) % size;
-  // Steps up to an hour go by the time that passes, so the hour that occurs twice has bars of its own.
+  // Steps up to an hour count elapsed time, so a repeated hour has its own bars.
   const isShort = ms <= 3_600_000;
   const floor = (/** @type {number} */ at) => at - rest(zone.wall(at));
   const first = new Date(zone.wall(from));
@@ -107,7 +107,7 @@ export async function readExtent(search, field, options) {
   }
   const few = Math.max(1, outliers.share * sum(timed));
   const kept = [...clusters];
-  // Sparse rows over many years are no outliers, so each end loses only a few rows in all.
+  // Drop only a few rows at each end, because sparse rows over many years are not outliers.
   if (clusters.some(({ rows }) => rows > few)) {
     for (let left = few - Number(kept[0]?.rows); left >= 0; left -= Number(kept[0]?.rows)) kept.shift();
     for (let left = few - Number(kept.at(-1)?.rows); left >= 0; left -= Number(kept.at(-1)?.rows)) kept.pop();

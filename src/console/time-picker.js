@@ -18,7 +18,7 @@ const usual = {
   '': 'All time',
 };
 
-/** The address names the field with the range, since another node may list the fields in another order. @param {KeysPage} page @param {string} field @param {string[]} ends */
+/** Puts the range into the address with its field, because another node may choose another default field. @param {KeysPage} page @param {string} field @param {string[]} ends */
 function showRange(page, field, ends) {
   const [from = '', to = '', time = ''] = [...ends, field].map(encodeURIComponent);
   location.assign(page.address({ from, to, time, after: '' }));

@@ -29,7 +29,7 @@ export class Zone {
     }
   }
 
-  /** The offset counts whole minutes, because a filter takes no others. @param {number} ms */
+  /** Returns the zone's offset in whole minutes, as filters require. @param {number} ms */
   offsetMs(ms) {
     return this.name === 'UTC' ? 0 : offsetOf(this.format.format(ms).split('GMT')[1]);
   }
@@ -86,7 +86,10 @@ function offsetOf(text = '') {
   return (sign === '-' ? -6e4 : 6e4) * (Number(hours) * 60 + Number(minutes));
 }
 
-/** Months and years go by the calendar, and end at the last day of a shorter month. @param {number} ms @param {number} amount @param {string} unit */
+/**
+ * Adds time. Months and years follow the calendar, and stop at the last day of a shorter month.
+ * @param {number} ms @param {number} amount @param {string} unit
+ */
 export function shifted(ms, amount, unit) {
   if (unit !== 'mo' && unit !== 'y') return ms + amount * Number(unitMs[unit]);
   const date = new Date(ms);

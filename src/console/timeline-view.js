@@ -183,7 +183,7 @@ function plot(page, field, chart) {
   const point = (cursor, anchor) => {
     if (cursor === own.cursor && anchor === own.anchor) return;
     [own.cursor, own.anchor] = [cursor, anchor];
-    // The plot also loses the focus while the page removes it.
+    // Draw later, because blur also fires while the page removes the plot.
     queueMicrotask(() => {
       if (part('plot') === null) return;
       show(part('pointed'), pointed());

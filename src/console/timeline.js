@@ -21,7 +21,7 @@ const hues = ['hue0', 'hue1', 'hue2', 'hue3', 'hue4', 'hue5'];
 const marginMs = 20_000;
 
 export class Timeline {
-  /** The parts of the address that the answers are for. */
+  /** The parts of the address for which the chart was loaded. */
   question = '';
   /** @type {Extent | undefined} */
   extent;

@@ -41,7 +41,7 @@ export function splitConditions(text) {
   return (text.match(word) ?? []).filter((each) => each.toLowerCase() !== 'and');
 }
 
-/** The names in a list such as `-price,"size, cm"`. @param {string} text @returns {string[]} */
+/** Splits a list of names such as `-price,"size, cm"`. @param {string} text @returns {string[]} */
 export function splitFields(text) {
   if (text.startsWith(',')) return ['', ...splitFields(text.slice(1))];
   return [...text.matchAll(listed)].map(([, sign, name = '', bare]) => bare?.trim() ?? sign + nameOf(name));

@@ -149,7 +149,7 @@ interface Grouping<T> {
 type Sort<Name> = Name | `-${Name & string}`;
 
 /**
- * The default for a table's second type parameter, which declares the types of included rows: `{ customer: Customer; lines: Line[] }`.
+ * The default for the type parameter that declares included rows, such as `{ customer: Customer; lines: Line[] }`.
  * A row type may declare the next level in `$included`. This default allows any name.
  */
 export type AnyRelated = Record<string, unknown>;
