@@ -22,7 +22,7 @@ import {
 const own = ownProtocol('database.avpr');
 const nothing = typeOf('null');
 const text = typeOf('string');
-const pingTypes: Types = {
+const pingTypes: MessageCodec = {
   prefix: Buffer.from([0, 0]),
   requestType: nothing,
   responses: new CheckedType(nothing),
@@ -31,13 +31,13 @@ const pingTypes: Types = {
 };
 /** This limit is higher than any response that a node sends. */
 const responseBytesMax = 128 * 1024 * 1024;
-const callBytesMax = 16 * 1024 * 1024;
+const pendingBytesMax = 16 * 1024 * 1024;
 /** Calls stay in the client's queue while the socket buffers this many bytes. A queued call is known not to have been sent. */
 const unsentBytesMax = 256 * 1024;
 const silentChecksMax = 3;
 const closedHere = 'the client closed the connection';
 
-interface Types {
+interface MessageCodec {
   /** The bytes in front of the parameters: empty metadata and the message's name. */
   readonly prefix: Buffer;
   readonly requestType: Type;
@@ -83,7 +83,7 @@ export class NodeConnection {
   readonly #token: string | undefined;
   readonly #reader = new FrameReader(responseBytesMax);
   readonly #outbox: Outbox;
-  readonly #types = new Map<string, Types>();
+  readonly #types = new Map<string, MessageCodec>();
   readonly #pending = new PendingCalls();
   #pendingBytes = 0;
   #server: Protocol = own;
@@ -180,7 +180,7 @@ export class NodeConnection {
     return (
       this.#lost === undefined &&
       this.#pending.size < pendingCallsMax &&
-      this.#pendingBytes < callBytesMax &&
+      this.#pendingBytes < pendingBytesMax &&
       this.#outbox.waitingBytes < unsentBytesMax
     );
   }
@@ -288,7 +288,7 @@ export class NodeConnection {
   }
 
   /** Throws a `DatabaseError` when the node lacks the message or returns something that the client cannot read. */
-  #typesOf(message: string): Types {
+  #typesOf(message: string): MessageCodec {
     if (message === '') return pingTypes;
     const known = this.#types.get(message);
     if (known !== undefined) return known;

@@ -4,7 +4,7 @@ import type { PositionData } from './wire/database-data.ts';
 /** The most positions that a node accepts with a read. */
 const partitionsMax = 4_096;
 
-interface Seen {
+interface SeenPosition {
   readonly partition: number;
   position: number;
   /** The position's topic, or '' if the topic has the table's name. */
@@ -15,8 +15,8 @@ interface Seen {
 
 /** How much of each partition this client has seen, by its reads and writes. Session reads return nothing older. */
 export class SessionPositions {
-  readonly #byPartition = new Map<number, Seen>();
-  readonly #list: Seen[] = [];
+  readonly #byPartition = new Map<number, SeenPosition>();
+  readonly #list: SeenPosition[] = [];
   #hasOverflowed = false;
   #topicChanges = 0;
 
@@ -57,7 +57,7 @@ export class SessionPositions {
     }
   }
 
-  #move(known: Seen, position: number, topic: string | null): void {
+  #move(known: SeenPosition, position: number, topic: string | null): void {
     this.#topicChanges += 1;
     known.position = position;
     known.topic = topic ?? '';

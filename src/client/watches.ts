@@ -126,7 +126,7 @@ export class Watches {
           position = null;
           isSynced = false;
           yield { type: 'reset' };
-        } else if (isPassing(error)) await sleep(backoff.nextMs(), undefined, { signal }).catch(() => {});
+        } else if (isTransient(error)) await sleep(backoff.nextMs(), undefined, { signal }).catch(() => {});
         else throw error;
         continue;
       }
@@ -156,7 +156,7 @@ export class Watches {
 }
 
 /** Whether another node, or the same one later, may continue the watch. */
-function isPassing(error: unknown): boolean {
+function isTransient(error: unknown): boolean {
   const { status, code } = error as DatabaseError;
   return status === 503 || status === 429 || code === 'unavailable' || code === 'timeout';
 }

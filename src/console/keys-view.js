@@ -146,9 +146,9 @@ function rowsView(page, table, list, all) {
   const openInSql = () => location.assign(addressOf('sql', { ...place, every: page.timeline.chart?.step.text ?? '' }));
   // Skip the histogram's hint if the rows have one about the same field.
   const fields = hints.map(({ field }) => field);
-  const ofChart = page.timeline.hints.find(({ field }) => field && !fields.includes(field));
-  const told = [...hints, ...(ofChart ? [ofChart] : [])].filter((hint) => !undecodedNote([hint]));
-  const reasons = [midnightNote(place, host.context()) ?? [], told.map(({ message }) => message)].flat();
+  const chartHint = page.timeline.hints.find(({ field }) => field && !fields.includes(field));
+  const shownHints = [...hints, ...(chartHint ? [chartHint] : [])].filter((hint) => !undecodedNote([hint]));
+  const reasons = [midnightNote(place, host.context()) ?? [], shownHints.map(({ message }) => message)].flat();
   return [
     timelineView(page),
     h(

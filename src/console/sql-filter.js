@@ -26,7 +26,7 @@ const recordColumns = {
 const ownColumns = ['_key', '_version', '_timestamp', '_rest', '_value'];
 
 /** SQL cannot express a part of the view. The message says why. */
-class Unsayable extends Error {}
+class NotInSql extends Error {}
 
 /**
  * Returns a statement for the rows, and one for each grouping of the view. The one that the user has asked for comes first.
@@ -73,7 +73,7 @@ class Writer {
     try {
       return [write()];
     } catch (error) {
-      if (!(error instanceof Unsayable)) throw error;
+      if (!(error instanceof NotInSql)) throw error;
       this.notes.add(`The statement leaves out ${part}, because ${error.message}.`);
       return [];
     }
@@ -90,9 +90,9 @@ class Writer {
       this.columns.find((column) => column.name === sought && !taken.includes(sought));
     const [outer, dotted] = [find(name), path.length > 0 ? find(field) : undefined];
     if (dotted && outer?.type !== 'json') return { ...dotted, field, sql: sqlName(field), path: [] };
-    if (dotted) throw new Unsayable(`“${field}” is both a column and a member of one`);
-    if (outer === undefined) throw new Unsayable(`the table has no column for “${field}”`);
-    if (path.length > 0 && outer.type !== 'json') throw new Unsayable(`the column ${outer.name} is not JSON`);
+    if (dotted) throw new NotInSql(`“${field}” is both a column and a member of one`);
+    if (outer === undefined) throw new NotInSql(`the table has no column for “${field}”`);
+    if (path.length > 0 && outer.type !== 'json') throw new NotInSql(`the column ${outer.name} is not JSON`);
     if (path.length > 1) this.notes.add(`SQL takes each dot in “${field}” as a step, and never as a part of a name.`);
     return { ...outer, field, sql: sqlName(outer.name), path };
   }
@@ -109,7 +109,7 @@ class Writer {
     const prefix = keyText(place.prefix);
     const keys = () => {
       const isText = /^(auto|string|json)$/.test(this.context.table?.format.key ?? '');
-      if (!isText || encodeURIComponent(prefix) !== place.prefix) throw new Unsayable('it goes by bytes');
+      if (!isText || encodeURIComponent(prefix) !== place.prefix) throw new NotInSql('it goes by bytes');
       return `_key like ${pattern('', prefix)}`;
     };
     if (prefix !== '') conditions.unshift(...this.attempt(`the prefix “${prefix}”`, keys));
@@ -156,7 +156,7 @@ class Writer {
       }
       if (name === '$prefix' || name === '$contains') return this.like(source, name, JSON.parse(value));
       const sign = signs[name];
-      if (sign === undefined) throw new Unsayable(`SQL has nothing like ${name}`);
+      if (sign === undefined) throw new NotInSql(`SQL has nothing like ${name}`);
       if (source.type === 'json') return this.inJson(source, [value], sign);
       const constant = this.constant(source, value);
       return constant === undefined ? 'false' : `${source.sql} ${sign} ${constant}`;
@@ -182,10 +182,10 @@ class Writer {
   /** Returns undefined if the constant is of another kind than the column, and so matches nothing. @param {Source} source @param {string} json */
   constant(source, json) {
     const { type, field } = source;
-    if (/^(null|\[|\{(?!"\$now"))/.test(json)) throw new Unsayable(`SQL cannot compare a column with ${json}`);
+    if (/^(null|\[|\{(?!"\$now"))/.test(json)) throw new NotInSql(`SQL cannot compare a column with ${json}`);
     if (isTime(source)) return this.time(source, json);
     const text = json.startsWith('"') ? String(JSON.parse(json)) : undefined;
-    if (json.startsWith('{')) throw new Unsayable(`“${field}” is no time in SQL`);
+    if (json.startsWith('{')) throw new NotInSql(`“${field}” is no time in SQL`);
     if (type === 'boolean') return /^[tf]/.test(json) ? json : undefined;
     if (isNumber(source)) {
       if (text === undefined || !numberPattern.test(text)) return numberPattern.test(json) ? json : undefined;
@@ -194,7 +194,7 @@ class Writer {
       return text;
     }
     if (type === 'uuid' && /^[\da-f]{8}(-[\da-f]{4}){3}-[\da-f]{12}$/.test(text ?? '')) return `'${text}'`;
-    if (type !== 'text' || this.isTyped(source)) throw new Unsayable(`“${field}” has the type ${type} in SQL`);
+    if (type !== 'text' || this.isTyped(source)) throw new NotInSql(`“${field}” has the type ${type} in SQL`);
     return text === undefined ? undefined : literal(text);
   }
 
@@ -210,7 +210,7 @@ class Writer {
     }
     const time = timeOf(json, this.context.table?.types?.[source.field]);
     if (time === undefined || /^\.\d{6}0*[1-9]/.test(time.fraction))
-      throw new Unsayable(`SQL cannot read ${json} alike`);
+      throw new NotInSql(`SQL cannot read ${json} alike`);
     if (hasZone(source)) return `'${this.context.zone.text(time.ms, time.fraction)}'`;
     return `timestamp '${utc.text(time.ms, time.fraction).slice(0, -1)}'`;
   }
@@ -220,7 +220,7 @@ class Writer {
     if (source.type === 'json' && operator === '$prefix')
       return this.inJson(source, [JSON.stringify(text)], 'starts with');
     if (!/^(text|json)$/.test(source.type) || this.isTyped(source))
-      throw new Unsayable(`SQL does not have the text of “${source.field}”`);
+      throw new NotInSql(`SQL does not have the text of “${source.field}”`);
     if (operator === '$prefix') return `${source.sql} like ${pattern('', text)}`;
     this.notes.add('Unlike ~=, ILIKE tells accents apart.');
     return `${this.value(source)} ilike ${pattern('%', text)}`;
@@ -229,9 +229,9 @@ class Writer {
   /** Compares inside JSON with a JSON path. Like a filter, it tests each item of an array, and compares only values of one kind. @param {Source} source @param {string[]} constants @param {string} sign */
   inJson(source, constants, sign) {
     const { field, path, sql } = source;
-    if (this.isTyped(source)) throw new Unsayable(`“${field}” has its type only in filters, and is JSON in SQL`);
-    if (constants.some((json) => /^[[{]/.test(json))) throw new Unsayable('a JSON path compares only single values');
-    if (path.some((part) => /^\d+$/.test(part))) throw new Unsayable(`a number in “${field}” has two meanings`);
+    if (this.isTyped(source)) throw new NotInSql(`“${field}” has its type only in filters, and is JSON in SQL`);
+    if (constants.some((json) => /^[[{]/.test(json))) throw new NotInSql('a JSON path compares only single values');
+    if (path.some((part) => /^\d+$/.test(part))) throw new NotInSql(`a number in “${field}” has two meanings`);
     const hasSchema = !/^(json|string)$/.test(this.context.table?.format.value ?? '');
     const hasNumber = constants.some((json) => numberPattern.test(json));
     const hasQuoted = constants.some((json) => /^"-?\d/.test(json) && !constants.includes(json.slice(1, -1)));
@@ -308,14 +308,14 @@ class Writer {
   ranges(source, every) {
     const { sql, type, field } = source;
     const [, amount, unit = ''] = /^(\d+)(s|mo|m|h|d|w|y)$/.exec(every) ?? [];
-    if (!isTime(source)) throw new Unsayable(`“${field}” is no time in SQL`);
+    if (!isTime(source)) throw new NotInSql(`“${field}” is no time in SQL`);
     const time = hasZone(source) ? sql : type === 'date' ? `${sql}::timestamp` : `${sql} at time zone 'UTC'`;
     if (amount === '1' || every === '3mo')
       return `date_trunc('${amount === '1' ? unitNames[unit] : 'quarter'}', ${time})`;
     const bin = (/** @type {string} */ of) => `date_bin('${amount} ${unitNames[unit]}s', ${of}, '2000-01-01')`;
     if (unit === 's' || unit === 'm' || (unit === 'h' && type === 'date')) return bin(time);
     if (unit === 'h') return `${bin(`${time === sql ? sql : `(${time})`}::timestamp`)}::timestamptz`;
-    throw new Unsayable(`SQL has no ranges of ${every}`);
+    throw new NotInSql(`SQL has no ranges of ${every}`);
   }
 }
 
@@ -338,7 +338,7 @@ function opposite(condition) {
 
 /** @param {string} text */
 function literal(text) {
-  if (/[\0\p{Surrogate}]/u.test(text)) throw new Unsayable('a text of SQL cannot have all of its characters');
+  if (/[\0\p{Surrogate}]/u.test(text)) throw new NotInSql('a text of SQL cannot have all of its characters');
   return sqlText(text);
 }
 

@@ -108,7 +108,7 @@ export class Connection {
         // A refused connection proves that the request was never sent. Only Node.js reports it.
         if ((cause as { cause?: { code?: string } } | undefined)?.cause?.code === 'ECONNREFUSED') throw error;
       }
-      if (isWrite && leavesWriteOpen(error)) {
+      if (isWrite && mayHaveWritten(error)) {
         const detail = 'The write got no clear response, and may take effect. Read the key, or write again.';
         throw new DatabaseError({ code: 'write_outcome_unknown', status: error.status, detail }, error);
       }
@@ -139,7 +139,7 @@ export class Connection {
 }
 
 /** Whether a write may have happened despite the error. A proxy's 503, unlike the node's, does not prove that nothing was written. */
-function leavesWriteOpen({ code, status }: DatabaseError): boolean {
+function mayHaveWritten({ code, status }: DatabaseError): boolean {
   return code === 'unavailable' || code === 'internal' || (code === 'response_unexpected' && status >= 500);
 }
 

@@ -147,13 +147,13 @@ export class LiveQueries {
     }
     // A new stream repeats all results.
     const text = JSON.stringify([result.entries, result.groups, result.count, result.after]);
-    if (text !== subscription.last) this.#tell(subscription, () => subscription.onResult(result as never));
+    if (text !== subscription.last) this.#notify(subscription, () => subscription.onResult(result as never));
     subscription.last = text;
   }
 
   #fail(subscription: Subscription, error: DatabaseError, willRetry: boolean): void {
     subscription.last = '';
-    this.#tell(subscription, () => {
+    this.#notify(subscription, () => {
       if (!willRetry) {
         this.#subscriptions.delete(subscription);
         if (this.#subscriptions.size === 0) this.#running?.abort();
@@ -163,7 +163,7 @@ export class LiveQueries {
   }
 
   /** Calls a listener in a microtask. If the listener throws, the error is uncaught, as with DOM events, and the stream continues. */
-  #tell(subscription: Subscription, call: () => void): void {
+  #notify(subscription: Subscription, call: () => void): void {
     queueMicrotask(() => {
       if (this.#subscriptions.has(subscription)) call();
     });

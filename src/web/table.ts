@@ -121,7 +121,7 @@ export class Table<T, R = AnyRelated> {
       const consistency = wanted ?? (positions ? 'session' : undefined);
       return {
         method: body ? 'POST' : 'GET',
-        path: path + this.#search({ ...parameters, consistency }),
+        path: path + this.#queryString({ ...parameters, consistency }),
         headers: consistency === 'session' ? { 'Bitacora-Position': positions } : {},
         body,
       };
@@ -161,7 +161,7 @@ export class Table<T, R = AnyRelated> {
     if (onlyIf === 'absent') headers['If-None-Match'] = '*';
     else if (onlyIf === 'present') headers['If-Match'] = '*';
     else if (onlyIf !== undefined) headers['If-Match'] = `"${onlyIf.partition}-${onlyIf.offset}${topicSuffix(onlyIf)}"`;
-    const request = { method, path: this.#search({ key: text, ttlMs }), headers, body, isWrite: true };
+    const request = { method, path: this.#queryString({ key: text, ttlMs }), headers, body, isWrite: true };
     // Writes to one key wait for each other. Otherwise a retry, or another connection, could overtake a later one.
     const earlier = this.#writes.get(text);
     const writing = withTimeout(this.#parts.timeoutMs, signal, async (limited) => {
@@ -206,7 +206,7 @@ export class Table<T, R = AnyRelated> {
   }
 
   /** Builds the query string. The parameter `key` is already percent-encoded. */
-  #search(parameters: object): string {
+  #queryString(parameters: object): string {
     const given = Object.entries({ table: this.#name, ...parameters }).filter(([, value]) => value !== undefined);
     return `?${given.map(([name, value]) => `${name}=${name === 'key' ? value : encodeURIComponent(value!)}`).join('&')}`;
   }

@@ -24,7 +24,7 @@ export interface Frame {
 const headBytes = 8;
 const lengthBytes = 4;
 /** The limit on a message's buffers assumes this many bytes in each. Avro's own writers use buffers of 8 KiB. */
-const smallestBuffers = 1024;
+const smallestBufferBytes = 1024;
 const firstBodyBytes = 4096;
 const nothing: Buffer = Buffer.alloc(0);
 
@@ -64,7 +64,7 @@ export class FrameReader {
   /** Refuses messages above `bodyBytesMax` bytes. */
   constructor(bodyBytesMax: number) {
     this.#bodyBytesMax = bodyBytesMax;
-    this.#buffersMax = Math.ceil(bodyBytesMax / smallestBuffers) + 1;
+    this.#buffersMax = Math.ceil(bodyBytesMax / smallestBufferBytes) + 1;
   }
 
   /** Adds the next chunk of input. Call it only after `next` has returned undefined. */

@@ -3,7 +3,7 @@ import { frameOverheadBytes, writeFrameHead } from './frames.ts';
 
 const slabBytes = 65_536;
 /** If less than this is left in a slab, a new one is allocated. */
-const usefulBytes = 1_024;
+const freeBytesMin = 1_024;
 
 /** Writes values of one Avro type. avsc's types are encoders. */
 export interface Encoder<T = unknown> {
@@ -65,7 +65,7 @@ export class Outbox {
   put(serial: number, prefix: Buffer, type: Encoder, value: unknown): number {
     const before = frameOverheadBytes + prefix.length;
     const slab = this.#slab;
-    this.#makeRoom(before + usefulBytes, before + slabBytes);
+    this.#makeRoom(before + freeBytesMin, before + slabBytes);
     let end = type.encode(value, slab.buffer, slab.filled + before);
     while (end < 0) {
       const needed = slab.buffer.length - slab.filled - end;

@@ -69,7 +69,7 @@ export function foreignProtocol(text: string, hash = protocolHash(text)): Protoc
   } catch {
     throw new SchemaRefusedError('a protocol is JSON');
   }
-  makeHarmless(json);
+  stripAndBound(json);
   try {
     return protocolOf(text, hash, json);
   } catch (error) {
@@ -84,7 +84,7 @@ function protocolOf(text: string, hash: Buffer, json: unknown): Protocol {
 }
 
 /** Removes what avsc need not see and bounds the rest, because a small schema can cause a lot of work. */
-function makeHarmless(protocol: unknown): void {
+function stripAndBound(protocol: unknown): void {
   let nodes = 0;
   let definitions = 0;
   const messages = isObject(protocol) ? protocol.messages : undefined;
