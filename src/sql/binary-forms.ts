@@ -21,7 +21,7 @@ function sized(size: number, write: (bytes: Buffer) => void): Buffer {
 const integer = (size: number, value: number): Buffer => sized(size, (bytes) => bytes.writeIntBE(value, 0, size));
 const bigint = (value: bigint): Buffer => sized(8, (bytes) => bytes.writeBigInt64BE(value));
 
-/** Counts days from the year 2000. The calendar repeats after 400 years, which keeps all of PostgreSQL's years within those of `Date`. */
+/** Returns the days since 2000-01-01. The calendar repeats every 400 years, so any year of PostgreSQL can be shifted into the range of `Date`. */
 function daysOf(parts: RegExpExecArray): number {
   const year = parts[12] === undefined ? Number(parts[1]) : 1 - Number(parts[1]);
   const cycles = Math.floor((year - 2000) / 400);
@@ -43,7 +43,7 @@ function timestamp(text: string): Buffer {
   return bigint(BigInt(seconds) * 1_000_000n + BigInt((parts[7] ?? '').padEnd(6, '0')));
 }
 
-/** A number has groups of four digits, after their count, the exponent of the first group, the sign and the scale. */
+/** Encodes a numeric: the count of its groups of four digits, the exponent of the first group, the sign, the scale, and then the groups. */
 function numeric(text: string): Buffer {
   if (text in specialNumbers) return Buffer.from(`00000000${specialNumbers[text]}`, 'hex');
   const [whole = '', fraction = ''] = text.replace('-', '').split('.');
@@ -65,9 +65,9 @@ function numeric(text: string): Buffer {
   return sized(8 + 2 * groups.length, (bytes) => head.concat(groups).reduce((at, n) => bytes.writeUInt16BE(n, at), 0));
 }
 
-/** Converts the usual types from their text form, by their OIDs. A string stands for its UTF-8. */
+/** Maps the OIDs of common types to functions that convert their text form to the binary one. A string result is sent as UTF-8. */
 export const binaryForms: ReadonlyMap<number, (text: string) => Cell> = new Map<number, (text: string) => Cell>([
-  // These are name, text, json, character and varchar.
+  // These are the OIDs of name, text, json, character and varchar.
   ...[19, 25, 114, 1042, 1043].map((oid) => [oid, String] as const),
   [16, (text) => integer(1, Number(text === 't'))],
   [20, (text) => bigint(BigInt(text))],

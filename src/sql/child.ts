@@ -60,7 +60,7 @@ function send(message: ToNode): void {
   process.send!(message);
 }
 
-/** `process.exit` would wait for DuckDB's threads. */
+/** Kills this process at once. `process.exit` would wait for DuckDB's threads. */
 function die(): void {
   process.kill(process.pid, 'SIGKILL');
 }

@@ -3,13 +3,13 @@ import type { SqlFault } from './sql-error.ts';
 /** A part of a longer text. */
 export interface Excerpt {
   readonly text: string;
-  /** Counts the code points before the part. Add it to the position of an error. */
+  /** The number of code points before the excerpt. Add it to the position of an error. */
   readonly offset: number;
 }
 
 /** Holds the modes of a transaction that a statement names. */
 export interface TransactionModes {
-  /** It is in lower case, such as `repeatable read`. */
+  /** The isolation level in lower case, such as `repeatable read`. */
   readonly isolation?: string | undefined;
   readonly isReadOnly?: boolean | undefined;
 }
@@ -37,10 +37,10 @@ export type Command =
       readonly kind: 'fetch' | 'move';
       readonly name: string;
       readonly direction: 'forward' | 'backward' | 'absolute' | 'relative';
-      /** ALL is Infinity. */
+      /** The number of rows. It is Infinity for ALL. */
       readonly count: number;
     }
-  /** ALL has no name. */
+  /** `name` is undefined for CLOSE ALL and DEALLOCATE ALL. */
   | { readonly kind: 'close' | 'deallocate'; readonly name: string | undefined }
   | { readonly kind: 'discard'; readonly target: 'all' | 'plans' | 'sequences' | 'temp' }
   | { readonly kind: 'refused'; readonly fault: SqlFault };

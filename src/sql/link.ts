@@ -29,11 +29,11 @@ export interface Batch {
 
 export interface ListedTable {
   readonly name: string;
-  /** It is false for a topic that `explore` would have to read first. */
+  /** Whether the table is open. It is false for a topic that `explore` would have to read first. */
   readonly isOpen: boolean;
 }
 
-/** The node makes one call at a time for each job. */
+/** A request from the node to the SQL process. The node makes one call at a time for each job. */
 export type Call =
   | { readonly kind: 'split'; readonly text: string }
   | { readonly kind: 'setting'; readonly name: string; readonly value: string }
@@ -51,7 +51,7 @@ export interface Replies {
 /** The process asks the node on behalf of a job. */
 export type Question =
   | { readonly kind: 'tables' }
-  /** The statement's consistency counts for `tables`. The catalogue names none. */
+  /** The statement's consistency level applies to `tables`. The list is empty for a statement on the catalogue. */
   | { readonly kind: 'feed'; readonly tables: readonly string[]; readonly requests: readonly FeedRequest[] };
 
 export type Outcome =
@@ -70,8 +70,8 @@ export type ToChild =
 export type Health = 'well' | 'full' | 'broken';
 
 /**
- * A call reports `working` when it has the copies of its tables. The time since it asked for rows does not count against its limit.
- * It reports `blocking` before PGlite runs it, which stops all other calls.
+ * A call reports `working` once it has the copies of its tables; the time spent copying does not count against its limit. A call reports `blocking`
+ * before PGlite runs it, because PGlite stops all other calls.
  */
 export type Phase = 'working' | 'blocking';
 

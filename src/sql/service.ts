@@ -22,9 +22,12 @@ export type { ReadTable, RunOptions, SqlClient };
 /** The rows of one statement. Close it, unless `next` has returned undefined or has rejected. */
 export interface SqlResult extends Omit<ResultHead, 'positions'> {
   readonly tables: readonly ReadTable[];
-  /** Returns undefined after the last batch. A batch is never empty. A type of `binaryForms` may stay text although its binary form was asked for. */
+  /**
+   * Returns the next batch, which is never empty, or undefined after the last one. Columns with a type in `binaryForms` may be text even if the
+   * client asked for binary.
+   */
   next(): Promise<Cell[][] | undefined>;
-  /** Also cancels a call of `next` that is under way. */
+  /** Frees the result, and cancels a call of `next` that is under way. */
   close(): void;
 }
 
@@ -50,7 +53,7 @@ export class SqlService {
   readonly #processes = new Map<string, SqlProcess>();
   readonly #statements = { started: 0, failed: 0 };
   readonly #ends = { idle: 0, room: 0, time: 0, memory: 0, crash: 0, stop: 0 };
-  /** Reads the packages' versions only until they have been right once. */
+  /** Checks the packages' versions. After the first success, it does not read them again. */
   readonly #checkPackages = onDemand(() => {
     checkPackages();
     return true;

@@ -25,7 +25,7 @@ export function unsupported(what: string, hint?: string, position?: number): Sql
   return new SqlError({ state: '0A000', message: `${what} is not supported.`, hint, position });
 }
 
-/** DuckDB has several wordings for a lack of memory, for example during a commit. */
+/** Returns whether the error is a lack of memory. DuckDB has several wordings for that, for example during a commit. */
 export function isOutOfMemory(error: unknown): boolean {
   if (error instanceof SqlError) return error.fault.state === '53200';
   return /Out of Memory|(failed to|could not) (allocate|pin)/i.test(String(error));

@@ -1,7 +1,7 @@
 /** Holds the settings that a client has changed with `SET`, by their names in lower case. */
 export type Settings = Readonly<Record<string, string>>;
 
-/** A value is in PostgreSQL's text form, or in its binary form if it is bytes. */
+/** A value in PostgreSQL's text form if it is a string, or in the binary form if it is bytes. */
 export type Cell = string | Uint8Array | null;
 
 export interface ResultColumn {
@@ -9,7 +9,7 @@ export interface ResultColumn {
   readonly typeOid: number;
   /** The modifier is -1 if the type has none. */
   readonly typeModifier: number;
-  /** It is -1 if the size of the values varies. */
+  /** The size of a value in bytes, or -1 if it varies. */
   readonly typeSize: number;
 }
 

@@ -1,10 +1,10 @@
 export interface ArenaSizes {
-  /** A power of two. */
+  /** The size of a full chunk of the arena. It is a power of two. */
   readonly chunkBytes: number;
-  /** A power of two. */
+  /** The number of slots at which a segment of the hash table is split. It is a power of two. */
   readonly segmentSlots: number;
   readonly leafIds: number;
-  /** See `Compactor`. */
+  /** `Compactor` does nothing while fewer bytes than this are dead. */
   readonly deadBytesMin?: number;
 }
 
@@ -15,7 +15,10 @@ export const nodeSizes: ArenaSizes = {
   deadBytesMin: 4 * 1024 * 1024,
 };
 
-/** Compaction needs two chunks beside the entries, so a chunk is a small part of the memory. It still holds eight of the largest values. */
+/**
+ * Returns the sizes for a memory limit. Compaction needs two extra chunks, so a chunk is a small part of the memory. It still holds eight of the
+ * largest values.
+ */
 export function sizesFor(memoryBytes: number, valueBytesMax: number): ArenaSizes {
   const bytes = Math.max(memoryBytes / 64, 8 * Math.max(valueBytesMax, 1024 * 1024));
   return { ...nodeSizes, chunkBytes: Math.min(nodeSizes.chunkBytes, 2 ** Math.floor(Math.log2(bytes))) };

@@ -42,7 +42,7 @@ export interface ArenaStoreOptions {
   readonly hash: KeyHash;
   /** Whether to keep keys in order, for scans. */
   readonly ordered: boolean;
-  /** For readers in other threads. */
+  /** Lets readers in other threads read the store. */
   readonly share?: Share | undefined;
   readonly sizes?: ArenaSizes | undefined;
   readonly room?: Room | undefined;
@@ -50,12 +50,12 @@ export interface ArenaStoreOptions {
 
 const empty = Buffer.alloc(0);
 const emptyView = new DataView(empty.buffer, 0, 0);
-/** Compacting an entry takes longer than sweeping it. */
+/** A sweep compacts one entry for this many that it checks, because compacting takes longer. */
 const sweptPerCompacted = 8;
 const droppedPerStepMax = 512;
-/** Most keys have a value, so a page rarely passes over this many. */
+/** A page of `scan` ends after skipping this many keys without a value. Most keys have a value, so that is rare. */
 const passedPerPageMax = 10_000;
-/** When little has changed, a page passes over nearly all keys. It takes a millisecond or two. */
+/** A page of `changes` ends after skipping this many unchanged keys, which takes a millisecond or two. If little has changed, it skips nearly all keys. */
 const unchangedPerPageMax = 2_000;
 
 /**
@@ -82,12 +82,12 @@ export class ArenaStore implements Store {
   #isIndexed = false;
   #building: Generator<void, void> | undefined;
   readonly #sweeper: Sweeper;
-  /** A view of the buffer of the last record, since many records share one buffer. */
+  /** Caches a view of the last record's buffer, since many records share one buffer. */
   #source: DataView = emptyView;
   #sourceBuffer: Buffer = empty;
   #values = 0;
   #tombstones = 0;
-  /** Copies of keys that another partition's copy beats. While there are none, a record takes one look-up. */
+  /** The number of copies that lose to a copy in another partition. While it is 0, a write takes only one look-up. */
   #beaten = 0;
   #splitKeys = 0;
   #droppedTo: number[] = [];
@@ -145,7 +145,7 @@ export class ArenaStore implements Store {
   look(key: Buffer, nowMs: number): StoredValue | number | undefined {
     const reference = this.#table.find(this.#hash(key, 0, key.length), key, 0, key.length);
     if (reference === 0) return undefined;
-    // The table has just read the entry to compare its key.
+    // `find` has just read the entry into the cursor, to compare its key.
     const entry = this.#entries.cursor;
     return entry.isLive(nowMs) ? entry.copy() : entry.partition;
   }
@@ -223,7 +223,7 @@ export class ArenaStore implements Store {
     return isRound;
   }
 
-  /** It goes by hash, because a walk through the arena would miss entries that the compactor moves meanwhile. */
+  /** Walks by hash, because a walk through the arena would miss entries that the compactor moves meanwhile. */
   *dropBefore(starts: readonly number[], dropped: Dropped): Generator<void, void> {
     for (let hash = 0; hash < 2 ** 32; yield) {
       if (this.#building !== undefined && !this.buildIndex()) continue;
@@ -247,7 +247,7 @@ export class ArenaStore implements Store {
     }
   }
 
-  /** Readers in other threads see nothing of the change before its end. */
+  /** Runs a change. Readers in other threads see nothing of it until it has ended. */
   #changing<T>(change: () => T): T {
     this.#share?.begin();
     try {
@@ -257,7 +257,7 @@ export class ArenaStore implements Store {
     }
   }
 
-  /** The store must have a `Share`, and a hash from `keyHash`. */
+  /** Registers a reader in another thread. The store must have a `Share`, and a hash from `keyHash`. */
   attach(news: NewsPort): Omit<SharedStore, 'news'> {
     const share = this.#share!;
     share.add(news);
@@ -298,12 +298,12 @@ export class ArenaStore implements Store {
     while (walk.step()) if (!walk.entry.isBeaten && walk.entry.isLive(nowMs)) yield pairOf(walk.entry);
   }
 
-  /** Whether the store supports scans. Dumps fit only stores with the same answer. */
+  /** Whether the store supports scans. A dump can only be restored into a store with the same `keepsOrder`. */
   get keepsOrder(): boolean {
     return this.#index !== undefined;
   }
 
-  /** By partition, the offset from which entries know whether their records have headers. A missing partition has 0. */
+  /** For each partition, the offset from which entries know whether their records have headers. A missing partition counts as 0. */
   get headersKnownFrom(): readonly number[] {
     return [...this.#entries.headersKnownFrom];
   }
@@ -392,8 +392,8 @@ export class ArenaStore implements Store {
   }
 
   /**
-   * The copy of a key that wins is under the key's hash. All others are under `hash ^ 1`, which is in the same segment of the table; they
-   * have ids, but are not in the index.
+   * Writes a value or a tombstone. The winning copy of a key is stored under the key's hash. All other copies are under `hash ^ 1`, which is in the
+   * same segment of the table; they have ids, but are not in the index.
    */
   #write(record: RecordView, isTombstone: boolean, droppableAtMs: number | undefined): boolean {
     const { buffer, keyStart, keyEnd, partition } = record;
@@ -411,7 +411,7 @@ export class ArenaStore implements Store {
       if (!isBeaten && winner.offset >= record.offset) return false;
       id = winner.id;
       if (isBeaten) {
-        // It has yet to beat the winner.
+        // The record is from another partition than the winner. It is stored as a beaten copy, and `#elect` may promote it below.
         const others = table.findAll(hash ^ 1, buffer, keyStart, keyEnd);
         oldReference = others.find((reference) => entries.read(reference).partition === partition) ?? 0;
         if (oldReference !== 0 && entries.cursor.offset >= record.offset) return false;
@@ -453,14 +453,14 @@ export class ArenaStore implements Store {
     return true;
   }
 
-  /** References to all copies of a key, the one that wins first. */
+  /** Returns references to all copies of a key, the winner first. */
   #copiesOf(hash: number, bytes: Buffer, start: number, end: number): number[] {
     const winner = this.#table.find(hash, bytes, start, end);
     if (winner === 0 || this.#beaten === 0) return winner === 0 ? [] : [winner];
     return [winner, ...this.#table.findAll(hash ^ 1, bytes, start, end)];
   }
 
-  /** Puts the copy that beats all others in the winner's place; with `isLeaving`, the best of the others. */
+  /** Makes the best copy of a key the winner. With `isLeaving`, the current winner is about to be dropped and does not compete. */
   #elect(hash: number, bytes: Buffer, start: number, end: number, isLeaving = false): void {
     const entries = this.#entries;
     const [winner, ...others] = this.#copiesOf(hash, bytes, start, end).map((reference) => {
@@ -473,7 +473,7 @@ export class ArenaStore implements Store {
     this.#table.remove(hash ^ 1, best.reference);
     this.#table.add(hash, best.reference);
     this.#table.add(hash ^ 1, winner.reference);
-    // The winner has the id that the index knows.
+    // The copies swap ids, because the winner must have the id that the index knows.
     this.#changeRole(winner.reference, best.id);
     this.#changeRole(best.reference, winner.id);
   }

@@ -1,7 +1,7 @@
 import { FatalError } from '../runtime/errors.ts';
 import type { NewsPort, Share } from './share.ts';
 
-/** Entries start at multiples of this, so 32-bit references reach 32 GiB. */
+/** Entries start at multiples of this size, a *granule*, so that 32-bit references reach 32 GiB. */
 export const granuleBytes = 8;
 const granuleBits = 3;
 const firstChunkBytes = 64 * 1024;
@@ -60,12 +60,12 @@ export class ChunkArena {
   readonly #mask: number;
   readonly #chunksMax: number;
   readonly #share: Share | undefined;
-  /** Number 0 is never used, so 0 is no reference. */
+  /** The chunks by number. Number 0 is never used, so that the reference 0 can mean "none". */
   #chunks: (Chunk | undefined)[] = [undefined];
   #freeNumbers: number[] = [];
   /**
-   * Memory of full-sized chunks that were freed. Writing and compacting reuse one in turn. V8 collects shared memory late, if ever, so an arena that is
-   * shared keeps all of it for later.
+   * The memory of freed full-sized chunks, for reuse. One spare is enough for writing and compacting. A shared arena keeps them all, because V8
+   * collects shared memory late, if ever.
    */
   #spares: ArrayBufferLike[] = [];
   readonly #sparesMax: number;
@@ -128,7 +128,7 @@ export class ChunkArena {
     if (chunk.deadBytes === chunk.end && number !== this.#currentNumber) this.#free(number, chunk);
   }
 
-  /** The number of the full chunk with the largest share of dead entries; undefined: there is none. */
+  /** Returns the number of the full chunk with the largest share of dead bytes, or undefined if no full chunk has any. */
   mostlyDead(): number | undefined {
     let most: number | undefined;
     let mostPart = 0;
@@ -149,7 +149,7 @@ export class ChunkArena {
     return this.#chunks.length;
   }
 
-  /** undefined: no chunk has this number. */
+  /** Returns undefined if no chunk has this number. */
   chunkNumbered(number: number): Chunk | undefined {
     return this.#chunks[number];
   }
@@ -163,7 +163,7 @@ export class ChunkArena {
     if (capacity === this.chunkBytes && this.#spares.length < this.#sparesMax) this.#spares.push(bytes.buffer);
   }
 
-  /** Tells a new reader of all chunks. */
+  /** Sends all chunks to a new reader in another thread. */
   tell(reader: NewsPort): void {
     for (const [number, chunk] of this.#chunks.entries()) {
       if (chunk !== undefined) this.#share?.tell({ chunk: number, memory: chunk.bytes.buffer }, reader);
@@ -186,7 +186,7 @@ export class ChunkArena {
     this.#deadBytes = 0;
   }
 
-  /** Chunks double up to their full size, so a small store takes little memory. */
+  /** Starts a new chunk. Chunks double up to their full size, so a small store takes little memory. */
   #open(bytes: number): Chunk {
     const [fullNumber, full] = [this.#currentNumber, this.#current];
     let capacity = Math.min(this.chunkBytes, firstChunkBytes);
@@ -206,7 +206,7 @@ export class ChunkArena {
     return this.#share === undefined ? new ArrayBuffer(bytes) : new SharedArrayBuffer(bytes);
   }
 
-  /** A record larger than a chunk gets a chunk of its own. */
+  /** Reserves a chunk of its own for an entry that is larger than a normal chunk. */
   #reserveAlone(bytes: number): number {
     const chunk = new Chunk(this.#allocate(bytes));
     chunk.end = bytes;

@@ -4,13 +4,13 @@ import { EntryCursor } from './entry-layout.ts';
 
 /** Compaction starts when this share of the used memory is dead, or sooner if memory is short. */
 const deadShareUsual = 0.2;
-/** Keeping to this share moves about ten bytes for each byte that is written. */
+/** The lowest share of dead memory that compaction aims for. Keeping to it moves about ten bytes for each byte that is written. */
 const deadShareMin = 0.05;
-/** Dead bytes to walk past for each byte written. One would keep the balance. */
+/** Compaction aims to reclaim this many dead bytes for each byte written. A factor of 1 would only keep the balance. */
 const reclaimedPerWritten = 1.6;
 /**
- * Limits of one call: some tens of microseconds, or a millisecond or two after a record of one MiB. With records that
- * large, more than a fifth may be dead for a while. A call moves more bytes if less may be dead.
+ * These three constants limit one call to some tens of microseconds, or to a millisecond or two after a record of one MiB. With records that large,
+ * more than a fifth of the memory may be dead for a while. A call moves more bytes when memory is short.
  */
 const entriesPerCall = 128;
 const writtenBytesPerEntry = 256;
@@ -39,10 +39,10 @@ export class Compactor {
   #chunkNumber = 0;
   #position = 0;
   #owedBytes = 0;
-  /** No chunk was worth compacting the last time: look again when this much is dead. */
+  /** If no chunk was worth compacting, the compactor looks again when this many bytes are dead. */
   #deadBytesAtNextLook = 0;
 
-  /** Less than `deadBytesMin` is not worth it: a small table that changes all the time would move four entries for each write. */
+  /** Compaction waits for `deadBytesMin` dead bytes. Otherwise, a small table that changes all the time would move four entries for each write. */
   constructor({ arena, hasIds }: Entries, relocate: Relocate, deadBytesMin = 0, room: Room = { freeShare: 1 }) {
     this.#room = room;
     this.#deadBytesMin = deadBytesMin;
@@ -58,7 +58,7 @@ export class Compactor {
     this.work(entriesPerCall + bytes / writtenBytesPerEntry);
   }
 
-  /** Adds work for entries that died without anything being written. */
+  /** Schedules compaction work for entries that died without anything being written. */
   owe(bytes: number): void {
     this.#owedBytes += bytes * (reclaimedPerWritten / this.#deadShareMax);
   }
@@ -78,7 +78,7 @@ export class Compactor {
       const chunk = this.#chunk!;
       const entry = this.#entry;
       entry.read(chunk, this.#position);
-      // Read before moving, since moving the last live entry frees the chunk.
+      // Moving the last live entry frees the chunk, so the reference and the next position are computed first.
       const reference = arena.referenceTo(this.#chunkNumber, this.#position);
       this.#position += entry.bytes;
       this.#owedBytes -= entry.bytes;

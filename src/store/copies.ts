@@ -6,20 +6,20 @@ export interface Copy {
   readonly isTombstone: boolean;
 }
 
-/** What decides between copies. */
+/** The fields that decide which copy of a key wins. */
 type Contender = Pick<Copy, 'partition' | 'timestampMs'> & Partial<Copy>;
 
-/** In the year 2109. A producer with a later date has made a mistake, such as sending microseconds. */
+/** A time in the year 2109. A producer with a later timestamp has made a mistake, such as sending microseconds. */
 const timestampMsMax = 2 ** 42;
 
-/** The timestamp by which copies of a key are compared: a senseless one loses against every other. */
+/** Returns the timestamp by which copies of a key are compared. A timestamp from `timestampMsMax` on counts as 0, so that it loses. */
 export function rankMs(timestampMs: number): number {
   return timestampMs < timestampMsMax ? timestampMs : 0;
 }
 
 /**
- * Whether `a` is the state of the key and not `b`, which is in another partition: the later timestamp wins, on a tie a value, then the higher
- * partition. So all nodes agree, in whatever order they read the partitions.
+ * Returns whether the copy `a` wins over `b`, which is in another partition. The later timestamp wins. On a tie, a value wins over a tombstone, and
+ * then the higher partition wins. So all nodes agree, in whatever order they read the partitions.
  */
 export function beats(a: Contender, b: Contender): boolean {
   const [aMs, bMs] = [rankMs(a.timestampMs), rankMs(b.timestampMs)];
@@ -28,12 +28,12 @@ export function beats(a: Contender, b: Contender): boolean {
   return aIsTombstone === bIsTombstone ? a.partition > b.partition : bIsTombstone;
 }
 
-/** The copy that counts; undefined: there is none. */
+/** Returns the copy that beats all others, or undefined if the list is empty. */
 export function bestOf<T extends Contender>([first, ...others]: readonly T[]): T | undefined {
   return first && others.reduce((a, b) => (beats(b, a) ? b : a), first);
 }
 
-/** How many keys have a value, by the counts of a store's entries. */
+/** Returns how many keys have a value, from the counts of a store's entries. */
 export function valuesAmong(counts: {
   readonly entries: number;
   readonly tombstones: number;
@@ -51,7 +51,7 @@ export class CopyCount {
   #pair = -1;
   readonly #keys = new Set<string>();
 
-  /** `hash` is that of the slot: those of a key's copies differ in the last bit only. */
+  /** Counts a beaten copy. `hash` is the hash in its slot, which differs from the key's hash only in the last bit. */
   add(hash: number, key: string): void {
     const pair = Math.floor(hash / 2);
     if (pair !== this.#pair) this.#keys.clear();

@@ -5,10 +5,10 @@ import { IdSet } from './id-set.ts';
 import type { KeyHash } from './key-hash.ts';
 import { slotBytes } from './store-dump.ts';
 
-/** Behind the entries, so that a number without an end stops here. Fields of fixed size have up to 8 bytes. */
+/** Zeros follow the entries, so that reading a damaged varint stops there. Fields of fixed size have up to 8 bytes. */
 const paddingBytes = 64;
 
-/** What is wrong, at which byte of the block's entries. */
+/** A fault in a block. `at` is its byte offset in the block's entries, and `what` describes it. */
 export interface BlockFault {
   readonly at: number;
   readonly what: string;
@@ -22,7 +22,7 @@ export interface BlockCounts {
 
 /** Checks every entry of a dump, block by block: its fields, the hash of its key, its order, and its id. */
 export class DumpCheck {
-  /** Of the entries checked so far. */
+  /** Counts the beaten copies among the entries checked so far. */
   readonly copies = new CopyCount();
   readonly #hash: KeyHash;
   readonly #hasIds: boolean;
@@ -31,7 +31,7 @@ export class DumpCheck {
   readonly #ids = new IdSet();
   #entries = 0;
   #lastHash = 0;
-  /** Copies of keys with the last hash. */
+  /** The copies seen so far with the hash `#lastHash`, to detect duplicates. */
   #keys = new Set<string>();
 
   /** See `DumpTotals` for `idEnd`. */

@@ -19,14 +19,14 @@ export interface KeysByReference {
 }
 
 export interface KeysById {
-  /** Negative if the key of `id` sorts before `bytes[start, end)`, positive if it sorts after. */
+  /** Returns a negative number if the key of `id` sorts before `bytes[start, end)`, a positive one if it sorts after, and 0 if they are equal. */
   compareKey(id: number, bytes: Buffer, start: number, end: number): number;
 
   /** Like `compareKey`, for two ids. */
   compareIds(left: number, right: number): number;
 
   /**
-   * Three bytes of the key from `depth` on, and in the last two bits how many of them exist. These words sort like the
+   * Returns a word with three bytes of the key from `depth` on. Its last two bits say how many of these bytes exist. These words sort like the
    * keys. They are signed, with the first bit flipped, since V8 may allocate an object for an unsigned 32-bit number.
    */
   wordAt(id: number, depth: number): number;
@@ -38,7 +38,7 @@ export interface KeysById {
   textOf(id: number): string;
 }
 
-/** Up to here, comparing bytes costs less than a call. Beyond, a call is many times faster, if long keys begin alike. */
+/** Up to this length, a loop compares keys faster than `Buffer.compare`. For longer keys that begin alike, the call is many times faster. */
 const shortKeyBytes = 64;
 /** A typical key ends this many bytes into its entry. `touch` reads there too, in case the key spans two cache lines. */
 const usualKeyEnd = 32;
@@ -51,16 +51,16 @@ const usualKeyEnd = 32;
 export class Entries implements KeysByReference, KeysById {
   readonly arena: ChunkArena;
   readonly hasIds: boolean;
-  /** By partition: entries below this offset come from a snapshot that did not note headers. All cursors share this array. */
+  /** For each partition, the offset below which entries come from a snapshot that did not note headers. All cursors share this array. */
   readonly headersKnownFrom: number[] = [];
   /** Set by a restore, until the keys are in order. */
   savedOrder: SavedOrder | undefined;
-  /** Dumps under way that keep ids. No id is reused meanwhile, so that each means one key in the whole dump. */
+  /** The number of running dumps that keep ids. No id is reused meanwhile, so that each id means one key in the whole dump. */
   idHolders = 0;
-  /** By id; 0 if no key has it. */
+  /** The reference of each id's entry, or 0 if no key has the id. */
   readonly #references = new PagedUint32();
   readonly #freeIds = new PagedUint32();
-  /** Keeps the compiler from removing the reads of `touch`. */
+  /** Stores the result of `touch`, so that the compiler cannot remove its reads. */
   readonly #touched = new Int32Array(1);
   /** The entry that was read last, by whatever method. */
   readonly cursor: EntryCursor;
@@ -76,7 +76,7 @@ export class Entries implements KeysByReference, KeysById {
     return this.#references.length;
   }
 
-  /** Ids below `idEnd` that no key has. */
+  /** The number of ids below `idEnd` that no key has. */
   get freeIdCount(): number {
     return this.#freeIds.length;
   }
@@ -86,7 +86,7 @@ export class Entries implements KeysByReference, KeysById {
     return this.#references.bytes + this.#freeIds.bytes;
   }
 
-  /** 0: no key has this id. */
+  /** Returns the reference of the id's entry, or 0 if no key has this id. */
   referenceOf(id: number): number {
     return this.#references.get(id);
   }
@@ -173,7 +173,7 @@ export class Entries implements KeysByReference, KeysById {
 
   touch(ids: PagedUint32, start: number, end: number): void {
     let sum = 0;
-    // The references miss the cache too.
+    // Load the references in a loop of their own, because they miss the cache too.
     for (let i = start; i < end; i += 1) sum |= this.#references.get(ids.get(i));
     for (let i = start; i < end; i += 1) {
       const reference = this.#references.get(ids.get(i));
@@ -213,7 +213,7 @@ export class EntryWalk {
     return this.#reference;
   }
 
-  /** Reads the next live entry. Returns false once at the end, then starts over. */
+  /** Reads the next live entry. Returns false at the end, and the next call starts over. */
   step(): boolean {
     for (;;) {
       const chunk = this.#chunk;

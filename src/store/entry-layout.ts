@@ -23,7 +23,7 @@ import type { RecordView, StoredValue } from './record-types.ts';
 /** Increase this with every change that older versions would misread: snapshots contain entries as they are here. */
 export const entryLayoutVersion = 2;
 
-/** A key of one byte and no value: 11 bytes, in whole granules. */
+/** The size of the smallest entry. A key of one byte without a value takes 11 bytes, which are rounded up to whole granules. */
 export const entryBytesMin = 16;
 
 const deadBit = 1;
@@ -41,9 +41,9 @@ const idBytes = 4;
 const timestampBytes = 6;
 const timestampMsMax = 2 ** 48;
 const wordsUnit = 2 ** 32;
-/** The unit of the eighth byte; numbers below 2^53 have no more. */
+/** The place value of a varint's eighth byte. Numbers below 2^53 need no more bytes. */
 const varintUnitMax = 2 ** 49;
-/** Smaller numbers take up to four bytes, and integer arithmetic. */
+/** A varint below this takes up to four bytes, and can be computed with 32-bit arithmetic. */
 const shortVarintMax = 1 << 28;
 
 /** The size of the entry for a record, in whole granules. A tombstone has no value. */
@@ -72,7 +72,7 @@ export function entryBytes(
   return wholeGranules(bytes);
 }
 
-/** Writes the entry for a record. `source` is a view of the record's buffer; an `id` of -1 is none. */
+/** Writes the entry for a record. `source` is a view of the record's buffer. If `id` is -1, no id is written. */
 export function writeEntry(
   chunk: Chunk,
   position: number,
@@ -136,7 +136,7 @@ export function writeId({ bytes, view }: Chunk, position: number, id: number): v
   view.setInt32(idPosition(bytes, position), id, true);
 }
 
-/** The id of an entry in an ordered store, without decoding the rest; -1 if `bytes` ends before it. */
+/** Returns the id of an entry in an ordered store without decoding the rest, or -1 if `bytes` ends before the id. */
 export function readId(bytes: Buffer, position: number): number {
   const at = idPosition(bytes, position);
   if (at + idBytes > bytes.length) return -1;
@@ -228,18 +228,18 @@ export class EntryCursor {
   id = -1;
   timestampMs = 0;
   isDead = false;
-  /** Another partition has a record of the key that wins (see `beats`). */
+  /** Whether a record of the key in another partition wins over this one (see `beats`). */
   isBeaten = false;
   isTombstone = false;
-  /** When the entry may be dropped; infinite: never by itself. */
+  /** The time at which the entry may be dropped. It is infinite for a value that never expires. */
   droppableAtMs = Number.POSITIVE_INFINITY;
-  /** -1: no content type. */
+  /** Where the content type starts, or -1 if the entry has none. */
   contentTypeStart = -1;
   contentTypeEnd = -1;
   keyStart = 0;
   keyEnd = 0;
   valueEnd = 0;
-  /** In whole granules. */
+  /** The size of the entry, rounded up to whole granules. */
   bytes = 0;
   readonly #hasId: boolean;
   readonly #headersKnownFrom: readonly number[] | undefined;
@@ -271,7 +271,7 @@ export class EntryCursor {
     return this.valueEnd - this.keyEnd;
   }
 
-  /** `withValue` false: the version only. */
+  /** Copies the value and its version out of the arena. If `withValue` is false, the copied value is empty. */
   copy(withValue = true): StoredValue {
     return new CopiedValue(this, withValue);
   }
@@ -290,12 +290,12 @@ export class EntryCursor {
     return key;
   }
 
-  /** One character for each byte. */
+  /** The key as a string with one character for each byte. */
   get keyText(): string {
     return this.chunk.bytes.toString('latin1', this.keyStart, this.keyEnd);
   }
 
-  /** Why the key has no value; undefined: it has one. */
+  /** Returns why the key has no value, or undefined if it has one. */
   goneBy(nowMs: number): 'deleted' | 'expired' | undefined {
     if (this.isTombstone) return this.contentTypeStart < 0 ? 'deleted' : 'expired';
     return hasExpired(this.droppableAtMs, nowMs) ? 'expired' : undefined;
@@ -374,7 +374,7 @@ export class EntryCursor {
         return value;
       }
     }
-    // The entry may come from a damaged file, where nothing ends the number.
+    // The loop stops after eight bytes, because an entry from a damaged file may have a varint without an end.
     for (let unit = shortVarintMax; ; unit *= 128) {
       const byte = bytes[at++]!;
       value += (byte & 0x7f) * unit;

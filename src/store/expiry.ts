@@ -8,12 +8,12 @@ export const timeHeaders = {
 
 type TimeHeader = keyof typeof timeHeaders;
 
-/** `Number.POSITIVE_INFINITY` and undefined: never. */
+/** Returns whether the time of expiry has come. Infinity and undefined mean that the value never expires. */
 export function hasExpired(expiresAtMs: number | undefined, nowMs: number): boolean {
   return expiresAtMs !== undefined && expiresAtMs <= nowMs;
 }
 
-/** undefined if the header is missing, or is not a time. */
+/** Returns the time in a header, or undefined if the header is missing or is not a time. */
 export function readTime(headers: ReadonlyMap<string, Buffer>, name: TimeHeader): number | undefined {
   const text = headers.get(timeHeaders[name])?.toString('latin1');
   return text !== undefined && /^\d{1,15}$/.test(text) ? Number(text) : undefined;

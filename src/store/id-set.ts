@@ -2,12 +2,12 @@
 export class IdSet {
   #bits: Buffer;
 
-  /** Takes the result of `bits`, or the end of the ids to make room for. The set grows for others. */
+  /** `from` is either the `bits` of a set, or the number of ids to make room for. The set grows as needed. */
   constructor(from: Buffer | number = 0) {
     this.#bits = typeof from === 'number' ? Buffer.alloc((from >>> 3) + 1) : from;
   }
 
-  /** Id 0 is the lowest bit of the first byte. The buffer changes with the set. */
+  /** The set as a bitmap. Id 0 is the lowest bit of the first byte. The buffer changes with the set. */
   get bits(): Buffer {
     return this.#bits;
   }
@@ -16,7 +16,7 @@ export class IdSet {
     return id >>> 3 < this.#bits.length && (this.#bits[id >>> 3]! & (1 << (id & 7))) !== 0;
   }
 
-  /** The lowest id from `start` on; infinite if there is none. */
+  /** Returns the lowest id from `start` on, or Infinity if there is none. */
   firstFrom(start: number): number {
     const bits = this.#bits;
     for (let at = start >>> 3, mask = 0xff << (start & 7); at < bits.length; at += 1, mask = 0xff) {
@@ -31,7 +31,7 @@ export class IdSet {
     this.#bits[id >>> 3]! |= 1 << (id & 7);
   }
 
-  /** Adds the ids from `start` on and before `end`, if that is quick and the set has none of them. Returns whether it has. */
+  /** Adds the ids in `[start, end)`, but only if both bounds are multiples of 8 and the set has none of the ids. Returns whether it added them. */
   addRange(start: number, end: number): boolean {
     if (start % 8 !== 0 || end % 8 !== 0) return false;
     this.#makeRoom(end);
@@ -50,7 +50,7 @@ export class IdSet {
     from.fill(0);
   }
 
-  /** Returns false if the set does not have the id. */
+  /** Removes the id. Returns false if the set does not have it. */
   delete(id: number): boolean {
     if (!this.has(id)) return false;
     this.#bits[id >>> 3]! ^= 1 << (id & 7);

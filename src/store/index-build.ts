@@ -6,20 +6,21 @@ import { sortByKey } from './key-sort.ts';
 import type { OrderedIndex } from './ordered-index.ts';
 import { PagedUint32 } from './paged-uint32.ts';
 
-/** Keys to search for, and keys to pass over, between two steps of building the index. */
+/** Building the index yields after adding `indexStepsPerYield` keys one by one, or after passing over `idsPerYield` ids. */
 const indexStepsPerYield = 64;
 const idsPerYield = 2_048;
-/** Passing over an id that has its place takes a few nanoseconds. */
+/** Skipping an id that is already in the index takes only a few nanoseconds, so a step can skip this many. */
 const placedIdsPerYield = 65_536;
-/** Adding a key takes about as long as sorting two. */
+/** Adding one key to the index takes about as long as sorting this many. */
 const sortedPerAdded = 2;
-/** The first keys of a saved order are all compared, and then one in so many. */
+/** The first `samplesFirst` keys of a saved order are all checked, and after them one in `idsPerSample`. */
 const samplesFirst = 1_024;
 const idsPerSample = 256;
 
 /**
- * Sorts the keys that exist now, unless they came in runs or a snapshot had the order of most. Then it adds the others, and those that have come meanwhile, one by
- * one. These have new ids, because no id is reused until the index is built, and no key is dropped until then. Beaten copies are left out.
+ * Builds the ordered index in steps. It sorts the keys that exist now, unless they came in sorted runs or a snapshot had the order of most of them.
+ * Then it adds the remaining keys, and those that have arrived meanwhile, one by one. New keys have new ids, because no id is reused and no key is
+ * dropped until the index is built. Beaten copies are left out.
  */
 export function* buildIndex(
   index: OrderedIndex,
@@ -69,8 +70,8 @@ function* appendSorted(
 }
 
 /**
- * Returns the ids that it has appended, or undefined if the order does not fit the keys. Comparing all keys would be a cache miss for each, so
- * it relies on the snapshot's checksums and compares samples.
+ * Appends the ids of a saved order to the index and returns them. Returns undefined if the order does not fit the keys. Comparing all keys would
+ * cost a cache miss for each, so it relies on the snapshot's checksums and compares samples.
  */
 function* appendSaved(
   index: OrderedIndex,
@@ -91,7 +92,7 @@ function* appendSaved(
   return placed;
 }
 
-/** Moves the ids of a piece from one set to the other. Returns those that the first one had. */
+/** Moves the ids of a piece from the set `from` to the set `to`. Returns the ids that `from` had, in the piece's order. */
 function take(piece: Buffer, from: IdSet, to: IdSet): Uint32Array {
   const view = new DataView(piece.buffer, piece.byteOffset, piece.length);
   const ids = new Uint32Array(Math.floor(piece.length / idBytes));

@@ -1,7 +1,7 @@
 /** A signed 32-bit hash of `bytes[start, end)`. */
 export interface KeyHash {
   (bytes: Buffer, start: number, end: number): number;
-  /** What `keyHash` makes the same function of, in another thread. */
+  /** Another thread can pass this seed to `keyHash` to get the same function. */
   readonly seed?: HashSeed;
 }
 
@@ -29,7 +29,7 @@ export function keyHash(seed: HashSeed): KeyHash {
       if (at < wordsEnd) {
         word = bytes[at]! | (bytes[at + 1]! << 8) | (bytes[at + 2]! << 16) | (bytes[at + 3]! << 24);
       } else {
-        // The remaining bytes and the length, so that trailing zero bytes make a difference.
+        // The last word has the remaining bytes and the length, so that trailing zero bytes make a difference.
         word = length << 24;
         if (at < end) word |= bytes[at]!;
         if (at + 1 < end) word |= bytes[at + 1]! << 8;

@@ -43,8 +43,8 @@ export function pageOf<T>(
 }
 
 /**
- * See `Store.hashesFrom`. By id, keys come about as the topic has them. Their entries are then neighbors in memory, and often their
- * values are in order, which saves an index most of its cache misses.
+ * Implements `Store.hashesFrom` by id. Ids follow roughly the order of the topic, so their entries are neighbors in memory, and their values are
+ * often in order. That saves an index of a field most of its cache misses.
  */
 export function hashesById(
   all: Entries,

@@ -4,17 +4,20 @@ import type { OrderedIndex } from './ordered-index.ts';
 import { PagedUint32 } from './paged-uint32.ts';
 import type { RecordView } from './record-types.ts';
 
-/** Runs must have so many ids on average, apart from some spare runs. */
+/** Runs are tracked only while they have `idsPerRun` ids on average, not counting the first `spareRuns` runs. */
 const idsPerRun = 64;
 const spareRuns = 256;
 const idsPerRunMax = 8_192;
 
-/** Notes runs while a store is filled: neighboring ids of one partition whose keys rise, as those of records do. Ordering these reads few keys. */
+/**
+ * Tracks runs while a store is filled. A run is a series of consecutive ids from one partition whose keys rise, as the keys in a table of records
+ * do. Sorting whole runs reads only a few keys.
+ */
 export class KeyRuns {
   readonly #entries: Entries;
   /** The first id of each run. */
   readonly #firsts: number[] = [];
-  /** The runs have all ids below this. It is -1 once there are too many runs, or a key was dropped. */
+  /** The runs cover all ids below this. It is -1 once there are too many runs, or a key was dropped. */
   #end = 0;
   #partition = -1;
 
@@ -34,7 +37,7 @@ export class KeyRuns {
     this.#end += 1;
   }
 
-  /** Appends all ids in the order of their keys. Returns false if runs overlap, or do not have all ids. */
+  /** Appends all ids to the index in the order of their keys. Returns false if the runs overlap, or do not cover all ids. */
   *appendTo(index: OrderedIndex, seed: number): Generator<void, boolean> {
     const entries = this.#entries;
     if (this.#end !== entries.idEnd || entries.freeIdCount > 0) return false;

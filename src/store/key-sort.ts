@@ -3,7 +3,7 @@ import { PagedUint32 } from './paged-uint32.ts';
 
 /** Up to this many ids are sorted by insertion. */
 const smallMax = 16;
-/** About as much as reading 512 keys, or a tenth of a millisecond. */
+/** The sort yields after this much work, which is about as much as reading 512 keys, or a tenth of a millisecond. */
 const workPerYield = 4_096;
 const workOfRead = 8;
 const wordBytes = 3;
@@ -58,7 +58,7 @@ export function* sortByKey(ids: PagedUint32, keys: KeysById, secretSeed: number)
       }
       continue;
     }
-    // The median of three random words, so that nobody can choose keys that sort slowly.
+    // The pivot is the median of three random words, so that nobody can choose keys that sort slowly.
     const pivot = middleOf(anyWord(start, end), anyWord(start, end), anyWord(start, end));
     let lessEnd = start;
     let greaterStart = end;
@@ -83,12 +83,12 @@ export function* sortByKey(ids: PagedUint32, keys: KeysById, secretSeed: number)
       }
     }
     ranges.push(start, lessEnd, depth, 1, greaterStart, end, depth, 1);
-    // Keys that end within this word are unique.
+    // If the pivot's key ends within this word, no other key has the same word, so nothing is left to sort.
     if ((pivot & 3) === wordBytes) ranges.push(lessEnd, greaterStart, depth + wordBytes, 0);
   }
 }
 
-/** Reads keys only where their words are equal. */
+/** Sorts a short range by insertion. It reads keys only where their words are equal. */
 function sortSmall(ids: PagedUint32, words: PagedUint32, start: number, end: number, keys: KeysById): void {
   for (let i = start + 1; i < end; i += 1) {
     for (let at = i; at > start; at -= 1) {

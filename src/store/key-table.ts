@@ -7,10 +7,10 @@ const usedTenthsMax = 8;
 const depthMax = 24;
 /** Limits how far the directory grows to split one segment. */
 const placesPerSegmentMax = 8;
-/** How many of ten slots are used on average after `presize`. */
+/** After `presize`, at most this many of ten slots are used on average. */
 const presizedTenths = 7;
 const segmentsPerYield = 64;
-/** Node.js compares each shared memory in a message with all others in it. */
+/** The directory is sent to readers in messages of this many places, because Node.js compares each shared buffer in a message with all the others. */
 const placesPerNews = 128;
 
 /** A small hash table. Slot i has a hash at 2i and a reference at 2i + 1; reference 0 marks an empty slot. */
@@ -49,9 +49,9 @@ export class KeyTable {
   #depth = 0;
   #segments = 0;
   #slotBytes = 0;
-  /** The old slots of a segment while it is split; only grows. */
+  /** Holds the old slots of a segment while it is split. The array never shrinks. */
   #scratch = new Int32Array(0);
-  /** Keeps the compiler from removing the reads. */
+  /** Stores the result of `touch`, so that the compiler cannot remove its reads. */
   readonly #touched = new Int32Array(1);
   readonly #share: Share | undefined;
   /** Whether readers in other threads use this table. */
@@ -69,7 +69,7 @@ export class KeyTable {
     return this.#slotBytes + this.#scratch.byteLength + this.#directory.length * 8;
   }
 
-  /** Reads the first slot of each hash. */
+  /** Reads the first slot of each hash, to load it into the processor's cache. */
   touch(hashes: Int32Array, count: number): void {
     let sum = 0;
     for (let i = 0; i < count; i += 1) {
@@ -80,7 +80,7 @@ export class KeyTable {
     this.#touched[0] = sum;
   }
 
-  /** Returns 0 if the table does not have the key `bytes[start, end)`. */
+  /** Returns the reference of the key `bytes[start, end)`, or 0 if the table does not have the key. */
   find(hash: number, bytes: Buffer, start: number, end: number): number {
     const { slots } = this.#segmentOf(hash);
     const mask = slots.length - 1;
@@ -91,7 +91,7 @@ export class KeyTable {
     }
   }
 
-  /** All references of the key under this hash. */
+  /** Returns all references of the key under this hash. */
   findAll(hash: number, bytes: Buffer, start: number, end: number): number[] {
     return this.withHash(hash).filter((reference) => this.#keys.hasKey(reference, bytes, start, end));
   }
@@ -141,7 +141,7 @@ export class KeyTable {
     segment.used -= 1;
   }
 
-  /** The slots of the segment for `hash`, and the end of its range of hashes. Hashes are unsigned here. */
+  /** Returns the slots of the segment for `hash`, and the end of its range of hashes. Hashes are unsigned here. */
   segmentAt(hash: number): { readonly slots: Int32Array; readonly end: number } {
     const { slots, depth } = this.#segmentOf(hash);
     const span = 2 ** (32 - depth);
@@ -164,7 +164,7 @@ export class KeyTable {
     this.#slotBytes = segments.length * segments[0]!.slots.byteLength;
   }
 
-  /** Has readers in other threads use this table, as it is and as it changes. `only`: a reader that is new. */
+  /** Publishes this table, and its later changes, to readers in other threads. With `only`, the present state goes to that new reader alone. */
   show(only?: NewsPort): void {
     this.#isShown = true;
     this.#tellAll(only);
@@ -194,7 +194,7 @@ export class KeyTable {
   }
 
   #segmentOf(hash: number): Segment {
-    // A shift by 32 would be a shift by 0.
+    // The shift is split in two, because JavaScript treats a shift by 32 as a shift by 0.
     return this.#directory[(hash >>> 1) >>> (31 - this.#depth)]!;
   }
 
@@ -220,7 +220,7 @@ export class KeyTable {
 
   #split(segment: Segment, hash: number): void {
     if (segment.depth === this.#depth) {
-      // Each entry becomes two neighbors.
+      // Double the directory: each place becomes two neighboring places.
       const doubled = new Array<Segment>(this.#directory.length * 2);
       for (let i = 0; i < doubled.length; i += 1) doubled[i] = this.#directory[i >>> 1]!;
       this.#directory = doubled;
@@ -244,7 +244,7 @@ export class KeyTable {
       place(half.slots, old[at]!, old[at + 1]!);
       half.used += 1;
     }
-    // The segment has a range of entries in the directory; the other segment gets the second half.
+    // The segment has a range of places in the directory. The new segment gets the second half.
     const places = 2 ** (this.#depth - segment.depth);
     const row = (((hash >>> 1) >>> (31 - this.#depth)) & ~(2 * places - 1)) + places;
     this.#directory.fill(other, row, row + places);
@@ -258,7 +258,7 @@ function slotOf(slots: Int32Array, hash: number, reference: number): number {
   const signed = reference | 0;
   let at = (hash << 1) & mask;
   while (slots[at + 1] !== signed) {
-    // Without this the search would never end.
+    // Without this check, the search for a missing reference would never end.
     if (slots[at + 1] === 0) throw new Error('an entry is not in the table under the hash of its key');
     at = (at + 2) & mask;
   }

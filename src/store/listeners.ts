@@ -1,45 +1,45 @@
 import type { Copy } from './copies.ts';
 
 /**
- * Hears of the changes to one table. It is called while memory changes, so no reader runs between a change and the call. It may read the
- * store, but not change it. Buffers are only valid during a call.
+ * Receives the changes to one table. Its methods are called while memory changes, so no reader runs between a change and the call. They may read
+ * the store, but not change it. Buffers are only valid during a call.
  */
 export interface Listener {
   /** The row with this id is about to change, or to begin or cease to be current. `rowChanged` follows at once. */
   rowChanging?(id: number): void;
-  /** A new key has had no `rowChanging`. */
+  /** The row with this id has changed. If `isNew` is true, the key is new and no `rowChanging` came before. */
   rowChanged?(id: number, isNew: boolean): void;
   /** The sweep has found that the key's value has expired. */
   expired?(key: Buffer, id: number): void;
-  /** Any row may have another value, or mean something else. */
+  /** Any row may have changed its value or its meaning, so whatever was derived from rows is out of date. */
   invalidated?(): void;
 
   /** The store has its first record of the key, which may be a tombstone. */
   keyAdded?(key: Buffer, hash: number, timestampMs: number): void;
-  /** A key with this hash has got or lost a record, and still has one. */
+  /** A key with this hash has gained or lost a record, and still has at least one. */
   keyRewritten?(hash: number): void;
   keyRemoved?(key: Buffer, hash: number, id: number): void;
   /** The store has applied a batch of records, or done a step of dropping some. Readers may run after this call. */
   batchEnded?(): void;
-  /** The store is empty. It may now be filled from a dump, of whose keys nobody hears. */
+  /** The store is empty. It may now be filled from a dump, without any call of `keyAdded`. */
   emptied?(): void;
 
   /** The index of keys has become incomplete, the texts of keys may have other meanings, or the first row has got a second spelling. */
   keysChanged?(): void;
-  /** A value whose sort text is among the listener's names has got a spelling. */
+  /** A key value has got a new spelling, and its sort text is among the `names` with which the listener was added. */
   spelled?(): void;
 
   /** The node has applied a record of the key `buffer[keyStart, keyEnd)`, even one that changed nothing, or Kafka has deleted one. */
   arrived?(buffer: Buffer, keyStart: number, keyEnd: number): void;
-  /** The key has another value, or none. `record` counts now, and is undefined if the value has expired or vanished. */
+  /** The key has another value, or none. `record` is the key's current record, or undefined if the value has expired or vanished. */
   changed?(key: string, record: Pick<Copy, 'partition' | 'offset'> | undefined): void;
   /** The store is about to be cleared, or the table ends. */
   cleared?(): void;
   /** Clients no longer use the table. */
   withdrawn?(): void;
-  /** The table has got its named views anew, so some may have changed. */
+  /** The table's named views were set again, so some may have changed. */
   viewsChanged?(): void;
-  /** Another table has become the first one of the node. */
+  /** Another table has replaced this one as the node's first table. `by` has the listeners of the new table. */
   replaced?(by: Listeners, isSameName: boolean): void;
   /** The listener has lost the right to read its keys, and hears nothing more. */
   refused?(): void;
@@ -59,9 +59,12 @@ const frequent = [
 type Having<Member extends keyof Listener> = Required<Pick<Listener, Member>>;
 type ByMember = { [Member in (typeof frequent)[number]]: readonly Having<Member>[] };
 
-/** The one list through which everybody hears of a table's changes. A member that no listener has costs a write nothing. */
+/** Holds all listeners of a table. An event that no listener handles costs a write nothing. */
 export class Listeners {
-  /** The listeners without names, by their members. Each array is replaced and never changed, so that a listener may leave during a call. */
+  /**
+   * For each frequent member, the listeners that have it and were added without `names`. An array is replaced and never changed, so that a listener
+   * may leave during a call.
+   */
   readonly with = Object.fromEntries(frequent.map((member) => [member, []])) as unknown as ByMember;
   readonly all = new Set<Listener>();
   /** The listeners with `changed`. Clients may bring thousands at once, so their array is made only when it is needed. */
@@ -75,8 +78,8 @@ export class Listeners {
   }
 
   /**
-   * Calls the listener until the returned function is called. With `names`, it hears of no single change except `arrived` and `spelled` for
-   * those keys or values, so that thousands may wait at once.
+   * Adds the listener, and returns a function that removes it. With `names`, the only events about single keys that it gets are `arrived` and
+   * `spelled` for those keys or values. So thousands of listeners can wait at once.
    */
   add(listener: Listener, names?: readonly string[]): () => void {
     const lists: Record<keyof ByMember, readonly Listener[]> = this.with;

@@ -5,7 +5,7 @@ class Leaf {
   readonly ids: Uint32Array;
   count = 0;
   /**
-   * Sorts before all keys of this leaf and after all keys of the previous one, as latin1; unused in the first leaf.
+   * The leaf's lower bound, as latin1: no key of this leaf sorts before it, and all keys of the previous leaf do. It is unused in the first leaf.
    * Comparing these strings saves the cache misses of reading keys.
    */
   readonly fence: string;
@@ -28,10 +28,10 @@ export class OrderedIndex {
   readonly #leafIds: number;
   #leaves: Leaf[] = [];
   #count = 0;
-  /** The result of `#seek`. */
+  /** `#seek` leaves its result here: the number of a leaf, and the place in it. */
   #leaf = 0;
   #at = 0;
-  /** The last new key was the highest. Keys often come in order, and then need no search. */
+  /** Whether the last new key was the highest. Keys often come in order, and then need no search. */
   #isAtEnd = false;
 
   /** `leafIds` is the capacity of a leaf, 4 or more. */
@@ -44,14 +44,14 @@ export class OrderedIndex {
     return this.#count;
   }
 
-  /** Without the fences. */
+  /** The memory of the leaves, without their `fence` strings. */
   get bytes(): number {
     return this.#leaves.length * (this.#leafIds * Uint32Array.BYTES_PER_ELEMENT + 8);
   }
 
   /** Adds ids whose keys are in order, and sort after all others. */
   append(ids: Uint32Array): void {
-    // Leaves some room, or the next key in between would split the leaf.
+    // Leave some room in each leaf, or the next key that is inserted would split it.
     const countMax = Math.ceil((this.#leafIds * 7) / 8);
     for (let at = 0; at < ids.length; ) {
       let last = this.#leaves.at(-1);
@@ -100,7 +100,7 @@ export class OrderedIndex {
     if (leaf.count * 2 <= this.#leafIds) this.#join(this.#leaf);
   }
 
-  /** The ids of all keys from `bytes[start, end)` on, in order. The index must not change meanwhile. */
+  /** Yields the ids of all keys from `bytes[start, end)` on, in order. The index must not change meanwhile. */
   *from(bytes: Buffer, start: number, end: number): Generator<number, void> {
     if (this.#leaves.length === 0) return;
     this.#seek(bytes, start, end);
@@ -121,7 +121,7 @@ export class OrderedIndex {
     return rank;
   }
 
-  /** Returns the id of the key that so many others sort before. There must be one. */
+  /** Returns the id of the key at this place in the order, counted from 0. `rank` must be below `count`. */
   idAt(rank: number): number {
     let [number, at] = [0, rank];
     while (at >= this.#leaves[number]!.count) at -= this.#leaves[number++]!.count;

@@ -5,11 +5,11 @@ export interface StoredValue {
   readonly timestampMs: number;
   readonly expiresAtMs: number | undefined;
   readonly contentType: string | undefined;
-  /** false: the record has no headers besides those for its times and its content type. Otherwise it may have some. */
+  /** If this is false, the record has no headers besides those for its times and its content type. Otherwise it may have some. */
   readonly hasHeaders?: boolean;
-  /** A new Buffer at each access. */
+  /** The value. Each access makes a new Buffer. */
   readonly value: Buffer;
-  /** One character for each byte, for responses that need no Buffer. */
+  /** The value as a string with one character for each byte, for responses that need no Buffer. */
   readonly latin1: string;
 }
 
@@ -26,12 +26,12 @@ export interface RecordView {
   partition: number;
   offset: number;
   timestampMs: number;
-  /** From the record's `bitacora-expires-at` header. In a tombstone, it means that the value has expired and was not deleted. */
+  /** The time in the record's `bitacora-expires-at` header. In a tombstone, it means that the value has expired and was not deleted. */
   expiresAtMs: number | undefined;
-  /** From the record's `content-type` header. */
+  /** The value of the record's `content-type` header. */
   contentType: string | undefined;
   /** Whether the record has headers besides those for its times and its content type. */
   hasHeaders?: boolean | undefined;
-  /** Of the key, if the caller has it from `hashOf`. */
+  /** The hash of the key, if the caller already has it from `hashOf`. */
   hash?: number | undefined;
 }

@@ -6,7 +6,7 @@ import type { OrderedIndex } from './ordered-index.ts';
 
 const drawsMax = 1_000;
 
-/** The values of an ordered store by the ids of their keys, in place. A key keeps its id until the store drops it. */
+/** Gives access to the values of an ordered store by the ids of their keys, without copying. A key keeps its id until the store drops it. */
 export class Rows {
   readonly listeners: Listeners;
   readonly #entries: Entries;
@@ -36,7 +36,7 @@ export class Rows {
     return this.#superseded.has(id) ? undefined : this.valueOf(id);
   }
 
-  /** Only the index of keys calls this, and never inside a change of a row. Returns whether the row was otherwise before. */
+  /** Marks a row as superseded or current, and returns whether that changed it. Only the index of keys calls this, and never inside a change of a row. */
   setSuperseded(id: number, isSuperseded: boolean): boolean {
     if (this.#superseded.has(id) === isSuperseded) return false;
     this.changing(id);
@@ -61,7 +61,10 @@ export class Rows {
     for (const listener of this.listeners.with.rowChanged) listener.rowChanged(id, isNew);
   }
 
-  /** The entry with the key's value, expired or not. It is valid until the next call. undefined: the key has none, or no key has the id. */
+  /**
+   * Returns the entry with the key's value, expired or not. It is valid until the next call. Returns undefined if the key has no value, or no key
+   * has the id.
+   */
   valueOf(id: number): EntryCursor | undefined {
     const entry = this.entryOf(id);
     return entry === undefined || entry.isTombstone || entry.isBeaten ? undefined : entry;
@@ -76,7 +79,7 @@ export class Rows {
     return this.#cursor;
   }
 
-  /** The ids of all keys from this one on, in order. The keys must be sorted, and must not change meanwhile. */
+  /** Yields the ids of all keys from `key` on, in order. The keys must be sorted, and must not change meanwhile. */
   idsFrom(key: Buffer): Generator<number, void> {
     return this.#index.from(key, 0, key.length);
   }
@@ -93,7 +96,7 @@ export class Rows {
     return this.#index.idAt(this.#index.rankOf(prefix) + rank);
   }
 
-  /** Each key with a value is as likely as any other. undefined: few ids have one, or none. */
+  /** Returns a random key with a value, each with the same chance. Returns undefined if `drawsMax` draws find none, because few or no ids have a value. */
   randomKey(nowMs: number): string | undefined {
     for (let draws = 0; draws < drawsMax; draws += 1) {
       const entry = this.valueOf(Math.floor(Math.random() * this.idEnd));

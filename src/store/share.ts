@@ -6,53 +6,53 @@ import type { HashSeed } from './key-hash.ts';
  * changes. If the version is odd, or differs after the read, the reader has read nonsense and tries again.
  */
 
-/** Places in the control words. Different threads write to different cache lines. */
+/** Indexes into `Share.control`. They are spaced so that different threads write to different cache lines. */
 export const versionAt = 0;
 export const newsAt = 1;
 export const openAt = 2;
 export const waitingAt = 32;
 const controlWords = 64;
 
-/** Which memory the store has, since readers get the memory itself only once. */
+/** A message that tells readers which memory the store uses. A reader is sent each piece of memory once, and then sees its changes directly. */
 export type News =
-  /** undefined: the chunk is gone. */
+  /** A chunk was added, or was freed if `memory` is undefined. */
   | { readonly chunk: number; readonly memory: ArrayBufferLike | undefined }
-  /** The table has a new directory with so many places. What is in them follows. */
+  /** The hash table has a new directory with this many places. Their segments follow in later messages. */
   | { readonly places: number }
   /** Each place of the directory has become two. */
   | { readonly isDoubled: true }
-  /** Segments of the table, in the places of its directory from `from` on. */
+  /** These segments of the hash table fill the places of its directory, starting at `from`. */
   | { readonly from: number; readonly segments: readonly Int32Array[] }
   | { readonly seed: HashSeed };
 
-/** What a thread needs to read a store. */
+/** Holds everything that another thread needs to read a store. */
 export interface SharedStore {
   readonly control: Int32Array;
-  /** By partition, the next offset to apply. */
+  /** The next offset to apply in each partition. */
   readonly positions: Float64Array;
   readonly chunkBytes: number;
   readonly hasIds: boolean;
   readonly news: NewsPort;
 }
 
-/** Carries the news. */
+/** The port on which a reader receives `News`. */
 export type NewsPort = MessagePort;
 
-/** Of further partitions, readers only know what the records say. */
+/** Positions are shared for this many partitions. For the others, a reader only knows the offset of the record that it has found. */
 const positionsMax = 4_096;
 
-/** What the thread that changes a store does for those that read it. */
+/** The writing side of a shared store. It keeps the version, and sends `News` to the readers in other threads. */
 export class Share {
   readonly control = new Int32Array(new SharedArrayBuffer(controlWords * 4));
   readonly positions = new Float64Array(new SharedArrayBuffer(positionsMax * 8));
   readonly #readers = new Set<NewsPort>();
   #changes = 0;
 
-  /** Begins a change. Readers see nothing of it before its `end`. It may consist of others. */
+  /** Begins a change. Readers see nothing of it before its `end`. Changes may be nested. */
   begin(): void {
     if (this.#changes === 0) {
       Atomics.add(this.control, versionAt, 1);
-      // Some ARM processors would otherwise write what follows before the version.
+      // Without this load, some ARM processors could make the following writes visible before the new version.
       Atomics.load(this.control, versionAt);
     }
     this.#changes += 1;
@@ -65,7 +65,7 @@ export class Share {
     if (Atomics.load(this.control, waitingAt) > 0) Atomics.notify(this.control, versionAt);
   }
 
-  /** Lets readers return what they find. `positions`: by partition, the next offset to apply. */
+  /** Lets readers start to answer from the store. `positions` has the next offset to apply in each partition. */
   open(positions: readonly number[]): void {
     this.positions.fill(0).set(positions.slice(0, positionsMax));
     Atomics.store(this.control, openAt, 1);
@@ -75,7 +75,7 @@ export class Share {
     Atomics.store(this.control, openAt, 0);
   }
 
-  /** `only`: a reader that is new. */
+  /** Sends news to all readers, or to the new reader `only`. */
   tell(news: News, only?: NewsPort): void {
     if (this.#readers.size === 0) return;
     for (const reader of only === undefined ? this.#readers : [only]) reader.postMessage(news);

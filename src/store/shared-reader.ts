@@ -4,16 +4,16 @@ import { EntryCursor } from './entry-layout.ts';
 import { type KeyHash, keyHash } from './key-hash.ts';
 import { type News, newsAt, openAt, type SharedStore, versionAt, waitingAt } from './share.ts';
 
-/** If the store changes all the time, the thread that owns it has to tell. */
+/** After this many attempts on a store that keeps changing, the reader gives up, and the thread that owns the store has to answer. */
 const attemptsMax = 32;
-/** A few microseconds, as long as most changes take. To sleep and be woken costs more. */
+/** The reader spins this many times before it sleeps. That takes a few microseconds, as most changes do, and costs less than being woken. */
 const looksBeforeWait = 2_000;
 const waitMs = 1;
 const nothing = new Chunk(new ArrayBuffer(0));
 
 /** Reads, in another thread, the store that a `Share` belongs to. */
 export class SharedReader {
-  /** Where the partition of the last value was when it was read: the next offset to apply. */
+  /** The next offset to apply in the partition of the last value, at the time when the value was read. */
   position = 0;
   readonly #store: SharedStore;
   readonly #chunks: (Chunk | undefined)[] = [];
@@ -22,27 +22,27 @@ export class SharedReader {
   #directory: Int32Array[] = [];
   #directoryBits = 0;
   #hash: KeyHash = () => 0;
-  /** The store's count of news when this reader last took them. */
+  /** The store's count of `News` messages when this reader last received them. */
   #heard = -1;
-  /** Orders this thread's reads before the second look at the version. */
+  /** An atomic write to this word orders the thread's reads before the second check of the version. */
   readonly #fence = new Int32Array(new SharedArrayBuffer(4));
 
   constructor(store: SharedStore) {
     this.#store = store;
     this.#entry = new EntryCursor(store.hasIds);
     this.#chunkBits = Math.log2(store.chunkBytes / granuleBytes);
-    // Also between reads, or an idle reader would keep the memory of chunks that are gone.
+    // News is also handled between reads, or an idle reader would keep the memory of freed chunks.
     store.news.on('message', (news: News) => this.#take(news));
     store.news.unref();
   }
 
   /**
-   * Returns what `take` makes of the value of the key `bytes[start, end)`. `take` may be called several times, because the value may change
-   * meanwhile, and only its last result counts. undefined: the key has no value, or only the thread that owns the store can tell.
+   * Returns the result of `take` for the value of the key `bytes[start, end)`. `take` may be called several times, because the value may change
+   * meanwhile, and only its last result counts. Returns undefined if the key has no value, or if only the thread that owns the store can answer.
    */
   read<T>(bytes: Buffer, start: number, end: number, nowMs: () => number, take: (entry: EntryCursor) => T) {
     const { control, positions } = this.#store;
-    // While the store is filled, it hardly ever stands still.
+    // Give up at once while the store is being filled, because it changes nearly all the time.
     if (Atomics.load(control, openAt) === 0) return undefined;
     for (let attempt = 0; attempt < attemptsMax; attempt += 1) {
       const version = this.#steadyVersion();
@@ -51,11 +51,11 @@ export class SharedReader {
       try {
         if (Atomics.load(control, newsAt) !== this.#heard) this.#hear();
         const entry = this.#find(bytes, start, end);
-        // Before `take` copies a value whose length may be nonsense.
+        // Check the version before `take` copies the value, because a concurrent change may have garbled its length.
         if (this.#hasChanged(version)) continue;
         if (entry === undefined || entry.isTombstone) return undefined;
         if (entry.droppableAtMs !== Number.POSITIVE_INFINITY && !entry.isLive(nowMs())) return undefined;
-        // The record may have been applied just now.
+        // The record may be newer than the shared position of its partition.
         this.position = Math.max(positions[entry.partition] ?? 0, entry.offset + 1);
         const taken = take(entry);
         if (!this.#hasChanged(version)) return taken;
@@ -70,7 +70,7 @@ export class SharedReader {
     this.#store.news.close();
   }
 
-  /** Waits until the store does not change; undefined: for too long. */
+  /** Returns the version once no change is under way. If a change takes too long, it sleeps briefly and returns undefined. */
   #steadyVersion(): number | undefined {
     const { control } = this.#store;
     let version = Atomics.load(control, versionAt);
@@ -84,13 +84,13 @@ export class SharedReader {
     return undefined;
   }
 
-  /** Certain, for everything that was read before the call. */
+  /** Returns whether the store has changed since `version`. If it has not, everything that was read before the call is valid. */
   #hasChanged(version: number): boolean {
     Atomics.add(this.#fence, 0, 1);
     return Atomics.load(this.#store.control, versionAt) !== version;
   }
 
-  /** As `KeyTable.find`, but in memory that may be nonsense, so nothing may take long. */
+  /** Works like `KeyTable.find`, but bounds its loop, because a concurrent change may garble the memory. */
   #find(bytes: Buffer, start: number, end: number): EntryCursor | undefined {
     const hash = this.#hash(bytes, start, end);
     const slots = this.#directory[(hash >>> 1) >>> (31 - this.#directoryBits)]!;
@@ -125,7 +125,7 @@ export class SharedReader {
   #take(news: News): void {
     if ('chunk' in news) {
       this.#chunks[news.chunk] = news.memory && new Chunk(news.memory);
-      // Else it would keep the memory of a chunk that is gone.
+      // Otherwise the cursor could keep the memory of a freed chunk.
       this.#entry.chunk = nothing;
     } else if ('places' in news) {
       this.#directory = new Array(news.places);

@@ -8,9 +8,9 @@ export { copyText, TextList } from './texts/text-list.ts';
 export { TextSorter } from './texts/text-sorter.ts';
 
 const leafBytesMax = 1_024;
-/** The object of a leaf, its buffer and its fence. */
+/** The memory that a leaf takes besides its bytes: its object, its Buffer object and its fence. */
 const leafOverheadBytes = 230;
-/** Writing or loading a piece takes a millisecond or two. */
+/** The size of a piece in a snapshot. Writing or loading one takes a millisecond or two. */
 const pieceBytes = 256 * 1024;
 
 const unknown = 0;
@@ -23,7 +23,7 @@ interface Leaf {
   end: number;
 }
 
-/** A text of a walk. It is valid until the visitor returns. */
+/** The text that a walk passes to its visitor. It is valid until the visitor returns. */
 export type Visited = Readonly<Pick<LeafReader, 'text' | 'length' | 'id'>>;
 
 /**
@@ -31,9 +31,9 @@ export type Visited = Readonly<Pick<LeafReader, 'text' | 'length' | 'id'>>;
  * number takes a few bytes. As in `OrderedIndex`, all leaves are in one array.
  */
 export class SortedTexts {
-  /** No other text shares a longer beginning than this with the one that was added last. */
+  /** An upper bound for the length of the prefix that the text added last shares with any other text. */
   sharedMax = 0;
-  /** How much an average leaf has. Fuller ones would split as soon as their texts change, and then be half empty. */
+  /** The bytes in an average leaf. Fuller leaves would split as soon as their texts change, and then be half empty. */
   readonly usualLeafBytes: number;
   readonly #leafBytes: number;
   #leaves: Leaf[] = [];
@@ -41,11 +41,11 @@ export class SortedTexts {
   #capacity = 0;
   /** For each byte, whether a text has begun with it. */
   readonly #initials = new Uint8Array(256);
-  /** The text that was added last, and where its entry ends. The leaf is -1 if the entry may have moved. */
+  /** The text that was added last, its leaf, and where its entry ends. `#addedLeaf` is -1 if the entry may have moved. */
   readonly #added = new TextList();
   #addedLeaf = -1;
   #addedEnd = 0;
-  /** The result of `#seek`: the leaf, the place in it, and what the sought text shares with the texts before and at that place. */
+  /** `#seek` leaves its result here: the leaf, the place in it, and how many bytes the sought text shares with the texts before and at that place. */
   #leaf = 0;
   #at = 0;
   #sharedBefore = 0;
@@ -54,7 +54,7 @@ export class SortedTexts {
   readonly #walker = new LeafReader();
   readonly #given = new TextList();
 
-  /** Tests use small leaves. */
+  /** Only tests pass `leafBytes`, to get small leaves. */
   constructor(leafBytes = leafBytesMax) {
     this.#leafBytes = leafBytes;
     this.usualLeafBytes = Math.floor(0.75 * leafBytes);
@@ -68,7 +68,7 @@ export class SortedTexts {
     return this.#leaves.length > 0 && this.#seek(this.#bytesOf(text), 0, text.length);
   }
 
-  /** Returns false if the set has the text already. */
+  /** Adds the text. Returns false if the set has it already. */
   add(text: string): boolean {
     return this.#add(this.#bytesOf(text), 0, text.length);
   }
@@ -77,7 +77,7 @@ export class SortedTexts {
     for (let i = 0; i < count; i += 1) this.#add(bytes, starts[i]!, starts[i + 1]!);
   }
 
-  /** Returns false if the set does not have the text. */
+  /** Removes the text. Returns false if the set does not have it. */
   delete(text: string): boolean {
     return this.#delete(this.#bytesOf(text), 0, text.length);
   }
@@ -86,7 +86,7 @@ export class SortedTexts {
     for (let i = 0; i < count; i += 1) this.#delete(bytes, starts[i]!, starts[i + 1]!);
   }
 
-  /** All texts from `first` on, in order. The set must not change meanwhile. */
+  /** Yields all texts from `first` on, in order. The set must not change meanwhile. */
   *from(first: string): Generator<string, void> {
     if (this.#leaves.length === 0) return;
     this.#seekString(first);
@@ -104,7 +104,7 @@ export class SortedTexts {
     }
   }
 
-  /** Visits the texts from `first` on, in order, until the visitor returns false. It must do so if it has changed the set or walked it. */
+  /** Visits the texts from `first` on, in order, until the visitor returns false. A visitor that changes the set or starts another walk must return false. */
   walkUp(first: string, visit: (text: Visited) => boolean): void {
     if (this.#leaves.length === 0) return;
     this.#seekString(first);
@@ -139,7 +139,7 @@ export class SortedTexts {
     }
   }
 
-  /** false: no text begins with this byte. Mostly, that needs no search. */
+  /** Returns false if no text begins with this byte. The answer is cached, so most calls need no search. */
   mayBeginWith(byte: number): boolean {
     if (this.#initials[byte] === unknown) {
       const [first] = this.from(String.fromCharCode(byte));
@@ -148,7 +148,7 @@ export class SortedTexts {
     return this.#initials[byte] === seen;
   }
 
-  /** About how many bytes the texts from `from` on and before `to` take. */
+  /** Estimates how many bytes the texts in the range `[from, to)` take. */
   bytesBetween(from: string, to: string): number {
     if (this.#leaves.length === 0) return 0;
     this.#seekString(from);
@@ -159,8 +159,8 @@ export class SortedTexts {
   }
 
   /**
-   * The leaves for a snapshot, each after its length in four bytes. The set may change between two pieces. They have each text that it has from
-   * the first piece to the last, and may have others, all in order.
+   * Yields the leaves for a snapshot, each after its length in four bytes. The set may change between two pieces. The pieces have, in order, each
+   * text that is in the set from the first piece to the last, and may have others.
    */
   *pieces(): Generator<Buffer, void> {
     for (let next: string | undefined = ''; next !== undefined && this.#leaves.length > 0; ) {
@@ -180,7 +180,7 @@ export class SortedTexts {
     }
   }
 
-  /** Calls `appendLeaf` for each leaf in the next of `pieces`. Throws if the piece is malformed. */
+  /** Calls `appendLeaf` for each leaf in a piece from `pieces`. Pieces must come in their order. Throws if the piece is malformed. */
   appendPiece(piece: Buffer, omitted: IdSet): void {
     for (let at = 0; at < piece.length; ) {
       const start = at + 4;
@@ -223,7 +223,7 @@ export class SortedTexts {
 
   #without(stored: Buffer, ids: IdSet): Buffer {
     const reader = this.#reader;
-    // A text takes over what it shared with an omitted one, which never takes more than that one and two long lengths.
+    // A text grows by the bytes that it shared only with an omitted text. That adds at most the size of the omitted text and two long lengths.
     const kept = Buffer.allocUnsafe(5 * stored.length);
     let end = 0;
     for (let at = 0, shared = 0; at < stored.length; at = reader.restEnd) {
@@ -246,7 +246,7 @@ export class SortedTexts {
     const size = entryBytes(this.#sharedBefore, end - start);
     this.sharedMax = end - start;
     if (at < leaf.end) {
-      // The next text shares more with the new one.
+      // The next text may share more with the new text than with its old predecessor, so its entry is rewritten.
       const { shared, restStart, restEnd } = this.#reader;
       const kept = restStart + this.#sharedAt - shared;
       this.#resize(leaf, at, kept, size + headBytes(this.#sharedAt, restEnd - kept));
@@ -257,7 +257,7 @@ export class SortedTexts {
       if (at > 0 && number === this.#leaves.length - 1) this.sharedMax = this.#sharedBefore;
     }
     writeEntry(leaf.bytes, at, this.#sharedBefore, text, start, end);
-    // Keys often arrive in order, and would leave all leaves half empty.
+    // Keys often arrive in order. Splitting in the middle would then leave all leaves half empty.
     const isInOrder = number === this.#addedLeaf && at === this.#addedEnd;
     this.#added.push(copyText(this.#added.clear().reserve(end - start), 0, text, start, end));
     this.#addedLeaf = number;
@@ -273,7 +273,7 @@ export class SortedTexts {
     const { shared, restEnd } = reader;
     this.#addedLeaf = -1;
     if (restEnd < leaf.end) {
-      // The next text takes over what it shared only with this one.
+      // The next text must now store the bytes that it shared only with the deleted text.
       reader.readHead(leaf.bytes, restEnd);
       const left = Math.min(shared, reader.shared);
       const taken = reader.shared - left;
@@ -293,7 +293,7 @@ export class SortedTexts {
     this.#seek(this.#bytesOf(text), 0, text.length);
   }
 
-  /** Finds the place of the first text that does not sort before this one, and reads the head of the entry there. Returns whether they are equal. */
+  /** Finds the place of the first text that does not sort before the given one, and reads the head of its entry. Returns whether the two texts are equal. */
   #seek(text: Buffer, start: number, textEnd: number): boolean {
     const length = textEnd - start;
     const reader = this.#reader;
@@ -311,7 +311,7 @@ export class SortedTexts {
     }
     let isFound = false;
     for (; at < end; at = reader.restEnd) {
-      // Passes texts that equal the one before them up to and beyond the point at which that one was lower.
+      // Skip each text that shares more than `matched` bytes with its predecessor. Like the predecessor, it sorts before the sought text.
       while (at < end && bytes[at]! > matched && bytes[at] !== longLength && bytes[at + 1] !== longLength)
         at += 2 + bytes[at + 1]!;
       if (at === end) break;
@@ -349,13 +349,13 @@ export class SortedTexts {
     leaf.bytes = bytes;
   }
 
-  /** Begins a new leaf in the middle, or with the entry at `atLeast` if that is later. */
+  /** Splits a leaf in the middle, or at the entry at `atLeast` if that is later. */
   #split(number: number, atLeast: number): void {
     const leaf = this.#leaves[number]!;
     const reader = this.#reader;
     reader.readHead(leaf.bytes, 0);
     let at = reader.restEnd;
-    // Each half gets a first entry that shares nothing, so that one does not count.
+    // The first entry does not count towards the size, because each half needs a first entry that is stored in full.
     if (leaf.end - at <= this.#leafBytes / 4) return;
     const wanted = Math.max(atLeast, (at + leaf.end) >>> 1);
     for (reader.readHead(leaf.bytes, at); reader.restEnd <= wanted; reader.readHead(leaf.bytes, at))
@@ -366,7 +366,7 @@ export class SortedTexts {
     this.#reallocate(leaf, at);
   }
 
-  /** The entries from `start` on, as a leaf of their own. It leaves the first of them in `#reader`. */
+  /** Returns the entries from `start` on as a leaf of their own. It leaves the first of them in `#reader`. */
   #tailOf({ bytes, end }: Leaf, start: number): Buffer {
     if (start === end) return Buffer.alloc(0);
     const reader = this.#reader;
@@ -413,7 +413,7 @@ export class SortedTexts {
   }
 }
 
-/** Four characters that sort as the numbers do. */
+/** Encodes a number as four characters that sort as the numbers do. */
 export function uint32Text(number: number): string {
   return String.fromCharCode(number >>> 24, (number >>> 16) & 0xff, (number >>> 8) & 0xff, number & 0xff);
 }

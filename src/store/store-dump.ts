@@ -6,19 +6,19 @@ import { EntryCursor, writeId } from './entry-layout.ts';
 import type { KeyTable } from './key-table.ts';
 import type { OrderedIndex } from './ordered-index.ts';
 
-/** Size of a block, unless it has only one entry. */
+/** The largest size of a block. Only a block with a single entry may be larger. */
 export const blockBytesMax = 1024 * 1024;
 export const blockEntriesMax = 16_384;
-/** Takes less than a millisecond: each entry is a cache miss and a copy. */
+/** A step with this many entries takes less than a millisecond. Each entry costs a cache miss and a copy. */
 const entriesPerStep = 1_024;
 export const slotBytes = 8;
-/** How much of each entry to load into the cache ahead. */
+/** This many bytes of each entry are loaded into the processor's cache in advance. */
 const touchedBytes = 192;
 const cacheLineBytes = 64;
 /** A dump renumbers the ids if more than this many, and more than half of all, are free. Each free id takes 8 bytes of memory. */
 const freeIdsMax = 1_000_000;
 
-/** A hash and a slot number are combined into one number, which sorts by hash. */
+/** The limit of slots in a segment. `hash * slotsMax + slot` combines a hash and a slot number into one number, which sorts by hash. */
 const slotsMax = 2 ** 21;
 
 /**
@@ -27,7 +27,7 @@ const slotsMax = 2 ** 21;
  */
 export class EntryBlock {
   count = 0;
-  /** Deleted keys. */
+  /** The number of deleted keys in the block. */
   tombstones = 0;
   keyBytes = 0;
   valueBytes = 0;
@@ -39,12 +39,12 @@ export class EntryBlock {
     this.#chunk = new Chunk(new ArrayBuffer(bytesMax));
   }
 
-  /** Valid until `reuse`. */
+  /** The bytes of the slots. They are valid until `StoreDump.reuse` takes the block back. */
   get slots(): Buffer {
     return this.#slots.subarray(0, this.count * slotBytes);
   }
 
-  /** Valid until `reuse`. */
+  /** The bytes of the entries. They are valid until `StoreDump.reuse` takes the block back. */
   get entries(): Buffer {
     return this.#chunk.bytes.subarray(0, this.#chunk.end);
   }
@@ -53,7 +53,7 @@ export class EntryBlock {
     return this.count === 0 || (this.count < blockEntriesMax && this.#chunk.end + bytes <= this.#chunk.capacity);
   }
 
-  /** Adds the entry at `position` of its chunk. An `id` of -1 leaves it as it is. */
+  /** Copies the entry at `position` of its chunk into the block. The copy gets the `id`, or keeps its own if `id` is -1. */
   add(hash: number, entry: EntryCursor, position: number, id: number): void {
     if (entry.bytes > this.#chunk.capacity) this.#chunk = new Chunk(new ArrayBuffer(entry.bytes));
     const chunk = this.#chunk;
@@ -83,19 +83,20 @@ export class EntryBlock {
 /**
  * A pass over all entries of a store, in steps, while the store goes on changing.
  *
- * It goes through the hashes from 0 to 2^32. Each step takes the keys in a range of hashes as they are at that moment.
- * Keys never change their hash, so each is visited once even if its entry moves or its segment splits. The result is
- * not the store at one moment: changes behind the current hash are missing, changes ahead of it are included. Reading
- * the log again from where it was before the first step fixes that, because the store keeps the higher offset.
+ * It goes through the hashes from 0 to 2^32. Each step takes the keys in a range of hashes as they are at that moment. Keys never change their
+ * hash, so each is visited once even if its entry moves or its segment splits. The result is not the store at one moment: changes behind the
+ * current hash are missing, changes ahead of it are included. Reading the log again from where it was before the first step fixes that, because the
+ * store keeps the higher offset.
  *
- * If the store's keys are in order, entries keep their ids, and the order follows them. Else they get new ids, without gaps.
+ * If the store's keys are in order, entries keep their ids, and the order of the keys is written after them. Otherwise they get new ids, without
+ * gaps.
  */
 export class StoreDump {
-  /** Of the entries taken so far. */
+  /** Counts the beaten copies among the entries taken so far. */
   readonly copies = new CopyCount();
   readonly #entries: Entries;
   readonly #table: KeyTable;
-  /** undefined: the dump renumbers the ids. */
+  /** The index whose order the dump saves. It is undefined if the dump renumbers the ids. */
   readonly #index: OrderedIndex | undefined;
   readonly #blockBytes: number;
   readonly #entry: EntryCursor;
@@ -104,7 +105,7 @@ export class StoreDump {
   #order = new Float64Array(0);
   #nextHash = 0;
   #taken = 0;
-  /** Keeps the compiler from removing the reads. */
+  /** Stores the result of `#touch`, so that the compiler cannot remove its reads. */
   readonly #touched = new Uint32Array(1);
 
   constructor(entries: Entries, table: KeyTable, index: OrderedIndex | undefined) {
@@ -122,17 +123,17 @@ export class StoreDump {
     return this.#nextHash === 2 ** 32;
   }
 
-  /** All ids so far are below this; undefined: the dump renumbers them. */
+  /** All ids so far are below this. It is undefined if the dump renumbers the ids. */
   get idEnd(): number | undefined {
     return this.#index === undefined ? undefined : this.#entries.idEnd;
   }
 
-  /** The orders to write after the last block. */
+  /** The sort orders to write after the last block. */
   get parts(): readonly DumpPart[] {
     return this.#index === undefined ? [] : [{ ...keyOrderName, pieces: keyOrderPieces(this.#index, this.#entries) }];
   }
 
-  /** Call it once, whether the dump is complete or not. */
+  /** Lets the store reuse ids again. Call it exactly once, whether the dump is complete or not. */
   close(): void {
     if (this.#index !== undefined) this.#entries.idHolders -= 1;
   }
@@ -150,8 +151,7 @@ export class StoreDump {
     for (const code of order) {
       const hash = Math.floor(code / slotsMax);
       const pair = hash - (hash % 2);
-      // The copies of a key, whose hashes differ in the last bit, belong to one step: one of them may take the place of another before
-      // the next.
+      // All copies of a key must be taken in one step, because they may swap places between steps. Their hashes differ only in the last bit.
       if (pair !== lastPair && (taken >= entriesPerStep || bytes >= this.#blockBytes)) {
         this.#nextHash = pair;
         return complete;
@@ -198,7 +198,7 @@ export class StoreDump {
     this.#touched[0] = sum;
   }
 
-  /** The slots of the segment from the current hash on, in order. Each is its hash times `slotsMax` plus its number. */
+  /** Returns the segment's slots from the current hash on, in order. Each is encoded as its hash times `slotsMax` plus its number. */
   #inOrder(slots: Int32Array): Float64Array {
     const slotCount = slots.length / 2;
     if (slotCount > slotsMax) throw new Error(`a segment has ${slotCount} slots: all its keys have the same hash`);

@@ -5,7 +5,10 @@ import { IdSet } from './id-set.ts';
 import type { KeyTable } from './key-table.ts';
 import { slotBytes } from './store-dump.ts';
 
-/** Random hashes never collide this often. In a damaged file they might, and each entry would cost a search through all others. */
+/**
+ * A restore fails if more keys than this share a hash. Random hashes never collide this often. In a damaged file they might, and each entry would
+ * then cost a search through all the others.
+ */
 const keysOfHashMax = 1_024;
 const idsPerStep = 131_072;
 
@@ -13,16 +16,16 @@ const idsPerStep = 131_072;
 export interface DumpTotals {
   readonly entries: number;
   readonly tombstones: number;
-  /** As `CopyCount` counts them. */
+  /** The number of beaten copies, as `CopyCount` counts them. */
   readonly beaten: number;
   readonly splitKeys: number;
   readonly keyBytes: number;
   readonly valueBytes: number;
-  /** All ids are below this. undefined: the entries are numbered from 0, or have no ids. */
+  /** All ids are below this. It is undefined if the entries are numbered from 0, or have no ids. */
   readonly idEnd?: number | undefined;
 }
 
-/** Where to put the entries of a block. */
+/** The memory that is reserved for the entries of a block. */
 export interface BlockPlace {
   readonly reference: number;
   readonly bytes: Buffer;
@@ -37,7 +40,7 @@ export class StoreRestore {
   readonly #table: KeyTable;
   readonly #presizing: Generator<void, void>;
   readonly #onFinish: () => void;
-  /** The older copies of a key all have one hash. */
+  /** The limit of entries with one hash. It allows for the beaten copies, since all those of one key share a hash. */
   readonly #entriesOfHashMax: number;
   readonly #idEnd: number | undefined;
   readonly #winners: IdSet;
@@ -63,7 +66,7 @@ export class StoreRestore {
     return false;
   }
 
-  /** Reserves memory for the entries of the next block; undefined: such a block does not fit into this store. */
+  /** Reserves memory for the entries of the next block. Returns undefined if such a block does not fit into this store. */
   reserve(count: number, entryBytes: number): BlockPlace | undefined {
     const { arena } = this.#entries;
     if (entryBytes % granuleBytes !== 0 || (count > 1 && entryBytes > arena.chunkBytes)) return undefined;
@@ -90,7 +93,7 @@ export class StoreRestore {
     return this.#idEnd === undefined || this.#addIds(reference, bytes, view, this.#idEnd);
   }
 
-  /** Each id is a cache miss. In a loop of their own, the misses overlap. */
+  /** Registers the ids of a block, and returns false if one is invalid. Each id is a cache miss, and in a loop of their own the misses overlap. */
   #addIds(reference: number, bytes: Buffer, slots: DataView, idEnd: number): boolean {
     for (let at = 0; at < slots.byteLength; at += slotBytes) {
       const granule = slots.getUint32(at + 4, true);
@@ -110,12 +113,12 @@ export class StoreRestore {
     }
   }
 
-  /** Spares the store the sorting of its keys. The pieces are those of `keyOrderPieces`. */
+  /** Gives the store a saved order from `keyOrderPieces`, so that it need not sort its keys. */
   useKeyOrder(pieces: readonly Buffer[]): void {
     this.#entries.savedOrder = { pieces, ids: this.#winners };
   }
 
-  /** Hashes are in order in a dump. */
+  /** Returns whether the hash may come next. The hashes of a dump are in order, and only a limited number are equal. */
   #isNextHash(hash: number): boolean {
     if (hash < this.#lastHash) return false;
     this.#entriesOfHash = hash === this.#lastHash ? this.#entriesOfHash + 1 : 1;

@@ -18,34 +18,34 @@ export type { RecordView, StoredValue };
  * latest timestamp is what the key has (see `beats`).
  */
 export interface Store {
-  /** The value of the key; undefined if it does not exist, is deleted, or has expired by `nowMs`. */
+  /** Returns the value of the key, or undefined if the key does not exist, is deleted, or has expired by `nowMs`. */
   get(key: Buffer, nowMs: number): StoredValue | undefined;
 
   /**
-   * Like `get`, but tells a key that was deleted or has expired from an unknown one (undefined): a number is the partition of the record
-   * by which it has no value.
+   * Works like `get`, but for a key that was deleted or has expired, it returns the partition of the key's winning record. Returns undefined only
+   * for an unknown key.
    */
   look(key: Buffer, nowMs: number): StoredValue | number | undefined;
 
   /**
-   * Finds the value without copying it. The result is only valid until the next call of the store. undefined: see `look`. It asks for the time only
-   * if the value may expire.
+   * Finds the value without copying it. The result is only valid until the next call of the store. Returns undefined if the key has no value;
+   * `look` tells why. It calls `nowMs` only if the value may expire.
    */
   view(key: Buffer, nowMs: () => number): ValueView | undefined;
 
-  /** The last record of the key in each partition, the one that counts first. */
+  /** Returns the last record of the key in each partition, the winning copy first. */
   copies(key: Buffer, nowMs: number, withValues?: boolean): readonly KeyCopy[];
 
-  /** Up to `count` keys, chosen by their hashes, with the partition of the record that counts. */
+  /** Returns up to `count` keys, chosen by their hashes, each with the partition of its winning copy. */
   sample(count: number): readonly { readonly key: Buffer; readonly partition: number }[];
 
   /**
-   * One step of a walk through the keys: the unsigned hashes of some thousand, and the `end` at which the next step starts. The walk goes
-   * from 0 to 2^32, and meets every key that is there all the time.
+   * Does one step of a walk through the keys. Returns the unsigned hashes of up to a few thousand keys, and the `end` at which the next step
+   * starts. The walk goes from 0 to 2^32, and meets every key that exists throughout.
    */
   hashesFrom(start: number): { readonly hashes: readonly number[]; readonly end: number };
 
-  /** Nearly always one or none, each with its copy that counts. */
+  /** Returns the keys with this hash, each with its winning copy. There is nearly always one key or none. */
   keysWithHash(hash: number, nowMs: number): HashedKey[];
 
   readonly listeners: Listeners;
@@ -53,10 +53,10 @@ export interface Store {
   /** Set if the store has only some partitions. `sweep` then drops only what the guard allows. */
   guard?: DropGuard | undefined;
 
-  /** For queries. Absent: the store keeps no order. */
+  /** Gives queries access to the values by id. It is absent if the store keeps no order. */
   readonly rows?: Rows | undefined;
 
-  /** For `touch` and `RecordView.hash`. */
+  /** Returns the hash of a key, for `touch` and `RecordView.hash`. */
   hashOf(buffer: Buffer, keyStart: number, keyEnd: number): number;
 
   /**
@@ -72,22 +72,22 @@ export interface Store {
   delete(record: RecordView, nowMs: number): boolean;
 
   /**
-   * Checks up to `entriesMax` entries, from where the last call ended, and drops old tombstones and expired values. It keeps those that are dated
-   * after `nowMs`, and those without which an older copy in another partition would come back. Returns true at the end; the next call starts over.
-   * A call takes some microseconds for each dropped entry. With `expired`, expired values stay for a while, so that a node can write tombstones.
+   * Checks up to `entriesMax` entries, from where the last call ended, and drops old tombstones and expired values. It keeps an entry that is dated
+   * after `nowMs`, or without which an older copy in another partition would come back. Returns true at the end of the store; the next call starts
+   * over. Each dropped entry takes some microseconds. With `expired`, expired values stay for a while, so that a node can write tombstones.
    */
   sweep(nowMs: number, entriesMax: number, expired?: ExpiredValues): boolean;
 
   /**
-   * Drops every copy whose offset is below the start of its partition, in steps of a few milliseconds. The store may change between them, but
-   * must not be cleared. `dropped` hears of each, and must not change the store.
+   * Drops every copy whose offset is below the start of its partition, in steps of a few milliseconds. The store may change between steps, but must
+   * not be cleared. `dropped` is called for each copy, and must not change the store.
    */
   dropBefore(starts: readonly number[], dropped: Dropped): Generator<void, void>;
 
   /** Removes everything. */
   clear(): void;
 
-  /** All live values at `nowMs`, in no particular order. The store must not change meanwhile. */
+  /** Yields all live values at `nowMs`, in no particular order. The store must not change meanwhile. */
   entries(nowMs: number): IterableIterator<[key: Buffer, value: StoredValue]>;
 
   readonly size: StoreSize;
@@ -118,7 +118,7 @@ export interface Store {
    */
   scan(range: KeyRange, nowMs: number): ScanPage;
 
-  /** The state of the key, even if it has no value. undefined: the store has no record of it. */
+  /** Returns the state of the key, even if it has no value. Returns undefined if the store has no record of the key. */
   state(key: Buffer, nowMs: number): KeyState | undefined;
 
   /**
@@ -127,25 +127,22 @@ export interface Store {
    */
   changes(range: KeyRange, since: readonly number[] | undefined, nowMs: number): ChangedKeys;
 
-  /**
-   * By partition, the offset after the last entry that `sweep` or `dropBefore` has dropped. `changes` since a lower position may miss some
-   * keys.
-   */
+  /** For each partition, the offset after the last entry that `sweep` or `dropBefore` has dropped. `changes` since a lower position may miss some keys. */
   readonly droppedTo: readonly number[];
 
   readonly memory: StoreMemory;
 
-  /** Lets another thread read the store with a `SharedReader`. `news` is this thread's end of a port. Absent: no other thread can. */
+  /** Lets another thread read the store with a `SharedReader`. `news` is this thread's end of a port. A store that cannot be shared lacks this method. */
   attach?(news: NewsPort): Omit<SharedStore, 'news'>;
 }
 
-/** `isIdle`: a tombstone whose key has no other copy, so the key is as it was. */
+/** Receives a dropped copy. `isIdle` is true for a tombstone whose key has no other copy, since dropping it does not change the key. */
 export type Dropped = (key: Buffer, record: StoredValue, isIdle: boolean) => void;
 
 export interface HashedKey {
   readonly key: Buffer;
   readonly copy: KeyCopy;
-  /** It has a meaning only in a store with `rows`. */
+  /** The key's id. It has a meaning only in a store with `rows`. */
   readonly id: number;
 }
 
@@ -154,23 +151,23 @@ export interface DeadCopy extends Copy {
   readonly key: Buffer;
 }
 
-/** Decides whether a record without a value may go, although other partitions are at other nodes. */
+/** Decides whether a tombstone or an expired value may be dropped when other nodes hold the other partitions. */
 export interface DropGuard {
-  /** Asks whether the copy may go, in which case `take` returns it later. The entry is only valid during the call. */
+  /** Asks whether the copy may be dropped. If it may, `take` returns it later. The entry is only valid during the call. */
   offer(entry: Copy & { copyKey(): Buffer }): void;
   /** Returns up to `count` of the offered copies that may go. */
   take(count: number): readonly DeadCopy[];
   cleared(): void;
 }
 
-/** Called for expired values, repeatedly until a tombstone has replaced them. */
+/** Receives the expired values that sweeps find. Each sweep reports a value again until a tombstone has replaced it. */
 export interface ExpiredValues {
   readonly nowMs: number;
   /** Values that expired before this time are dropped without a tombstone, since no node could write one. */
   readonly givenUpMs: number;
-  /** Hears of each value that will expire later. */
+  /** Called for each value that will expire later. */
   pending?(expiresAtMs: number): void;
-  /** Hears of each key whose last record is the tombstone of an expired value. The buffer is only valid during the call. */
+  /** Called for each key whose last record is the tombstone of an expired value. The buffer is only valid during the call. */
   readonly ended?: ((key: Buffer) => void) | undefined;
   found(
     key: Buffer,
@@ -182,38 +179,38 @@ export interface ExpiredValues {
 /** Keys that are within all given bounds. */
 export interface KeyRange {
   readonly prefix?: Buffer | undefined;
-  /** Inclusive. */
+  /** The lower bound, which is inclusive. */
   readonly from?: Buffer | undefined;
-  /** Exclusive. */
+  /** The upper bound, which is exclusive. */
   readonly to?: Buffer | undefined;
-  /** Exclusive: the `after` of the last page. */
+  /** The page begins after this key. Pass the `after` of the previous page. */
   readonly after?: Buffer | undefined;
-  /** Values in a page, at least 1. */
+  /** The most values that a page may have. It is at least 1. */
   readonly limit: number;
-  /** Only for tables, whose keys may have values: the order is that of these, and `from` and `to` are keys as text. */
+  /** Orders the keys by their decoded values, and takes `from` and `to` as keys in text form. Only tables support this; the store ignores it. */
   readonly byValue?: boolean | undefined;
-  /** Returns empty values. */
+  /** If this is true, the page has empty values. */
   readonly keysOnly?: boolean;
 }
 
 export interface ScanPage {
   readonly entries: readonly (readonly [key: Buffer, value: StoredValue])[];
-  /** The `after` of the next page; undefined: this is the last page. */
+  /** The `after` for the next page, or undefined if this is the last page. */
   readonly after: Buffer | undefined;
 }
 
 export interface ChangedKeys {
   readonly entries: readonly KeyState[];
-  /** The `after` of the next page; undefined: this is the last page. */
+  /** The `after` for the next page, or undefined if this is the last page. */
   readonly after: Buffer | undefined;
 }
 
 /** The state of a key. */
 export interface KeyState {
   readonly key: Buffer;
-  /** The record that counts; without a value if the key has none. */
+  /** The key's winning record. Its value is empty if the key has none. */
   readonly record: StoredValue;
-  /** Why the key has no value; undefined: it has one. */
+  /** Says why the key has no value. It is undefined if the key has one. */
   readonly gone: 'deleted' | 'expired' | undefined;
 }
 
@@ -225,7 +222,7 @@ export interface StoreMemory {
   readonly liveBytes: number;
   /** Overwritten and dropped entries that are not yet compacted. */
   readonly deadBytes: number;
-  /** Allocated for new entries. */
+  /** Memory that is allocated for new entries, but not used yet. */
   readonly unusedBytes: number;
   readonly indexBytes: number;
 }
@@ -237,14 +234,14 @@ export interface ValueView {
   readonly valueBytes: number;
   readonly hasContentType: boolean;
   copyValue(to: Memory, at: number): void;
-  /** `withValue` false: the version only. */
+  /** Copies the value and its version out of the store. If `withValue` is false, the copied value is empty. */
   copy(withValue?: boolean): StoredValue;
 }
 
 export interface KeyCopy extends Copy {
-  /** Neither a tombstone nor expired. */
+  /** Whether the copy is neither a tombstone nor expired. */
   readonly isLive: boolean;
-  /** Only of a live copy, if values were asked for. */
+  /** The copy's value. It is set only if the copy is live and the caller asked for values. */
   readonly found?: StoredValue | undefined;
 }
 
@@ -255,7 +252,7 @@ export interface StoreSize {
   readonly tombstones: number;
   /** Keys with records in several partitions. */
   readonly splitKeys: number;
-  /** Of all copies. */
+  /** The bytes of the keys of all copies, including beaten ones. `valueBytes` counts their values. */
   readonly keyBytes: number;
   readonly valueBytes: number;
 }

@@ -33,7 +33,7 @@ export class Sweeper {
     this.#swept.restart();
   }
 
-  /** Returns whether that was the last entry. */
+  /** Sweeps up to `entriesMax` entries. Returns true if it has reached the end of the store. */
   dropSome(nowMs: number, entriesMax: number, expired: ExpiredValues | undefined): boolean {
     const guard = this.#store.guard();
     for (const { key, partition, offset } of guard?.take(entriesMax) ?? []) {
@@ -64,9 +64,9 @@ export class Sweeper {
   }
 
   /**
-   * Whether the entry has to stay because, without it, an older copy of the key in another partition would come back. Kafka keeps an expired
-   * value, and may keep a tombstone for long, and a node that reads the whole topic compares new records with both. So both also stay here until
-   * no new record can be older.
+   * Returns whether the entry has to stay because a listener needs it, or because an older copy of the key in another partition would come back
+   * without it. Kafka keeps an expired value, and may keep a tombstone for long, and a node that reads the whole topic compares new records with
+   * both. So both also stay here until no new record can be older.
    */
   #isNeeded({ chunk, keyStart, keyEnd, timestampMs, isTombstone, isBeaten }: EntryCursor, nowMs: number): boolean {
     if (rankMs(timestampMs) > nowMs) return true;

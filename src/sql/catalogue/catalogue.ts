@@ -7,20 +7,20 @@ import { SqlError, unsupported } from '../sql-error.ts';
 import type { Cell, ResultColumn, Statement } from '../statement.ts';
 import type { Answer, Postgres } from './postgres.ts';
 
-/** The relations, columns and functions with these names tell of the columns of tables. */
+/** A statement that uses a relation, column or function with one of these names asks about the columns of tables. */
 const aboutColumns =
   /^(pg_(attribute|attrdef|constraint|index|indexes)|relnatts|(rel)?hasindex(es)?|has_column_privilege|pg_get_serial_sequence|columns|column_\w+|\w+_column_\w+|\w+_constraints|constraint_\w+)$/;
 /** The functions and types with these names take the name of a table. */
 const aboutTables = /^((to_)?reg(class|type)|has_\w+_privilege|pg_\w+_size|\w+_to_xml\w*|\w+_description)$/;
-/** No file has this number. PostgreSQL looks at a table's file when it plans a statement, and so fails instead of finding no rows. */
+/** A file number that does not exist. PostgreSQL opens a table's file to plan a statement, so reading a stand-in table fails instead of finding no rows. */
 const missingFile = 4_000_000_000;
-/** One transaction can hold only so many locks. */
+/** Tables are created in batches of this size, because a transaction can hold only a limited number of locks. */
 const tablesAtOnce = 50;
 
-/** Keeps PGlite's empty tables like those that the clients of this process may read, and answers statements about them. */
+/** Keeps an empty stand-in table in PGlite for each table that this process's clients may read, and answers statements on the catalogue. */
 export class Catalogue {
   readonly #postgres: Postgres;
-  /** Holds the definition of each table's columns, by `shortName`. It is empty while they are not known. */
+  /** Holds the definition of each table's columns, by `shortName`. A definition is empty while the columns are not known. */
   readonly #defined = new Map<string, string>();
   readonly #systemNames: ReadonlySet<Cell>;
   readonly #typeNames = new Map<string, string>();
@@ -36,14 +36,14 @@ export class Catalogue {
     return schema === undefined ? this.#systemNames.has(name) : /^(pg_catalog|information_schema)$/.test(schema);
   }
 
-  /** Says what a statement without our tables needs to know of them. */
+  /** Returns how much PGlite must know about our tables to answer a statement that reads none of them. */
   needsOf({ relations, words }: Route): 'nothing' | 'names' | 'columns' {
     const has = (pattern: RegExp): boolean => [...words].some((word) => pattern.test(word));
     if (has(aboutColumns)) return 'columns';
     return relations.length > 0 || has(aboutTables) ? 'names' : 'nothing';
   }
 
-  /** Creates the missing tables, without columns, and drops all others. */
+  /** Creates each listed table that PGlite lacks, without columns, and drops the tables that are not listed. */
   list(tables: readonly ListedTable[]): void {
     const names = new Set(tables.map(({ name }) => shortName(name)));
     for (const name of this.#defined.keys()) {
@@ -121,7 +121,7 @@ export class Catalogue {
   }
 }
 
-/** Returns the statement that tells PostgreSQL which file has the table's rows. The real one is named after the table's OID. */
+/** Returns the statement that tells PostgreSQL which file has the table's rows. With `oid`, that is the real file, which is named after the table's OID. */
 function withFile(name: string, file: number | 'oid'): string {
   return `update pg_class set relfilenode = ${file} where oid = 'public.${quoted(name)}'::regclass`;
 }

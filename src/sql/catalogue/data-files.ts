@@ -23,7 +23,7 @@ export async function readCache(file: string): Promise<Buffer | undefined> {
   return archive.length > 0 && checksumOf(archive).equals(bytes.subarray(-checksumBytes)) ? archive : undefined;
 }
 
-/** Does nothing if the folder takes no file. Several processes may write at once. */
+/** Writes the cache, or does nothing if the folder is not writable. Several processes may write at once. */
 export async function writeCache(file: string, dump: () => Promise<Blob>): Promise<void> {
   const part = `${file}.${randomUUID()}`;
   try {

@@ -22,13 +22,13 @@ interface Reply {
 }
 
 const { serialize } = protocol;
-/** The C library of PGlite would turn ß into a capital, which that of Linux does not. */
+/** Selects PostgreSQL's built-in locale, because PGlite's C library would turn ß into a capital, unlike the C library of Linux. */
 const initDbStartParams = ['--locale-provider=builtin', '--builtin-locale=C.UTF-8'];
 const rowsMax = 100_000;
 const replyBytesMax = 64 * 1024 * 1024;
 /** Nothing is logged, because the log would have the statements of clients. */
 const serverSettings = ['log_min_messages=panic', 'log_min_error_statement=panic', 'temp_file_limit=64MB', 'jit=off'];
-/** A reader may call no other volatile function: those change the session or the database, wait, or run further statements. */
+/** Matches the only volatile functions that a reader may call. The others change the session or the database, wait, or run further statements. */
 const harmlessVolatile =
   '^(random(_normal)?|array_(sample|shuffle)|gen_random_uuid|uuidv[47]|clock_timestamp|timeofday|pg_is_in_recovery|pg_lock_status|pg_stat_get_.*|pg_partition_(tree|ancestors)|pg_sequence_last_value|pg_(\\w*collation|database_collation)_actual_version|pg_jit_available|pg_advisory_unlock_all)$';
 /** These functions would give the sizes of our empty tables, so they are changed to return NULL. The planner inlines their new bodies, also in views. */
@@ -37,13 +37,16 @@ const sizeFunctions =
   indexes_size(regclass) database_size(name) database_size(oid) tablespace_size(name) tablespace_size(oid) stat_get_live_tuples(oid)`
     .split(/\s+/)
     .map((each) => `create or replace function pg_catalog.pg_${each} returns bigint stable return null::bigint;`);
-/** asyncpg and pgAdmin begin by giving these two settings the only values that they can have. */
+/** Limits `set_config` to the two calls with which asyncpg and pgAdmin begin. Both set a value that the setting has anyway. */
 const setConfig = `alter function set_config rename to real_set_config;
   create function pg_catalog.set_config(text, text, boolean) returns text language plpgsql as $$ begin
     if ($1, $2) in (('jit', 'off'), ('bytea_output', 'hex')) then return $2; end if;
     raise feature_not_supported using message = 'The function set_config is not supported.', hint = 'Use SET.';
   end $$;`;
-/** psql 15 and 16 read two columns that were renamed since, and PostgreSQL takes `d.name` for `name(d)` if there is no such column. */
+/**
+ * Prepares the database. psql 15 and 16 read the columns `daticulocale` and `colliculocale`, which were renamed since. Functions stand in for them,
+ * because PostgreSQL reads `d.name` as `name(d)` if there is no such column.
+ */
 const setUp = `create role reader;
   create function pg_catalog.deparse(text, oid) returns text language internal strict as 'pg_get_expr';
   create function pg_catalog.daticulocale(pg_database) returns text immutable return $1.datlocale;
@@ -169,7 +172,7 @@ export class Postgres {
     binary: readonly boolean[],
     rest: readonly Uint8Array[] = [serialize.execute({})],
   ): Reply {
-    // The library can only ask for one form of all columns, so the end of its message is replaced.
+    // The library can only ask for one form, text or binary, for all columns. So we replace the end of its Bind message.
     const bound = serialize.bind({ values: values as (string | Uint8Array | null)[] });
     const forms = Buffer.alloc(2 + 2 * binary.length);
     forms.writeUInt16BE(binary.length);

@@ -7,7 +7,7 @@ const columnsMax = 3;
 /** PostgreSQL gives these SQLSTATEs if no function, operator or cast takes a type. */
 const typeStates = new Set(['42883', '42846', '42804']);
 
-/** Returns a better hint than PostgreSQL's for an error of types, or undefined. `words` are the names in the statement. */
+/** Returns a better hint than PostgreSQL's for a type error, or undefined. `words` are the names in the statement. */
 export function typeHint(
   { state, message }: SqlFault,
   words: ReadonlySet<string>,

@@ -3,7 +3,7 @@ import type { Batch } from '../link.ts';
 import { SqlError } from '../sql-error.ts';
 import type { Cell } from '../statement.ts';
 
-/** The node handles a batch in one turn, so a batch ends at this size. */
+/** A batch ends at this size, because the node handles a whole batch in one turn of its event loop. */
 const batchSizeMax = 256 * 1024;
 const rowSizeMax = 8 * 1024 * 1024;
 /** A cell costs the node about as much time as this many characters. */
@@ -19,7 +19,7 @@ export class Batches {
     this.#nextChunk = nextChunk;
   }
 
-  /** Looks ahead, so that a short result needs no second call. */
+  /** Returns the next batch. It reads ahead to set `isLast`, so that a short result needs no second call. */
   async next(): Promise<Batch> {
     const rows: Cell[][] = [];
     for (let size = 0; this.#chunk !== undefined; ) {

@@ -21,14 +21,14 @@ export interface DuckOptions {
   /** The whole process may have this much memory. */
   readonly bytesMax: number;
   readonly postgres: Promise<Postgres>;
-  /** This is called if a table does not fit beside the copies that are there, or DuckDB has given up. */
+  /** Called if a table does not fit into memory beside the existing copies, or if DuckDB has had a fatal error. */
   onUnwell(health: Health): void;
 }
 
 export interface DuckRun {
   readonly statement: Statement;
   readonly tables: readonly string[];
-  /** The statement reads only the row with this `_key`. */
+  /** If this is set, the statement reads only the row with this `_key`. */
   readonly key: string | undefined;
   /** Resolves with a function that gives PGlite a table's columns. */
   readonly definer: Promise<(shape: TableShape) => void>;
@@ -36,11 +36,14 @@ export interface DuckRun {
 
 export type DuckResult = Omit<Rows, 'close'> & Omit<ResultHead, 'columns'>;
 
-/** Node.js, PGlite and DuckDB's code take about this much. */
+/** Node.js, PGlite and DuckDB's code take about this much memory. */
 const baseBytes = 448 * 2 ** 20;
-/** DuckDB does not count all of its memory. Its own error spares the process, so it should come first. */
+/**
+ * DuckDB's limit is this share of the remaining memory, because DuckDB does not count all that it uses. It should report its own error before the
+ * watchdog kills the process.
+ */
 const countedShare = 0.75;
-/** DuckDB forgets an interrupt that comes before a query has begun. */
+/** Interrupts are repeated at this interval, because DuckDB forgets one that comes before a query has begun. */
 const interruptEveryMs = 20;
 
 /** Holds DuckDB with the copies of tables, and runs statements there. */
@@ -66,7 +69,7 @@ export class Duck {
     return copying(task, [], (ask) => copies.shapes(names, ask, task.signal)).catch(this.#fail);
   }
 
-  /** The result is freed when the task ends. */
+  /** Runs a statement on the copies of its tables. The result is freed when the task ends. */
   async run({ statement, tables, key, definer }: DuckRun, task: Task): Promise<DuckResult> {
     const copies = await this.#copies;
     const openTables = (): Promise<OpenTables> =>
@@ -135,7 +138,7 @@ async function startInstance(bytesMax: number): Promise<DuckDBInstance> {
   return instance;
 }
 
-/** Does the work outside the statement's limit of time. `tables` are those for which the statement's consistency counts. */
+/** Runs `work` without counting its time against the statement's limit. The statement's consistency level applies to `tables`. */
 function copying<T>(task: Task, tables: readonly string[], work: (ask: Ask) => Promise<T>): Promise<T> {
   // The requests of one turn share a message, so opening all tables of a statement takes one round trip.
   const waiting: FeedRequest[] = [];

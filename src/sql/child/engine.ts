@@ -24,7 +24,7 @@ interface Parts {
 
 const cachedTextsMax = 256;
 const cachedLengthMax = 16 * 1024;
-/** PostgreSQL gives these SQLSTATEs to the name of a table without its quotes. */
+/** PostgreSQL gives these SQLSTATEs if a table's name needs quotes and lacks them. */
 const quotingStates = new Set(['42601', '42P01']);
 
 /** Answers the calls of the node: it routes each statement to PGlite or to DuckDB. */
@@ -80,7 +80,7 @@ export class Engine {
     return shown;
   }
 
-  /** Does the work with the full names of our tables that the statement names. A table that the client may not read does not exist. */
+  /** Calls `work` with the full names of the statement's tables. A table that the client may not read is reported as missing. */
   async #withTables<T>(route: Route, task: Task, work: (tables: string[]) => Promise<T>): Promise<T> {
     const mayBeSystem = route.relations.some(({ schema, name }) => schema !== undefined || name.startsWith('pg_'));
     const catalogue = mayBeSystem ? (await this.#parts).catalogue : undefined;
@@ -153,7 +153,8 @@ export class Engine {
   }
 
   async #runInPostgres(statement: Statement, route: Route, task: Task): Promise<Replies['run']> {
-    // The node keeps no time until it hears that the process has started, and a statement here would hold that message back.
+    // The node starts a statement's timer only after this process's message `ready`. A statement that blocks in PGlite would hold that message
+    // back.
     await this.started;
     const { catalogue } = await this.#parts;
     const needs = catalogue.needsOf(route);
@@ -205,7 +206,7 @@ function cached<T>(cache: Map<string, T>, text: string, make: () => T): T {
   return value;
 }
 
-/** Has PGlite convert the cells of the columns that the client wants in binary form, unless the door can. */
+/** Has PGlite convert the columns that the client wants in binary form. It skips the types of `binaryForms`, which the SQL port converts faster. */
 function toBinary(rows: Cell[][], columns: readonly ResultColumn[], binary: readonly boolean[], parts: Parts): void {
   for (const [index, { typeOid }] of columns.entries()) {
     if (!(binary[index] ?? binary[0]) || binaryForms.has(typeOid) || rows.length === 0) continue;

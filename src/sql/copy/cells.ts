@@ -3,7 +3,7 @@ import { type ColumnType, storedType } from './shape.ts';
 /** Says how a cell is written. `epochMs` is a `timestamptz` as a number. Other times with a zone are in UTC, and bytes are in base64. */
 export type CellType = ColumnType | 'epochMs';
 
-/** A cell with only this byte is NULL. A text that begins with it gets a second one. */
+/** A cell with only this byte is NULL. A text that begins with this byte is escaped by doubling the byte. */
 const nullMark = 1;
 const noBytes = Buffer.alloc(0);
 
@@ -16,7 +16,7 @@ export class Cells {
   #end = 0;
   #count = 0;
 
-  /** Sets the cell of a row. Rows come in their order, and those in between are NULL. */
+  /** Sets the cell of a row. Rows must come in ascending order, and skipped rows are NULL. */
   put(row: number, from: Buffer, start: number, end: number): void {
     let at = this.#begin(row, end - start + 1);
     const bytes = this.#bytes;
@@ -33,7 +33,7 @@ export class Cells {
     this.#finish(at + this.#bytes.write(text, at));
   }
 
-  /** The numbers must be safe integers that are not negative. A hyphen joins them. */
+  /** Sets a cell to one number, or to two joined by a hyphen. The numbers must be safe integers that are not negative. */
   putIntegers(row: number, first: number, second?: number): void {
     const start = this.#begin(row, 33);
     const end = writeDigits(first, this.#bytes, start);
@@ -41,7 +41,7 @@ export class Cells {
     this.#finish(second === undefined ? end : writeDigits(second, this.#bytes, end + 1));
   }
 
-  /** Returns the cells of this many rows for `cellsSql`, and begins again. */
+  /** Returns the cells of `rows` rows as a blob for `cellsSql`, and clears them. */
   take(rows: number): Buffer {
     const end = this.#begin(rows, 0);
     const taken = this.#bytes.subarray(0, Math.max(0, end - 1));
@@ -84,7 +84,7 @@ export class Cells {
   }
 }
 
-/** Returns the end of the digits. */
+/** Writes the number in decimal digits, and returns where they end. */
 function writeDigits(number: number, to: Buffer, start: number): number {
   let end = start + 1;
   for (let limit = 10; limit <= number; limit *= 10) end += 1;
@@ -111,7 +111,7 @@ export function valueSql(cell: string, type: CellType): string {
     : value;
 }
 
-/** Returns the values of the cells from `take` as SQL. For a few rows, DuckDB plans that much faster than `valueSql`. */
+/** Returns the cells from `take` as SQL literals. For a few rows, DuckDB plans literals much faster than the SQL of `valueSql`. */
 export function literalsSql(cells: Buffer, type: CellType): string[] {
   return cells
     .toString()

@@ -10,7 +10,7 @@ import { Cells } from './cells.ts';
 import { Numbers } from './numbers.ts';
 import type { ColumnType, WidenedColumn } from './shape.ts';
 
-/** Has a bit for each kind of value. */
+/** The kinds of values. Each kind is one bit, so a number can hold a set of kinds. */
 const kinds = {
   boolean: 1 << 0,
   number: 1 << 1,
@@ -39,7 +39,7 @@ const dayKinds = kinds.date | kinds.local | kinds.zoned;
 const timeKinds = dayKinds | kinds.clock | kinds.fineTime | kinds.oddTime;
 const families = { number: numberKinds, time: dayKinds, string: textKinds, boolean: kinds.boolean } as const;
 
-/** Has the kind of value for each type of a schema that is no decimal. */
+/** Maps each type of a schema, except decimals, to its kind of value. */
 const declaredKinds: Readonly<Record<Extract<DeclaredType, string>, number>> = {
   ...kinds,
   ...{ int: kinds.number, long: kinds.number, double: kinds.float },
@@ -54,7 +54,7 @@ const notFinite = /^(?:"(NaN|-?Infinity)"|(-?)1e99999)$/;
 
 /** A column reports to its listener how the values of a row affect it. */
 export interface ColumnListener {
-  /** The row is one of the few with this kind of value. Call `column.forget` with it when the row is gone. */
+  /** Reports that the current row is one of the few with this kind of value. Call `column.forget(kind)` when the row is gone. */
   foundRare(column: Column, kind: number): void;
   /** The column's type has changed so that its cells have to be made again. */
   lostCells(): void;
@@ -63,15 +63,15 @@ export interface ColumnListener {
 /** Learns the type of one field from its values, and turns them into cells. No value is rounded or dropped to fit: the type widens. */
 export class Column {
   readonly field: string;
-  /** Names the column within DuckDB. */
+  /** The column's name in DuckDB. */
   readonly storedName: string;
   readonly cells = new Cells();
   type: ColumnType = 'text';
   /** Counts the rows that have had the field. */
   rowCount = 0;
-  /** The serial of the last of those rows. */
+  /** The serial number of the last row that had the field. */
   lastRow = -1;
-  /** The column of the field that followed this one last time, and this field's name as it was written. */
+  /** `next` is the column of the field that followed this one last time. `writtenName` is this field's name as the JSON spells it. */
   next: Column | undefined;
   writtenName: Buffer | undefined;
   readonly #setting: FieldType | undefined;
@@ -80,10 +80,10 @@ export class Column {
   #schema: DeclaredFields | undefined;
   #declared: DeclaredType | undefined;
   #kinds = 0;
-  /** A kind is common once too many rows have had it to track them. The rows of each other kind are counted. */
+  /** The bits of the kinds that too many rows have had to track them. `#rareCounts` counts the rows of each other kind. */
   #commonKinds = 0;
   readonly #rareCounts = new Map<number, number>();
-  /** `#kindOf` leaves the text of a cell here if that is not simply in the JSON. */
+  /** `#kindOf` leaves a cell's text here if the text cannot be copied straight from the JSON. */
   #text: string | undefined;
 
   constructor(field: string, storedName: string, setting: FieldType | undefined, listener: ColumnListener) {
@@ -94,7 +94,7 @@ export class Column {
     this.#retype();
   }
 
-  /** Says why the column lacks the type that users expect. Returns undefined if it has that. */
+  /** Returns why the column has a wider type than users expect, or undefined if it has the expected type. */
   get whyWidened(): string | undefined {
     const has = (some: number): boolean => (this.#kinds & some) !== 0;
     if (this.type !== 'text' && this.type !== 'json') return undefined;
@@ -122,7 +122,7 @@ export class Column {
     return { why, usual: expected === 'number' ? 'numeral' : family, oddKinds: ~families[family] };
   }
 
-  /** The values of rows with this schema have this type. */
+  /** Notes that the field has this type in rows with this schema. */
   declare(schema: DeclaredFields, type: DeclaredType | undefined): void {
     this.#schema = schema;
     if (type === this.#declared) return;
@@ -131,7 +131,7 @@ export class Column {
     this.#retype();
   }
 
-  /** Takes the value in `document.bytes[start, end)`, and makes it the cell of `row` unless that is negative. */
+  /** Learns from the value in `document.bytes[start, end)`. Unless `row` is negative, the value also becomes the cell of that row. */
   take(document: Document, start: number, end: number, schema: DeclaredFields | undefined, row: number): void {
     if (document.bytes[start] === 0x6e) return;
     const converted = this.#setting?.convert(document, start);
@@ -146,7 +146,7 @@ export class Column {
     const { bytes } = value;
     if (type === 'json') this.#putJson(document, start, end, declared, row);
     else if (type === 'text' && (kind & textKinds) === 0) {
-      // A number since 1970 is of more use as the time that it means.
+      // If the field is set to be a time, the cell shows the converted time, which is of more use than a number since 1970.
       const json = this.#setting?.name === 'time' ? jsonOf(document, start, end) : jsonOf(value, from, to);
       cells.putText(row, json.startsWith('"') ? (JSON.parse(json) as string) : json);
     } else if (this.#text !== undefined) cells.putText(row, this.#text);
@@ -159,13 +159,13 @@ export class Column {
     addToCount(this.#rareCounts, kind, -1);
   }
 
-  /** Keeps the type, but tracks no rows, because all of them will come again. */
+  /** Forgets the tracked rows before all rows are read again. The column keeps its type. */
   forgetRows(): void {
     this.#commonKinds = 0;
     this.#rareCounts.clear();
   }
 
-  /** Takes back a widening to `text` or `json` whose rows are gone. The column must have seen all rows. */
+  /** Narrows a `text` or `json` column again if the rows that widened it are gone. The column must have seen all rows. */
   narrow(): void {
     let present = this.#commonKinds;
     for (const kind of this.#rareCounts.keys()) present |= kind;
@@ -193,7 +193,7 @@ export class Column {
     if (this.type !== before && earlierKinds !== 0 && !isCast) this.#listener.lostCells();
   }
 
-  /** Decides the type of a column that is null in all rows. */
+  /** Returns the kind that decides the type of a column that is null in all rows. */
   #expectedKind(): number {
     const declared = this.#declared ?? 'text';
     const kind = typeof declared === 'object' ? kinds.number : declaredKinds[declared];
@@ -246,7 +246,7 @@ export class Column {
     return fits ? kinds[declared] : kinds.text;
   }
 
-  /** Reads a mark and a `comparableText`, in quotes. */
+  /** Returns the kind of a time. Between its quotes, the value has a byte that marks its form, and then a `comparableText`. */
   #timeKindOf(bytes: Buffer, start: number, end: number): number {
     const form = timeForms[bytes[start + 1]! - 1]!;
     const at = start + 2;
@@ -275,7 +275,7 @@ export function isExact(type: ColumnType): boolean {
   return type === 'integer' || type === 'bigint' || type.startsWith('numeric');
 }
 
-/** Returns whether `jsonOf` surely leaves the value as it is. */
+/** Returns true only if `jsonOf` would leave the value unchanged. */
 function isTight(bytes: Buffer, start: number, end: number, isTyped: boolean): boolean {
   for (let at = start; at < end; at += 1) {
     const byte = bytes[at]!;
@@ -287,7 +287,7 @@ function isTight(bytes: Buffer, start: number, end: number, isTyped: boolean): b
   return true;
 }
 
-/** Returns the value without space, and with times and infinities as reads show them. */
+/** Returns the value's JSON without white space, and with times and infinities as reads show them. */
 export function jsonOf({ bytes, isTyped }: Document, start: number, end: number): string {
   return replaceTokens(bytes.toString('utf8', start, end), (token) => {
     if (token.charCodeAt(0) <= 0x20) return '';

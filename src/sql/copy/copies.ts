@@ -16,7 +16,7 @@ export interface OpenTables extends Snapshot {
 
 const noticesMax = 20;
 
-/** Keeps the copies of tables that the statements of one child share. `signal` ends a wait for the copying that another statement does. */
+/** Keeps the copies of tables that the statements of one SQL process share. The methods' `signal` ends a wait for another statement's copying. */
 export class Copies {
   readonly #snapshots: Snapshots;
   readonly #copies = new Map<string, Copy>();
@@ -59,7 +59,7 @@ export class Copies {
     });
   }
 
-  /** If memory is short, it tries once more: without the copies of other tables, and without the deleted rows of the copy that failed. */
+  /** Opens the tables. If memory is short, it tries once more, without the copies of other tables and without the deleted rows of the copy that failed. */
   async #openAll(names: readonly string[], ask: Ask, signal: AbortSignal | undefined): Promise<OpenTables> {
     const hadRows = names.some((name) => this.#copies.get(name)?.relation !== undefined);
     for (let mayDrop = true; ; ) {
@@ -81,12 +81,12 @@ export class Copies {
     ask: Ask,
     signal: AbortSignal | undefined,
   ): Promise<OpenTables | undefined> {
-    // All statements lock in this order.
+    // All statements lock tables in sorted order, so they cannot deadlock.
     const sorted = [...new Set(names)].sort();
     const feeds = await Promise.all(sorted.map((name) => openFeed(name, ask)));
     const copies = sorted.map((name) => this.#copy(name));
     const refresh = (copy: Copy, i: number): Promise<boolean> => copy.refresh(feeds[i]!, ask, true);
-    // A long copy must not keep the other tables locked, so each of several tables has a turn by itself first.
+    // Copying one large table must not keep the others locked. So each table is first refreshed under its own lock alone.
     const hasSeveral = copies.length > 1;
     for (const [i, copy] of copies.entries())
       if (hasSeveral && !(await locking([copy], signal, () => refresh(copy, i)))) return undefined;
@@ -106,7 +106,7 @@ export class Copies {
     });
   }
 
-  /** Refreshes the columns of a table, and calls `use` under its lock. It begins again while that returns undefined. */
+  /** Refreshes the columns of a table, and calls `use` under its lock. It starts over if the feed has ended or `use` returns undefined. */
   async #with<T>(
     name: string,
     ask: Ask,
@@ -128,7 +128,7 @@ export class Copies {
   }
 }
 
-/** The notices of missing rows and values come first, so that those of columns cannot push them out. */
+/** Returns the copies' notices. Those about missing rows and values come first, so that the limit cuts off notices about columns instead. */
 function noticesOf(copies: readonly Copy[]): readonly string[] {
   const all = [...copies.flatMap((copy) => copy.gapNotices), ...copies.flatMap((copy) => copy.columnNotices)];
   return firstNotices(all, noticesMax);

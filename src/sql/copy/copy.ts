@@ -16,29 +16,32 @@ import { aboutUndecoded } from './undecoded.ts';
 
 export type OpenedFeed = NonNullable<FeedReply['opened']>;
 
-/** If cells are lost within this many batches, the copy begins again at once. Later, it first learns the types of the other rows. */
+/**
+ * If a change of type invalidates the cells within this many batches, copying restarts at once. After that, the pass first finishes, to learn the
+ * types of the other rows.
+ */
 const earlyBatches = 4;
 const examplesMax = 20;
 
 /**
- * Follows one table for all statements of a child. It always knows the columns, for which it reads every row. It keeps the rows only
- * once a statement has needed them. Whoever calls its methods must hold its lock.
+ * Mirrors one table for all statements of a SQL process. A copy always knows the columns, for which it reads every row. It keeps the rows only once
+ * a statement has needed them. Callers of its methods must hold its lock.
  */
 export class Copy {
   readonly name: string;
-  /** It is undefined during a pass, and after one that has failed. */
+  /** The moment of the table that the copy shows. It is undefined during a pass over the feed, and after a pass that has failed. */
   moment: Moment | undefined;
   readonly #snapshots: Snapshots;
   #opened: OpenedFeed | undefined;
   #reader!: RowReader;
   #stored: StoredRows | undefined;
-  /** The serial of the last batch, and how many have come since all rows were asked for. */
+  /** `#received` is the serial number of the last batch. `#batchCount` counts the batches since `#restart`. */
   #received = 0;
   #batchCount = 0;
   /** Has 1 for each id whose value cannot be decoded. */
   #undecoded = new Uint8Array(0);
   #undecodedCount = 0;
-  /** Describes some of those rows, by their ids. */
+  /** Describes some of the rows that cannot be decoded, by their ids. */
   readonly #examples = new Map<number, string>();
   /** Has the time at which each id expires, or 0. */
   #expiriesMs = new Float64Array(0);
@@ -60,7 +63,7 @@ export class Copy {
     return this.#reader.columns.map(({ storedName }) => storedName);
   }
 
-  /** Returns undefined if the copy has no rows. */
+  /** The name of the copy's table in DuckDB, or undefined if the copy keeps no rows. */
   get relation(): string | undefined {
     return this.#stored?.relation;
   }
@@ -69,7 +72,7 @@ export class Copy {
     return this.#reader.noticesFor(this.name);
   }
 
-  /** Tells of the rows and values that the copy lacks. */
+  /** Returns notices about the rows and values that the copy lacks. */
   get gapNotices(): string[] {
     const { name } = this;
     const { hasRecords, completeSince = 'beginning', isCutByAge, unavailable } = this.#opened!;
@@ -93,7 +96,7 @@ export class Copy {
     return notices;
   }
 
-  /** Says whether the copy has rows, and no statement holds its lock or waits for that. */
+  /** Whether the copy keeps rows, and no statement holds or awaits its lock. */
   get isDroppable(): boolean {
     return this.#stored !== undefined && this.#lockCount === 0;
   }
@@ -117,7 +120,7 @@ export class Copy {
     return resolve;
   }
 
-  /** Brings the copy to the present moment. Returns false if the feed has ended. If it rejects, the next call goes on from there. */
+  /** Brings the copy up to date. Returns false if the feed has ended. If it rejects, the next call resumes where it stopped. */
   async refresh(opened: OpenedFeed, ask: Ask, needsRows: boolean): Promise<boolean> {
     if (opened.feed < (this.#opened?.feed ?? 0)) return false;
     if (opened.feed !== this.#opened?.feed) {
@@ -153,7 +156,7 @@ export class Copy {
     });
     reader.endBatch();
     this.#checkCells();
-    // The cells of other rows may wait in the columns.
+    // The columns may hold cells of other rows that are not flushed yet.
     const { columns } = reader;
     const restorers = columns.map(({ cells }) => cells.setAside());
     for (const [row, i] of rows.entries()) reader.read(found.rows, bytes, i, row);
@@ -179,7 +182,7 @@ export class Copy {
     await stored?.drop().catch(() => {});
   }
 
-  /** Asks for all rows again. */
+  /** Resets the copy, so that the next pass asks for all rows again. */
   #restart(): void {
     [this.#received, this.#batchCount, this.#undecodedCount] = [0, 0, 0];
     this.#undecoded = new Uint8Array(0);
@@ -193,7 +196,7 @@ export class Copy {
     this.#reader.hasLostCells = false;
   }
 
-  /** Moves on to the moment at which the feed was opened. Returns false, and does nothing, if a row may have changed. */
+  /** Advances the copy to the moment at which the feed was opened, without a pass. Returns false, and does nothing, if a row may have changed. */
   #skipPass({ unchanged }: OpenedFeed): boolean {
     if (this.moment === undefined || unchanged?.serial !== this.#received) return false;
     const { moment } = unchanged;
@@ -204,11 +207,14 @@ export class Copy {
     return true;
   }
 
-  /** Returns false if the feed has ended. It leaves `moment` undefined if it ends early for lack of the rows. */
+  /**
+   * Pulls and applies batches until the copy is up to date. Returns false if the feed has ended. If the needed rows are dropped within
+   * `earlyBatches`, it stops early and leaves `moment` undefined.
+   */
   async #pass(ask: Ask, needsRows: boolean): Promise<boolean> {
     const pull = (received: number, beginsPass: boolean): Promise<FeedReply> => {
       const reply = ask({ kind: 'pull', table: this.name, feed: this.#opened!.feed, received, beginsPass });
-      // The pass may end without this reply.
+      // The pass may end without awaiting this reply, so a rejection must not go unhandled.
       reply.catch(() => {});
       return reply;
     };
@@ -279,7 +285,7 @@ export class Copy {
     this.#nextExpiryMs = nextMs;
   }
 
-  /** Hands the changes that wait to DuckDB. With `waits`, it resolves only when DuckDB has all that the copy has. */
+  /** Hands the pending changes to DuckDB. If `waits` is true, it resolves only when DuckDB has applied them all. */
   async flush(waits: boolean): Promise<void> {
     const stored = this.#stored!;
     try {

@@ -2,7 +2,7 @@ import type { RowFeed, TableApi } from '../../table/api/table-api.ts';
 import type { Consistency } from '../../table/consistency.ts';
 import type { FeedReply, FeedRequest } from './messages.ts';
 
-/** Gives one statement its tables. */
+/** Gives one statement access to its tables, and says how current each must be. */
 export interface Reach {
   table(name: string): Promise<TableApi>;
   consistency(name: string): Consistency;
@@ -11,7 +11,7 @@ export interface Reach {
 interface OpenFeed {
   readonly number: number;
   readonly rows: RowFeed;
-  /** The call of a cancelled statement may still run when the next one comes. */
+  /** The next call waits for this one, because a cancelled statement's call may still be running. */
   lastCall: Promise<unknown>;
 }
 

@@ -7,9 +7,9 @@ export type FeedRequest = { readonly table: string } & (
   | { readonly kind: 'find'; readonly feed: number; readonly key: string }
 );
 
-/** Has a member for each kind of request. That is undefined if the feed has ended, and the child has to open another. */
+/** Has a member for each kind of request. The member is undefined if the feed has ended, and the SQL process must then open a new feed. */
 export interface FeedReply {
-  /** A later feed of a table has a higher number. */
+  /** `feed` is the feed's number. A later feed of a table has a higher number. */
   readonly opened?:
     | (FeedFacts & { readonly feed: number; readonly unchanged: ReturnType<RowFeed['unchanged']> })
     | undefined;

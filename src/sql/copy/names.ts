@@ -1,4 +1,4 @@
-/** PostgreSQL cuts longer names, also in statements. */
+/** The longest name that PostgreSQL keeps whole. It cuts longer names, also in statements. */
 const nameBytesMax = 63;
 const systemColumns: readonly string[] = ['tableoid', 'cmax', 'xmax', 'cmin', 'xmin', 'ctid'];
 
@@ -9,7 +9,7 @@ export function columnNames(fields: readonly string[], ownNames: readonly string
   const isValid = (field: string): boolean => cut(field, nameBytesMax) === field && !taken.has(field);
   for (const field of fields.filter(isValid)) names.set(field, field);
   for (const name of names.keys()) taken.add(name);
-  // In this order, a name does not depend on which row came first.
+  // The fields are sorted, so that a column's name does not depend on which row came first.
   for (const field of fields.filter((each) => !names.has(each)).sort()) {
     let name = cut(field, nameBytesMax);
     for (let i = 1; taken.has(name); i += 1) name = `${cut(field, nameBytesMax - `_${i}`.length)}_${i}`;

@@ -2,22 +2,22 @@ import type { DeclaredDecimal } from '../../formats/declared.ts';
 import { isSameNumber, partsOf } from '../../formats/numbers.ts';
 import type { ColumnType } from './shape.ts';
 
-/** DuckDB's decimals have no more digits. */
+/** A decimal of DuckDB has at most this many digits. */
 const digitsMax = 38;
 /** A double keeps every number with up to this many digits. */
 const doubleDigits = 15;
-/** A number with more digits after the point is likely to be a float, and no amount. */
+/** A number with more digits after the point is probably a float rather than an amount of money. */
 const amountScaleMax = 9;
 
 /** Learns which type holds all numbers of a column exactly. It only ever widens. */
 export class Numbers {
-  /** It is set when a number or a schema may have changed the `type`. The caller resets it. */
+  /** Set when a number or a schema may have changed `type`. The caller resets it. */
   hasGrown = false;
   #integerBits: 32 | 64 | 128 = 32;
-  /** The digits before the point that numbers have had, and that a schema allows. */
+  /** The most digits before the point: `#wholeDigits` in the numbers seen, and `#declaredDigits` by a schema. */
   #wholeDigits = 0;
   #declaredDigits = 0;
-  /** The digits after the point, as they are written and without zeros at their end. */
+  /** The most digits after the point: `#scale` as they are written, and `#neededScale` without trailing zeros. */
   #scale = 0;
   #neededScale = 0;
   #areDoubles = true;
@@ -39,7 +39,10 @@ export class Numbers {
     return `numeric(${Math.max(1, whole + scale, Math.min(this.#declaredDigits + scale, digitsMax))},${scale})`;
   }
 
-  /** A JSON Schema's `number` is no integer even while all values are whole, or else a division would drop its remainder. */
+  /**
+   * Widens the type to a schema's type. A JSON Schema's `number` never becomes an integer, even while all values are whole, because a division
+   * would then drop its remainder.
+   */
   declare(type: 'long' | 'number' | DeclaredDecimal): void {
     this.#widen(type === 'long' ? 64 : 128, 0, typeof type === 'string' ? 0 : type.scale, 0);
     if (typeof type === 'string') return;
@@ -47,7 +50,7 @@ export class Numbers {
     this.#declaredDigits = Math.max(this.#declaredDigits, type.precision - type.scale);
   }
 
-  /** Takes note of the number in `bytes[start, end)`. Returns `huge` if no type holds it, and `exponent` if it has one. */
+  /** Learns from the number in `bytes[start, end)`. Returns `huge` if no type holds it, and `exponent` if it is written with an exponent. */
   see(bytes: Buffer, start: number, end: number): 'plain' | 'exponent' | 'huge' {
     const first = bytes[start] === 0x2d ? start + 1 : start;
     let point = end;
@@ -60,7 +63,7 @@ export class Numbers {
     let needed = scale;
     while (needed > 0 && bytes[point + needed] === 0x30) needed -= 1;
     if (whole + needed > digitsMax) return this.#seeUnusual(bytes.toString('latin1', start, end)) ? 'plain' : 'huge';
-    // No float is printed with a zero at its end, except for `1.0`.
+    // Trailing zeros point to a decimal, because no float is printed with one, except as in `1.0`.
     if (scale > 1 && needed < scale && !this.#areDecimals) [this.#areDecimals, this.hasGrown] = [true, true];
     if (whole + needed > doubleDigits && this.#areDoubles) this.#checkDouble(bytes.toString('latin1', start, end));
     const isUnsure = scale === 0 && ((whole === 10 && this.#integerBits === 32) || whole === 19);
@@ -75,7 +78,7 @@ export class Numbers {
     return 'plain';
   }
 
-  /** Returns false if the number fits neither a decimal nor a double. */
+  /** Learns from a number with an exponent or too many digits. Returns false if it fits neither a decimal nor a double. */
   #seeUnusual(text: string): boolean {
     const { digits, exponent } = partsOf(text);
     const [whole, scale] = [Math.max(0, exponent), Math.max(0, digits.length - exponent)];

@@ -27,13 +27,13 @@ export interface ReadColumn {
   readonly storedName: string;
   readonly type: ColumnType;
   readonly cells: Cells;
-  /** By default, it is `type`. */
+  /** How the cells are written. The default is `type`. */
   readonly cellType?: CellType;
 }
 
-/** PostgreSQL allows 1,600 columns. */
+/** At most this many fields get a column. PostgreSQL allows 1,600 columns. */
 const fieldsMax = 1_500;
-/** Within a batch, more fields may compete for the columns. */
+/** Within a batch, up to this many fields get a provisional column. `endBatch` drops the rare ones. */
 const candidatesMax = 20_000;
 /** If there are too many fields, a field keeps its column only if this share of the rows has it. */
 const commonShare = 0.01;
@@ -41,7 +41,7 @@ const yearTenThousandMs = 253_402_300_800_000;
 const recordName = Buffer.from('"$record"');
 const bytesSchema: DeclaredFields = new Map();
 
-/** Has the columns for the members of `$record`, and whether each exists even if no row has the member. */
+/** Maps the members of `$record` to their columns. A column with a `type` exists even if no row has the member. */
 const recordColumns: ReadonlyMap<string, readonly [name: string, type?: 'text' | 'nested']> = new Map([
   ['key', ['_record_key', 'text']],
   ['headers', ['_headers', 'nested']],
@@ -54,18 +54,18 @@ const recordNames = [...ownNames, '_partition', '_offset', ...[...recordColumns.
 
 /** Reads the rows of one table. It learns their columns, and makes their cells on request. */
 export class RowReader implements ColumnListener {
-  /** It is set when the cells that were made so far are of no more use. The caller resets it. */
+  /** Set when the cells that were made so far have become invalid. The caller resets it. */
   hasLostCells = false;
   readonly #facts: FeedFacts;
   readonly #fields = new Map<string, Column>();
-  /** Has the columns for the members of `$record`, and for the `value` that is no object. */
+  /** The columns for the members of `$record`, and for a `value` that is not an object. */
   readonly #members = new Map<string, Column>();
   readonly #key = new Cells();
   readonly #version = new Cells();
   readonly #time = new Cells();
   readonly #partition = new Cells();
   readonly #offset = new Cells();
-  /** Has the fields without a column, once there are too many. */
+  /** The cells of the column `_rest`. Once there are too many fields, it holds those that have no column of their own. */
   #rest: Cells | undefined;
   readonly #rareKinds = new Map<number, [column: Column, kind: number][]>();
   /** Has the beginning of the key for each id in `#rareKinds`. */
@@ -125,14 +125,14 @@ export class RowReader implements ColumnListener {
     });
   }
 
-  /** Tells of columns that have another name or type than users expect. */
+  /** Returns notices about columns whose name or type differs from what users expect. */
   noticesFor(table: string): string[] {
     const names = new Map(this.columns.map(({ storedName, name }) => [storedName, name]));
     const notices: string[] = [];
     for (const column of this.#all) {
       const { field, storedName, type, whyWidened } = column;
       const name = names.get(storedName)!;
-      // PostgreSQL cuts a long name in a statement in the same way.
+      // A name that was only shortened needs no notice, because PostgreSQL shortens the name in a statement in the same way.
       if (this.#fields.get(field) === column && !field.startsWith(name))
         notices.push(`The field ${shown(field)} of "${table}" is the column "${name}".`);
       if (whyWidened !== undefined)
@@ -142,7 +142,7 @@ export class RowReader implements ColumnListener {
     return notices;
   }
 
-  /** Reads the batch's row `i`, and makes its cells those of `row` unless that is negative. Returns false if it is no JSON. */
+  /** Reads the batch's row `i`. Unless `row` is negative, it also writes the cells of that row. Returns false if the value is not JSON. */
   read(batch: RowBatch, bytes: Buffer, i: number, row: number): boolean {
     const form = batch.forms[i]!;
     const start = batch.keyEnds[i]!;
@@ -196,7 +196,7 @@ export class RowReader implements ColumnListener {
     this.lostCells();
   }
 
-  /** The row with this id is gone, or is about to be read again. */
+  /** Forgets the rare kinds of a row. Call it when the row is gone, or is about to be read again. */
   forget(id: number): void {
     const found = this.#rareKinds.get(id);
     if (found === undefined) return;
@@ -281,7 +281,7 @@ export class RowReader implements ColumnListener {
     const fields = this.#fields;
     const hasRoom = this.#rest ? fields.size < fieldsMax && this.#schema?.has(field) : fields.size < candidatesMax;
     if (!hasRoom || fields.has(field)) return fields.get(field);
-    // Earlier rows may have the field in `_rest`. And cells for too many columns would take much memory before the batch ends.
+    // Earlier rows may have the field in `_rest`. Also, cells for too many columns would take much memory before the batch ends.
     if (this.#rest || fields.size >= fieldsMax) this.lostCells();
     return getOrAdd(fields, field, () => this.#newColumn(field, field));
   }

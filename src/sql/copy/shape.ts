@@ -32,7 +32,7 @@ export interface WidenedColumn {
   oddKey(): string | undefined;
 }
 
-/** A table with rows in DuckDB. Its names there need no quotes. */
+/** A table with rows in DuckDB. Its `relation` and `storedNames` need no quotes. */
 export interface CopiedTable extends TableShape {
   readonly relation: string;
   /** The names of `columns` in DuckDB. */

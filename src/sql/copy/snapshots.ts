@@ -3,11 +3,11 @@ import type { DuckDBConnection, DuckDBInstance } from '@duckdb/node-api';
 /** A connection in a transaction that sees the copies as they were at its beginning. */
 export interface Snapshot {
   readonly connection: DuckDBConnection;
-  /** With `isClean`, a later statement may get the connection: its last result was read to the end without an error, and is closed. */
+  /** Releases the connection. Pass `isClean` if its last result was read to the end without an error and is closed; a later statement may then reuse it. */
   close(isClean?: boolean): void;
 }
 
-/** Begins the transactions of statements. While no copy changes, it keeps one for the next statement, with what is prepared there. */
+/** Begins the transactions of statements. While no copy changes, it keeps one transaction, with its prepared statements, for reuse. */
 export class Snapshots {
   readonly instance: DuckDBInstance;
   #spare: Snapshot | undefined;
@@ -56,7 +56,7 @@ export class Snapshots {
   }
 }
 
-/** Never rejects. Without the rollback, a result that was not read to its end would keep the transaction open. */
+/** Rolls back and closes the connection, and never rejects. Without the rollback, a partly read result would keep the transaction open. */
 export async function disconnect(connection: DuckDBConnection): Promise<void> {
   await connection.run('rollback').catch(() => {});
   connection.closeSync();

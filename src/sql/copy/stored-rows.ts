@@ -6,14 +6,14 @@ import type { ReadColumn } from './row-reader.ts';
 import { type ColumnType, storedType } from './shape.ts';
 import type { Snapshots } from './snapshots.ts';
 
-/** DuckDB keeps deleted rows, so a table is made again once they are larger than the others by this much. */
+/** DuckDB keeps deleted rows, so a table is rebuilt once its deleted rows are larger than its live rows by this much. */
 const deletedBytesSlack = 8 * 1024 * 1024;
 /** Changes go to DuckDB when they have this many bytes, or when a statement needs them. */
 const waitingBytesMax = 8 * 1024 * 1024;
 
 let relationCount = 0;
 
-/** A statement with parameters stays prepared under its purpose, because planning it takes longer than writing a thousand rows. */
+/** A statement for DuckDB. One with a `purpose` stays prepared, because planning it takes longer than writing a thousand rows. */
 type Write = readonly [sql: string, purpose?: 'delete' | 'insert', parameters?: DuckDBValue[]];
 
 /** Keeps the rows of one table in DuckDB. Changes wait until `flush`. */
@@ -21,11 +21,11 @@ export class StoredRows {
   readonly relation = `copy${++relationCount}`;
   readonly #snapshots: Snapshots;
   readonly #connection: Promise<DuckDBConnection>;
-  /** The types that DuckDB has by the stored names, or will have after the writes that are under way. */
+  /** The type of each column in DuckDB by its stored name, as it will be after the writes that are under way. */
   #types: Map<string, ColumnType> | undefined;
-  /** The ids of the rows that wait, by their numbers. An id is -1 if its row has changed again. */
+  /** The ids of the pending rows, by row number. An id is -1 if its row has changed again since. */
   #addedIds: number[] = [];
-  /** Has the number that each id last had among those rows. */
+  /** Maps each id to its latest row number in `#addedIds`. */
   #addedRows = new Int32Array(0);
   #removedIds: number[] = [];
   /** Has the size of each id's row, or 0 if it has none. */
@@ -41,7 +41,7 @@ export class StoredRows {
     this.#connection = snapshots.instance.connect();
   }
 
-  /** The number of the next row, for its cells. */
+  /** The row number under which the next row's cells must be written. */
   get nextRow(): number {
     return this.#addedIds.length;
   }
@@ -50,7 +50,7 @@ export class StoredRows {
     return this.#waitingBytes > waitingBytesMax;
   }
 
-  /** Adds the row `nextRow`, whose cells are made and take about `bytes`. The id must have no other row. */
+  /** Adds the row `nextRow`. The caller has written its cells, which take about `bytes`. The id must have no other row. */
   add(id: number, bytes: number): void {
     this.#addedRows = withRoomFor(id, this.#addedRows);
     this.#addedRows[id] = this.#addedIds.push(id) - 1;
@@ -74,7 +74,7 @@ export class StoredRows {
     }
   }
 
-  /** Waits for the previous write, and begins one with all changes that wait. */
+  /** Waits for the previous write, and then starts writing all pending changes. */
   async flush(columns: readonly ReadColumn[]): Promise<void> {
     await this.written();
     const writes = this.#statements(columns);
@@ -84,7 +84,7 @@ export class StoredRows {
     this.#writing.catch(() => {});
   }
 
-  /** Rejects if a write has failed. The rows are of no use then. */
+  /** Resolves when the last write has finished. Rejects if a write has failed, and the rows are then invalid. */
   written(): Promise<void> {
     return this.#writing;
   }

@@ -23,7 +23,7 @@ export interface Aggregation {
   readonly name: string;
   readonly type: string;
   readonly args: readonly Value[];
-  /** The arguments before WITHIN GROUP. It is undefined if the call has no such clause. */
+  /** The arguments before WITHIN GROUP, or undefined if the call has no such clause. */
   readonly direct: readonly Value[] | undefined;
   readonly isDistinct: boolean;
   readonly order: readonly Sort[];
@@ -51,7 +51,7 @@ const count: Aggregate = (call, value?: Value) => {
   return key && call.apply(`count(${distinct(call)}${key})`);
 };
 
-/** DuckDB adds the numerics that fit a DECIMAL, and PostgreSQL adds the others to that. */
+/** Sums numerics that are held as texts. DuckDB adds those that fit a DECIMAL, and PostgreSQL adds the others to DuckDB's total. */
 function sumOfTexts(call: Aggregation, { sql }: Value): Value {
   const usual = (body: (text: string) => string, not = '') =>
     bindSql(
@@ -187,7 +187,7 @@ export const nativeAggregates: ReadonlyMap<string, Aggregate> = new Map([
   ...['stddev_samp', 'stddev_pop', 'var_samp', 'var_pop'].map((name): [string, Aggregate] => [name, spread(name)]),
 ]);
 
-/** DuckDB collects the arguments of each group, and PostgreSQL aggregates them. */
+/** Computes an aggregate that DuckDB lacks: DuckDB collects the arguments of each group, and PostgreSQL aggregates them. */
 function remoteAggregate(call: Aggregation): Value {
   const sorts = separated(call.order.map(({ value, direction }) => [value, ` ${direction}`]));
   const order = sorts.length === 0 ? [] : [' order by ', ...sorts];

@@ -35,7 +35,7 @@ function shifted(units: bigint, places: number): bigint {
   return units * powers[places];
 }
 
-/** PostgreSQL chooses the scale for at least 16 significant digits, from the operands' first digits in base 10,000. */
+/** Divides as PostgreSQL does: it chooses a scale for at least 16 significant digits, from the operands' first digits in base 10,000. */
 function divide(a: Scaled, b: Scaled): string | undefined {
   const [weightOfA, firstOfA] = leadOf(a);
   const [weightOfB, firstOfB] = leadOf(b);

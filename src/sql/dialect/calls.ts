@@ -69,9 +69,9 @@ interface Invocation {
   readonly type: string;
   readonly args: readonly Value[];
   readonly node: Node | undefined;
-  /** The operator that the function stands behind. */
+  /** The operator that the function implements. */
   readonly operator?: string;
-  /** It is set if all rows of the function are wanted as an array, and has the columns that the statement declares for them. */
+  /** Set if the caller wants all rows of the function as an array. `declared` has the columns that the statement declares for the rows. */
   readonly set?: { readonly declared: readonly Field[] };
 }
 

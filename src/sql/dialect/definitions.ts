@@ -5,7 +5,7 @@ export interface FunctionDefinition {
   readonly name: string;
   readonly schema: string;
   readonly argumentTypes: readonly string[];
-  /** It is `i` for immutable, `s` for stable and `v` for volatile. */
+  /** The volatility is `i` for immutable, `s` for stable and `v` for volatile. */
   readonly volatility: string;
   /** The names and types of the function's output parameters. */
   readonly outputs: readonly (readonly [name: string, type: string])[];
@@ -38,7 +38,7 @@ export class Definitions {
     this.#postgres = postgres;
   }
 
-  /** Returns the type's name. Every type of rows is `record`. */
+  /** Returns the type's name. The name of every row type is `record`. */
   type(oid: number): string {
     return this.#find('type', oid);
   }

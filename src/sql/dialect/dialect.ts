@@ -21,14 +21,14 @@ export interface Rows {
   close(): void;
 }
 
-/** The SQL of the dialect relies on these settings of DuckDB. */
+/** The SQL that the dialect generates relies on these settings of DuckDB. */
 export const duckSettings: Readonly<Record<string, string>> = { TimeZone: 'UTC', preserve_insertion_order: 'true' };
 
 interface Analysed extends Description, Remembered {
   readonly tree: Node;
-  /** The characters of the tree, or of DuckDB's statement if that is longer. */
+  /** The length of the tree's text, or of DuckDB's statement if that is longer. */
   size: number;
-  /** DuckDB's statement and the relations that it reads, if it is the same for each run. */
+  /** Caches DuckDB's statement and the relations that it reads, if the statement is the same for each run. */
   kept?: { readonly sql: string; readonly relations: string };
 }
 
@@ -41,7 +41,7 @@ const preparedMax = 64;
 const preparedLengthMax = 16 * 1024;
 /** PostgreSQL reads these words in a literal as times while it analyses the statement. */
 const relativeTimes = /\b(now(?!\s*\()|today|tomorrow|yesterday)\b/i;
-/** Values pass between PostgreSQL and DuckDB as texts, which other values of these settings would change. */
+/** The values that these settings must have. Data passes between PostgreSQL and DuckDB as text, and other settings would change that text. */
 const textSettings: Readonly<Record<string, RegExp>> = {
   datestyle: /^(?!.*(sql|postgres|german))/i,
   intervalstyle: /^postgres$/i,
@@ -54,7 +54,7 @@ export class Dialect {
   readonly #postgres: Postgres;
   readonly #definitions: Definitions;
   readonly #zones: Session['zones'];
-  /** The statement that was used last is the last entry. */
+  /** Caches analysed statements. The most recently used one is the last entry. */
   readonly #analysed = new Map<string, Analysed>();
   /** Holds the statements that each connection has run. One that has run only once is not prepared yet. */
   readonly #prepared = new WeakMap<DuckDBConnection, Map<string, DuckDBPreparedStatement | undefined>>();
@@ -75,7 +75,7 @@ export class Dialect {
     this.#zones = zones;
   }
 
-  /** The caller has just defined the tables in PostgreSQL's schema `public`. They are needed only until the first await. */
+  /** Runs a statement. The caller must have just defined the tables in PostgreSQL's schema `public`. The definitions may change after the first await. */
   async run(statement: Statement, tables: readonly CopiedTable[], connection: DuckDBConnection): Promise<Rows> {
     const fail = (error: unknown): never => {
       throw sqlErrorOf(error);
@@ -120,7 +120,7 @@ export class Dialect {
     }
   }
 
-  /** Preparing spares later runs the parsing. It pays only for a statement that comes again, because DuckDB still plans each run. */
+  /** Starts a statement, and prepares it on its second run. Preparing saves only the parsing, because DuckDB still plans each run. */
   async #stream(sql: string, connection: DuckDBConnection): Promise<DuckDBResult> {
     const known = getOrAdd(this.#prepared, connection, () => new Map());
     if (known.has(sql)) {

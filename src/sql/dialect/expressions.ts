@@ -26,12 +26,12 @@ import { windowFunction, windowOf } from './windows.ts';
 type Translator = (scope: Scope, node: Node, type: string) => Value;
 
 const defaultCollation = 100;
-/** A longer list of alternatives would nest too deeply for DuckDB. */
+/** The most alternatives that are spelled out with OR or AND. A longer list would nest too deeply for DuckDB. */
 const alternativesMax = 100;
 
 const condition = (sql: string): Value => ({ type: 'bool', sql: `(${sql})` });
 
-/** Translates an expression. The position of a refusal counts bytes here. */
+/** Translates an expression. The `position` of an error that it throws counts bytes, not code points. */
 export function expression(scope: Scope, node: Node): Value {
   try {
     const value = scope.translation.fold(node);
@@ -40,7 +40,7 @@ export function expression(scope: Scope, node: Node): Value {
     if (!translator)
       throw unsupported(`An expression of the kind ${node.kind}`, 'Write it with functions and operators.');
     const result = translator(scope, node, scope.translation.typeOf(node));
-    // A DECIMAL and its spelling are computed apart, and would get different random numbers.
+    // A DECIMAL and its `spelling` are computed separately and would get different random numbers, so only the text is kept.
     return result.spelling && hasVolatile(result) ? spelled(result) : result;
   } catch (error) {
     if (!(error instanceof SqlError) || error.fault.position || !(node.number('location') >= 0)) throw error;
@@ -110,7 +110,7 @@ const functionCall: Translator = (scope, node, type) => {
   return elementAt(list, scope.unnest?.(list.sql) ?? `unnest(${list.sql})`);
 };
 
-/** Lets PostgreSQL compute a node, whose operands are in these fields. */
+/** Returns a translator that lets PostgreSQL compute a node. `fields` names the node's fields that hold its operands. */
 function remoteNode(...fields: string[]): Translator {
   return (scope, node, type) => {
     const operands = new Set(fields.flatMap((field) => (node.has(field) ? node.list(field) : [])));
@@ -285,7 +285,10 @@ const subLink: Translator = (scope, node) => {
   });
 };
 
-/** Returns the arguments of an aggregate. DuckDB would compute them also for the rows that FILTER drops, where they may fail. */
+/**
+ * Translates the arguments and the FILTER of an aggregate. The arguments are guarded, because DuckDB would also compute them for rows that FILTER
+ * drops, where they may fail.
+ */
 function filtered(
   scope: Scope,
   node: Node,

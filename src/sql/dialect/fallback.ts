@@ -29,16 +29,16 @@ interface Task {
   readonly settings: Settings;
   /** The types of the statement's columns. */
   readonly types: readonly string[];
-  /** A set has any number of rows for an input, and the input's number in a last column. */
+  /** Whether the statement returns any number of rows for an input. An extra last column then has the input's number. */
   readonly isSet?: boolean;
-  /** The task is this operation on two numerics. */
+  /** If this is set, the task applies this operator to two numerics. */
   readonly operator?: Operator | undefined;
 }
 
 /** An expression in PostgreSQL's SQL that reads its inputs from columns of text. */
 export interface Flattened {
   readonly text: string;
-  /** Declares the columns. */
+  /** The SQL that declares the input columns. */
   readonly columns: string;
   /** The SQL for a struct of DuckDB with a field for each column. */
   readonly inputs: string;
@@ -114,8 +114,8 @@ export interface Call {
 }
 
 /**
- * Returns DuckDB's form of a call, or undefined if PostgreSQL must compute it. It gets the SQL of the arguments. A result of
- * the call's type may be given as SQL alone.
+ * Returns DuckDB's form of a call, or undefined if PostgreSQL must compute it. `args` has the SQL of the arguments. A result of the call's type may
+ * be returned as plain SQL.
  */
 export type Native = (call: Call, ...args: string[]) => Value | string | undefined;
 

@@ -56,7 +56,7 @@ export function group(scope: Scope, isCorrelated: () => boolean): (from: string,
     const sets = product(query.list('groupingSets').map(setsOf)).map(
       (set) => `(${[...new Set(set)].sort().map(groups.keyName).join(', ')})`,
     );
-    // Without rows, DuckDB would give only one of these groups.
+    // If there are no rows, DuckDB would return only one group for all the empty grouping sets.
     if (!query.has('groupDistinct') && sets.indexOf('()') !== sets.lastIndexOf('()') && isCorrelated())
       throw unsupported(
         'A repeated empty grouping set in a correlated subquery',

@@ -2,17 +2,17 @@ import { type Call, guarded, type Native, remote } from './fallback.ts';
 import { constant, elementTexts } from './texts.ts';
 import { bind, bindSql, mapList, quoted, type Session, type Value } from './value.ts';
 
-/** DuckDB prints a part of a document anew, and respells its numbers. The part is right if the whole comes out as it was. */
+/** Returns SQL that tests whether DuckDB prints the document unchanged. DuckDB respells numbers, so an extracted part is only trusted then. */
 function isRespelledAlike(json: string): string {
   return `json(${json})::varchar = ${json}`;
 }
 
-/** DuckDB's parser refuses some escapes that PostgreSQL takes, and an escape can hide a repeated name. */
+/** Returns SQL that tests that the JSON has no Unicode escape. DuckDB refuses some that PostgreSQL accepts, and an escape can hide a repeated name. */
 function hasNoEscapedCodes(json: string): string {
   return `not contains(${json}, '\\u')`;
 }
 
-/** Returns a member of an object, or undefined if the name is not plain. Among repeated names, PostgreSQL takes the last. */
+/** Returns a member of an object, or undefined if the name has special characters. Among repeated names, PostgreSQL takes the last. */
 function member(session: Session, object: Value, name: string): Value | undefined {
   if (!/^[\p{L}\p{N}_$@. -]+$/u.test(name)) return undefined;
   const sql = bind([object], (bound) => {
@@ -35,7 +35,7 @@ function member(session: Session, object: Value, name: string): Value | undefine
   return { type: 'json', sql };
 }
 
-/** Returns the text of a JSON value that has no escaped codes. */
+/** Returns the SQL for the text of a JSON value that has no Unicode escapes. */
 function unquoted(json: string): string {
   return `case when starts_with(${json}, '"') then json_extract_string(${json}, '$') else nullif(${json}, 'null') end`;
 }
@@ -63,7 +63,7 @@ const byPath: Native = (call) => {
   return result(call, names.reduce(step, call.args[0]));
 };
 
-/** Makes a native that reads a JSON array at a path of DuckDB. */
+/** Returns a `Native` that reads a JSON array at a path in DuckDB's syntax. */
 function inArray(pathOf: (call: Call) => string | undefined): Native {
   return (call) => {
     const path = pathOf(call);

@@ -28,7 +28,7 @@ function withoutTrailingZeros(sql: string): string {
   return `regexp_replace(${sql}, '("(?:[^"\\\\]|\\\\.)*")|(\\.\\d*[1-9])0*|\\.0+', '\\1\\2', 'g')`;
 }
 
-/** Returns the one spelling that all equal values share, or undefined if DuckDB cannot find it. */
+/** Returns the SQL for a key that all equal values share, or undefined if DuckDB cannot compute one. */
 export function equalityKey(value: Value): string | undefined {
   return keyOf(value, ({ type, sql, digits }) => {
     if (type === 'jsonb' || (type === 'numeric' && !digits)) return withoutTrailingZeros(sql);
@@ -36,7 +36,7 @@ export function equalityKey(value: Value): string | undefined {
   });
 }
 
-/** Returns what DuckDB sorts as PostgreSQL sorts the value, or undefined if there is no such thing. */
+/** Returns the SQL for a key that DuckDB sorts as PostgreSQL sorts the value, or undefined if there is no such key. */
 export function sortKey(value: Value): string | undefined {
   return keyOf(value, ({ type, sql, digits }) => {
     if (type === 'interval') return `epoch_us(${sql})`;

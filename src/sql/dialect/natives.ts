@@ -19,7 +19,7 @@ function integerOperator(operator: string): Native {
   };
 }
 
-/** PostgreSQL fails where DuckDB overflows to infinity or underflows to 0. */
+/** Computes only moderate numbers in DuckDB, because PostgreSQL fails where DuckDB overflows to infinity or underflows to 0. */
 function floatOperator(operator: string): Native {
   const isModerate = (x: string) => `(abs(${x}) between 1e-150 and 1e150 or ${x} = 0)`;
   return (call) =>
@@ -169,7 +169,7 @@ const texts: Entry[] = [
 const day = '[1-9]\\d{3}-\\d\\d-\\d\\d';
 const dayAndTime = `${day}[T ]([01]\\d|2[0-3]):[0-5]\\d:[0-5]\\d(\\.\\d{1,6})?`;
 
-/** DuckDB and PostgreSQL read these texts alike. */
+/** For each type, a pattern of the texts that DuckDB and PostgreSQL parse alike. */
 const usualTexts: Readonly<Record<string, string>> = {
   bool: 'true|false',
   int4: '-?\\d{1,9}',

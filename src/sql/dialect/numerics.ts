@@ -5,7 +5,7 @@ import { at, bind, bindSql, type Digits, type Session, type Value } from './valu
 
 const integerDigits: Readonly<Record<string, number>> = { int2: 5, int4: 10, int8: 19 };
 
-/** Describes SQL to which DuckDB itself gives a DECIMAL with these digits. */
+/** Returns a `Value` for SQL that already is a DECIMAL with these digits in DuckDB. It adds no cast. */
 export function typed(sql: string, precision: number, scale: number): Value {
   return { type: 'numeric', sql, digits: { precision: Math.min(precision, 38), scale } };
 }
@@ -32,7 +32,7 @@ export function widened({ sql, digits, constant }: Value, to: Digits): string {
   return digits!.precision === to.precision && digits!.scale === to.scale ? sql : `${sql}::${decimalType(to)}`;
 }
 
-/** Computes exactly. DuckDB does it if the digits of the result are known. */
+/** Applies an operator to two numerics, exactly. DuckDB computes the result itself if its digits are known. */
 export function arithmetic(session: Session, operator: Operator, a: Value, b: Value): Value {
   const operands = [at(spelled(a), numericText(a)), operator, at(spelled(b), numericText(b))];
   const text = remoteText(session, 'numeric', operands, { operator });
@@ -65,9 +65,9 @@ function reciprocalOf(divisor: Value): Value | undefined {
 }
 
 /**
- * Returns a DECIMAL with one more place than `scale`, which is not 0 if the numeric has further digits. So it compares with all
- * numbers of that scale as the numeric does, and is rounded to fewer places alike. `beyond` gives the SQL for a number that does
- * not fit, from its text.
+ * Cuts a numeric to a DECIMAL with `scale + 1` places. The last place is not 0 if the numeric has further digits. So the result compares with
+ * numbers of that scale, and rounds to fewer places, as the numeric does. `beyond` gets the text of a number that does not fit, and returns the SQL
+ * to use instead.
  */
 export function cut(value: Value, scale: number, beyond = (text: string): string => text): Value {
   const type = decimalType({ precision: 38, scale: scale + 1 });
@@ -82,7 +82,7 @@ export function cut(value: Value, scale: number, beyond = (text: string): string
   const digits = commonDigits([shifted, divisor!]);
   const sql = bind([shifted, divisor!], (a, b) => {
     const exact = bindSql(`(${widened(a, digits)} % ${widened(b, digits)})`, (rest) => {
-      // The division leaves no remainder, so a double finds its result.
+      // The remainder is subtracted first, so a division of doubles gives the right whole number.
       const whole = `((${widened(a, digits)} - ${rest})::double / ${b.sql}::double)::bigint`;
       return `(${whole} * 10 + sign(${rest}) * sign(${b.sql}))::decimal(18,0) * ${(10 ** -(scale + 1)).toFixed(scale + 1)}`;
     });
@@ -92,7 +92,7 @@ export function cut(value: Value, scale: number, beyond = (text: string): string
   return typed(`coalesce(${sql}, ${ofText(value.sql)})`, 38, scale + 1);
 }
 
-/** Makes a native of round, trunc, floor or ceil, whose second argument is the number of places. */
+/** Returns the `Native` for round, trunc, floor or ceil. The optional second argument of the call is the number of places. */
 export function rounding(name: string): Native {
   return (call) => {
     const [value, count] = call.args as [Value, Value?];

@@ -8,7 +8,7 @@ function usualText({ zone }: Session, { type, sql }: Value): [isUsual: string, t
   const text = `${sql}::varchar`;
   if (type === 'float8') return [`abs(${sql}) < 1e15`, `regexp_replace(${text}, '\\.0$', '')`];
   if (type === 'date' || type === 'timestamp') return [isUsualTime(type, sql), text];
-  // PostgreSQL writes a plus sign after a negative part, and -1 days.
+  // PostgreSQL prints negative intervals differently: it writes a plus sign after a negative part, and "-1 days".
   if (type === 'interval') return [`not contains(${text}, '-')`, `replace(${text}, 'month', 'mon')`];
   if (type !== 'timestamptz' || zone === undefined) return undefined;
   if (zone === 'UTC') return [isUsualTime(type, sql), `${local(zone, sql)}::varchar || '+00'`];

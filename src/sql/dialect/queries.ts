@@ -43,7 +43,7 @@ function check(node: Node): Node {
 
 /** A query that has no alias yet. Its columns are bare names. */
 interface Relation extends Source {
-  /** It is true if the query has exactly one column in DuckDB. */
+  /** Whether the query has exactly one column in DuckDB. */
   readonly isScalar?: boolean;
 }
 
@@ -62,7 +62,7 @@ function aliased({ sql, columns, order, presence, isScalar }: Relation): Source 
   };
 }
 
-/** Makes a query of the values. `wrap` puts the other clauses around the list of columns. DuckDB drops the unused ones. */
+/** Makes a query that selects the values. `wrap` puts the other clauses around the list of columns. DuckDB drops unused columns. */
 function select(
   { translation }: Scope,
   values: readonly Value[],
@@ -180,7 +180,7 @@ function functionScan(scope: Scope, entry: Node): Relation {
   );
 }
 
-/** Returns undefined unless the item is a series of integers with constant bounds, which DuckDB streams and can estimate. */
+/** Translates a series of integers with constant bounds, which DuckDB streams and can estimate. Returns undefined for any other function. */
 function seriesScan(scope: Scope, entry: Node): Relation | undefined {
   const { translation } = scope;
   const [call, ...others] = entry.list('functions').map((item) => item.child('funcexpr')) as [Node, ...Node[]];
@@ -254,7 +254,7 @@ function fromItem(scope: Scope, node: Node): string {
   return `(${left} ${joinKinds[node.number('jointype')]} join ${right} on ${on})`;
 }
 
-/** Returns the clause WITH. */
+/** Translates the query's WITH clause. */
 function commonTables(scope: Scope): string {
   const { translation, query } = scope;
   const items = query.list('cteList').map((table) => {

@@ -6,7 +6,7 @@ import type { Value } from './value.ts';
 
 export interface Sort {
   readonly value: Value;
-  /** It is the same in the SQL of DuckDB and of PostgreSQL, such as `desc nulls first`. */
+  /** The direction, such as `desc nulls first`. It is the same in the SQL of DuckDB and of PostgreSQL. */
   readonly direction: string;
 }
 
@@ -28,17 +28,17 @@ export interface Scope {
   readonly translation: Translation;
   readonly query: Node;
   readonly parent: Scope | undefined;
-  /** The keys are places in the query's range table, from 1. */
+  /** The items of FROM by their places in the query's range table, counted from 1. */
   readonly sources: Map<number, Source>;
-  /** Each function makes a new reference to a query of WITH. */
+  /** Maps the name of each WITH query to a function that makes a new reference to it. */
   readonly commonTables: Map<string, () => Source>;
   /** Translates a subquery. With `isExists`, its columns may be left out. */
   subquery(query: Node, isExists?: boolean): Source;
   /** The order of the rows of FROM. */
   order: readonly Sort[];
-  /** It is set while expressions above GROUP BY are translated. */
+  /** Set while the expressions that are computed after GROUP BY are translated. */
   groups?: Groups | undefined;
-  /** It is set while GROUP BY or the target list is translated, and returns the SQL for the elements of a list. */
+  /** Returns the SQL for the elements of a list. It is set while GROUP BY or the target list is translated. */
   unnest?: ((list: string) => string) | undefined;
   /** The value that a simple CASE compares. */
   testValue?: Value | undefined;

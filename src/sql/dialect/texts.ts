@@ -12,7 +12,7 @@ import {
   type Value,
 } from './value.ts';
 
-/** A DECIMAL with more places would leave too few digits before the point. */
+/** The largest scale of a DECIMAL. More places would leave too few digits before the point. */
 export const scaleMax = 18;
 
 export function decimalType({ precision, scale }: Digits): string {

@@ -1,7 +1,7 @@
 import { type Call, guarded, type Native } from './fallback.ts';
 import { bindSql, quoted, type Session, type Value } from './value.ts';
 
-/** Returns the wall clock's time at an instant. */
+/** Returns the SQL for the local time in the zone at an instant. */
 export function local(zone: string, instant: string): string {
   return zone === 'UTC' ? `make_timestamp(epoch_us(${instant}))` : `timezone(${quoted(zone)}, ${instant})`;
 }
@@ -10,7 +10,10 @@ function instantOf(zone: string, time: string): string {
   return zone === 'UTC' ? `make_timestamptz(epoch_us(${time}))` : `timezone(${quoted(zone)}, ${time})`;
 }
 
-/** DuckDB and PostgreSQL differ in how they write early and late years, and in the history of time zones. */
+/**
+ * Returns SQL that tests whether a time is in the years on which DuckDB and PostgreSQL agree. They differ in how they write early and late years,
+ * and in the history of time zones.
+ */
 export function isUsualTime(type: string, sql: string, zone = 'UTC'): string {
   const [first, last] = zone === 'UTC' ? [1001, 9999] : [1980, 2100];
   return `${sql} between '${first}-01-01'::${type} and '${last}-01-01'::${type}`;
@@ -22,8 +25,8 @@ export function zoneNamed(zones: Session['zones'], name: string | null | undefin
 }
 
 /**
- * Computes from the wall clock's time of the argument at `index`. `zoneArg` names the zone in place of the session. It matters
- * if the argument or the result is an instant.
+ * Computes a call from the local time of the argument at `index`. `zoneArg` names a zone to use in place of the session's. The zone matters only if
+ * the argument or the result is a `timestamptz`.
  */
 function onClock(
   call: Call,
@@ -45,7 +48,7 @@ function onClock(
   );
 }
 
-/** Converts a wall clock's time to the call's type. */
+/** Converts the local time of the argument at `index` to the call's type. */
 function converted(call: Call, index: number, zoneArg?: Value): Value | undefined {
   const fast = (time: string, zone: string) =>
     call.type === 'timestamptz' ? instantOf(zone, `${time}::timestamp`) : `${time}::${call.type}`;
@@ -59,7 +62,7 @@ const truncate: Native = (call) => {
     const start = (sql: string) => `date_trunc('${unit}', ${sql})::timestamp`;
     if (call.type === 'timestamp') return start(time);
     if (zone === 'UTC' || /^(day|week|month|quarter|year)$/.test(unit)) return instantOf(zone, start(time));
-    // A short unit keeps the offset, also in the hour that a clock shows twice.
+    // Truncating to an hour or less keeps the UTC offset, even in the hour that repeats when the clocks go back.
     const passed = bindSql(time, (sql) => `epoch_us(${sql}) - epoch_us(${start(sql)})`);
     return `make_timestamptz(epoch_us(${instant}) - ${passed})`;
   };
@@ -72,7 +75,7 @@ const extract: Native = (call) => {
   const isExact = call.type === 'numeric';
   const seconds = (micros: string) => (isExact ? `${micros}::decimal(18,0) * 0.000001` : `${micros} / 1e6`);
   if (field === 'epoch' && type === 'interval') {
-    // A year has 365.25 days here, and DuckDB gives it 360.
+    // A year has 365.25 days in PostgreSQL, but 360 in DuckDB.
     const isUsual = (span: string) => `year(${span}) = 0 and abs(epoch(${span})) < 1e9`;
     if (!isExact) return undefined;
     return guarded(call, (_, span) => [isUsual(span), seconds(`epoch_us(${span})`)], { precision: 18, scale: 6 });

@@ -7,7 +7,7 @@ import { constant, constantInPostgres, failing } from './texts.ts';
 import type { Node } from './tree.ts';
 import { type Part, type Session, typeName, type Value } from './value.ts';
 
-/** Holds what stays true of a statement from one run to the next. */
+/** Caches the facts about a statement that do not change from one run to the next. */
 export interface Remembered {
   /** Maps the OIDs of tables to their names. */
   readonly tableNames: Map<number, string>;
@@ -96,7 +96,7 @@ export class Translation {
     return this.#postgres.rows({ text: `select format_type(${oid}, ${modifier})` })[0]![0] as string;
   }
 
-  /** Returns a function that a statement on tables may call. */
+  /** Returns the definition of a function. Throws if a statement on tables may not call it. */
   callable(oid: number): FunctionDefinition {
     const definition = this.definitions.function(oid);
     const { name, volatility } = definition;
@@ -123,7 +123,7 @@ export class Translation {
     return value;
   }
 
-  /** Returns PostgreSQL's SQL for a node. `replace` may return what stands for the node itself, or for one below it. */
+  /** Returns PostgreSQL's SQL for a node. `replace` may return a substitute for the node itself, or for a node below it. */
   deparse(node: Node, replace: (node: Node) => Part | undefined): Part[] {
     const holes: Part[] = [];
     const hole = (child: Node): string | undefined => {

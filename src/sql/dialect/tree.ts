@@ -1,6 +1,6 @@
 import { unsupported } from '../sql-error.ts';
 
-/** A token stays as PostgreSQL has printed it, so that a part of the tree can be handed back. */
+/** An item of the tree. Tokens stay as PostgreSQL printed them, so that a part of the tree can be handed back to it. */
 type Item = Node | Item[] | string;
 
 const none = '<>';
@@ -15,7 +15,7 @@ export class Node {
     this.#fields = fields;
   }
 
-  /** Says whether the field holds anything but nothing, false or 0. */
+  /** Returns whether the field exists and is not empty, false or 0. */
   has(field: string): boolean {
     const item = this.#fields.get(field) ?? none;
     return item !== none && item !== 'false' && item !== '0';
@@ -33,13 +33,13 @@ export class Node {
     return this.#fields.get(field) as Node;
   }
 
-  /** A field with a single node counts as a list of it. */
+  /** Returns the items of a field. A field with a single node counts as a list of one. */
   list<T extends Item = Node>(field: string): T[] {
     const item = this.has(field) ? this.#fields.get(field) : [];
     return (Array.isArray(item) ? item : [item]) as T[];
   }
 
-  /** A list of numbers begins with a letter for their type. */
+  /** Returns the numbers in a field, without the letter for their type with which PostgreSQL begins such a list. */
   numbers(field: string): number[] {
     return this.list<string>(field).slice(1).map(Number);
   }

@@ -7,25 +7,25 @@ export interface Digits {
 }
 
 /**
- * An expression in DuckDB's SQL that stands for one of PostgreSQL. An array is a list, a row is a struct, and a value of a
- * type that DuckDB lacks is its text in PostgreSQL.
+ * An expression in DuckDB's SQL that stands for an expression of PostgreSQL. An array is a list, a row is a struct, and a value of a type that
+ * DuckDB lacks is held as PostgreSQL's text for it.
  */
 export interface Value {
   /** The type's name in `pg_type`. The name of an array type is `_` and the name of its element's type. */
   readonly type: string;
-  /** It needs no parentheses around it. */
+  /** The expression's SQL, which needs no parentheses around it. */
   readonly sql: string;
-  /** A numeric with known digits is a DECIMAL. Every other numeric is its text, also in arrays and rows. */
+  /** Set if a numeric is held as a DECIMAL. Every other numeric is held as its text, also in arrays and rows. */
   readonly digits?: Digits | undefined;
   /** The SQL for the text of a DECIMAL, if PostgreSQL may print it with other trailing zeros. */
   readonly spelling?: string | undefined;
-  /** The dividend and the divisor, if both are DECIMALs. */
+  /** The dividend and the divisor, if the value is the quotient of two DECIMALs. */
   readonly quotient?: readonly [Value, Value] | undefined;
   /** The fields of a row, or of the rows in an array. */
   readonly fields?: readonly Field[] | undefined;
   /** The text of the value, if it is the same in all rows. */
   readonly constant?: string | null | undefined;
-  /** The expression in PostgreSQL's SQL, if the fallback computes it. A fallback around it then computes both at once. */
+  /** The expression in PostgreSQL's SQL, if PostgreSQL computes it. An enclosing expression that also needs PostgreSQL then computes both in one call. */
   readonly remote?: readonly Part[] | undefined;
 }
 
@@ -63,7 +63,7 @@ const duckTypes: Readonly<Record<string, string>> = {
 export const integerTypes: readonly string[] = ['int2', 'int4', 'int8'];
 export const textTypes: readonly string[] = ['text', 'varchar', 'name'];
 
-/** Returns undefined if the type is no array. An array of boxes has another separator, so it stays a text. */
+/** Returns the type of an array's elements, or undefined for other types. An array of boxes has another separator, so it stays a text. */
 export function elementType(type: string): string | undefined {
   return type.startsWith('_') && type !== '_box' ? type.slice(1) : undefined;
 }

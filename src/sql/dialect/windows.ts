@@ -15,7 +15,7 @@ const exclusions = { 'exclude current row': 0x8000, 'exclude group': 0x10000, 'e
 export interface Window {
   /** The clauses PARTITION BY and ORDER BY. */
   readonly rows: string;
-  /** These clauses also keep the order in which equal rows arrive. */
+  /** The clauses of `rows`, extended so that equal rows keep the order in which they arrive. */
   readonly stableRows: string;
   readonly frame: string;
 }
@@ -60,7 +60,7 @@ export function windowOf(scope: Scope, reference: number, translate: (node: Node
   let sqls = offsets.map(({ sql }) => sql);
   if (chosen(modes) === 'range' && offsets.length > 0) {
     const [key, ...rest] = ranged(scope, sorts[0]!.value, offsets);
-    // This type tells the caller that the key needs no further conversion.
+    // The type int8 makes `orderBy` use the key as it is.
     sorts = [{ ...sorts[0]!, value: { type: 'int8', sql: key! } }];
     sqls = rest;
   }

@@ -8,9 +8,9 @@ import { type Call, canceled, errorOf, type ListedTable, type Outcome, type Ques
 import { SqlError } from '../sql-error.ts';
 import type { JobEvents, SqlProcess } from './process.ts';
 
-/** Says who sends statements. Each method goes by the rights that the client has at the time of its call. */
+/** The sender of statements. Each method uses the rights that the client has at the time of the call. */
 export interface SqlClient {
-  /** Returns a text that is equal only for clients that may read the same rows. Throws `access_denied` without any right `sql`. */
+  /** Returns a text that is equal only for clients that may read the same rows. Throws `access_denied` if the client has no `sql` right at all. */
   rights(): string;
   /** Lists the tables that the client may use in SQL. */
   tables(): Promise<readonly ListedTable[]>;
@@ -25,7 +25,7 @@ export interface SqlClient {
 export interface RunOptions {
   /** Returns the consistency for one table. `topics` are those of all tables that the statement reads. The default is `local`. */
   readonly consistency?: ((table: TableApi, topics: readonly string[]) => Consistency) | undefined;
-  /** Cancels the statement until its result is closed. If its reason is a `SqlError`, the statement fails with that. */
+  /** Cancels the statement at any time before its result is closed. If the signal's reason is a `SqlError`, the statement fails with that error. */
   readonly signal: AbortSignal;
 }
 
@@ -43,14 +43,14 @@ export interface ReadTable {
 interface JobOptions extends RunOptions {
   readonly process: SqlProcess;
   readonly client: SqlClient;
-  /** The process serves these rights. */
+  /** The `SqlClient.rights` for which the process was started. */
   readonly rights: string;
   readonly timeoutMs: number;
   readonly idleMs: number;
   readonly clock: Clock;
 }
 
-/** One statement in the node, from its first call until its result is closed. It keeps the statement's time, and checks its rights. */
+/** One statement in the node, from its first call until its result is closed. The job enforces the time limits, and checks the client's rights. */
 export class Job implements JobEvents {
   /** Holds the facts of the tables that the process has asked for. */
   readonly tables = new Map<string, Omit<ReadTable, 'positions'>>();
@@ -71,7 +71,7 @@ export class Job implements JobEvents {
     else options.signal.addEventListener('abort', this.#abort);
   }
 
-  /** The job is closed if the call fails. */
+  /** Sends a call to the SQL process, and resolves with the reply. The job is closed if the call fails. */
   call<C extends Call>(call: C): Promise<Replies[C['kind']]> {
     return new Promise((resolve, reject) => {
       this.#ending.signal.throwIfAborted();

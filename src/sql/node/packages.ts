@@ -15,13 +15,13 @@ interface Manifest {
 const names = ['@duckdb/node-api', '@electric-sql/pglite', 'libpg-query'];
 
 /**
- * Throws `sql_disabled`, with the command that installs them, unless the optional packages are there in the tested versions. It loads none
- * of them. package.json accepts any version of them, because npm would otherwise refuse to install bitacora in a project that has another.
+ * Throws `sql_disabled`, with a command to install them, unless the optional packages are installed in the tested versions. It loads none of them.
+ * package.json accepts any version, because npm would otherwise refuse to install bitacora in a project that has other versions.
  */
 export function checkPackages(manifest: URL = packageFile('package.json')): void {
   const { resolve } = createRequire(manifest);
   const { dependencies, devDependencies } = read(manifest);
-  // The image has them among its dependencies.
+  // In the container image, the packages are among the dependencies.
   const tested = { ...dependencies, ...devDependencies };
   if (names.every((name) => attempt(() => versionOf(name, resolve(name))) === tested[name])) return;
   const packages = names.map((name) => `${name}@${tested[name]}`).join(' ');

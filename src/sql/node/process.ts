@@ -20,7 +20,7 @@ export type EndReason = 'idle' | 'room' | 'time' | 'memory' | 'crash' | 'stop';
 
 /** The process tells a job of these events. */
 export interface JobEvents {
-  /** The job's call has its turn, and the process has started. */
+  /** The job's call has been sent, and the process has started. */
   onRunning(): void;
   /** The call has its copies of tables. */
   onWorking(): void;
@@ -37,10 +37,13 @@ export interface SqlProcessOptions {
   readonly logger: Logger;
 }
 
-/** Each running statement takes one of libuv's four threads. One thread stays free for short calls. */
+/** At most this many statements run at once. Each takes one of libuv's four threads, and one thread stays free for short calls. */
 const runningMax = 3;
 const jobsMax = 100;
-/** DuckDB stops within milliseconds, but not inside one call of a function. PGlite never stops. */
+/**
+ * The process is killed if a cancelled call runs on for this long. DuckDB stops within milliseconds, except inside a call of a function. PGlite
+ * cannot be interrupted.
+ */
 export const graceMs = 5_000;
 const startWithinMs = 120_000;
 const keptErrorChars = 4_000;
@@ -57,7 +60,7 @@ export class SqlProcess {
   /** Holds the calls that the child works on, by job. The call of a closed job has a timer that ends the child. */
   readonly #sent = new Map<number, { readonly takesTurn: boolean; cancelKill?: () => void }>();
   #lastJob = 0;
-  /** PGlite runs the statement of this job, so the child takes no message. It is 0 if there is none. */
+  /** The job whose statement PGlite is running, or 0. The child handles no messages meanwhile. */
   #blockingJob = 0;
   #errorOutput = '';
   #isReady = false;
@@ -69,9 +72,9 @@ export class SqlProcess {
   constructor(options: SqlProcessOptions) {
     this.#options = options;
     this.#child = fork(packageFile('dist/sql/child.js'), [String(options.bytesMax), String(process.pid)], {
-      // With Yarn's Plug'n'Play, only these options lead to the packages.
+      // With Yarn's Plug'n'Play, the child needs NODE_OPTIONS to find the packages.
       env: process.versions.pnp ? { NODE_OPTIONS: process.env.NODE_OPTIONS } : {},
-      // Optimizing all of PostgreSQL would cost seconds of processor time and hundreds of megabytes.
+      // Optimizing all of PGlite's WebAssembly would cost seconds of processor time and hundreds of megabytes.
       execArgv: ['--liftoff-only'],
       serialization: 'advanced',
       stdio: ['ignore', 'ignore', 'pipe', 'ipc'],

@@ -21,10 +21,10 @@ export interface Room {
 
 const mebibyte = 2 ** 20;
 const defaultBytesMin = 1024 * mebibyte;
-/** The node needs this besides its tables. */
+/** The node needs this much memory besides its tables. */
 const nodeBytes = 192 * mebibyte;
 
-/** Returns how many SQL processes may run, and how large. Throws `sql_disabled` if none may. */
+/** Returns how many SQL processes may run, and how much memory each may have. Throws `sql_disabled` if none may run. */
 export function roomFor(
   { processesMax, bytesMax: given, tablesBytesMax }: MemoryFacts,
   machineBytes: number = totalmem(),

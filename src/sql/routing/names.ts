@@ -2,7 +2,7 @@ import { createHash } from 'node:crypto';
 import { nameSuggestion } from '../../runtime/options/file-options.ts';
 import type { SqlFault } from '../sql-error.ts';
 
-/** PostgreSQL cuts longer names. The names of tables are ASCII. */
+/** The longest name that PostgreSQL keeps whole. Table names are ASCII, so characters and bytes are the same. */
 export const nameLengthMax = 63;
 const listedMax = 20;
 

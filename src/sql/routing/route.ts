@@ -7,28 +7,28 @@ import { codePointsIn, constantOf, readOnly, refusalOf, tooDeep, treesOf } from 
 
 /** A table or view that a statement names. */
 export interface Relation {
-  /** The schema's name begins with that of the database, unless that is ours. */
+  /** The schema's name. If the statement names a database other than `bitacora`, that name and a dot come first. */
   readonly schema: string | undefined;
   readonly name: string;
-  /** The location counts bytes. */
+  /** The offset of the name in the statement, in bytes. */
   readonly location: number;
 }
 
 /** Holds what the parser alone can tell of a statement that reads. */
 export interface Route {
-  /** The statement, with `shortName` in place of the long names of tables. Nothing in it has moved. */
+  /** The statement, with `shortName` in place of long table names. Padding keeps all positions unchanged. */
   readonly text: string;
   readonly relations: readonly Relation[];
   /** Holds the names of all relations, columns, functions and types. */
   readonly words: ReadonlySet<string>;
   readonly constants: readonly string[];
-  /** An alias has a line break, which PostgreSQL's analysed tree does not tell from a space. */
+  /** Whether an alias has a line break, which PostgreSQL's analysed tree cannot tell from a space. */
   readonly hasBrokenName: boolean;
-  /** The statement reads only the row whose `_key` is this text, or the parameter with this number. */
+  /** If this is set, the statement reads only one `_key`. A string is the key itself, and a number names the parameter that has it. */
   readonly key: string | number | undefined;
 }
 
-/** These are the OIDs of no type, text, unknown and varchar. */
+/** The OIDs of an unspecified type, text, unknown and varchar. */
 const textTypes = [0, 25, 705, 1043];
 const namingMembers = new Set(['name', 'ctename', 'colname', 'alias', 'aliascolnames']);
 const writingNodes = new Set(['InsertStmt', 'UpdateStmt', 'DeleteStmt', 'MergeStmt']);
@@ -52,7 +52,7 @@ export function routeOf(text: string): Route {
   const shortened = withShortNames(text, relations);
   if (shortened !== text) return routeOf(shortened);
   const key = 'SelectStmt' in node && relations.length === 1 ? keyIn(node.SelectStmt) : undefined;
-  // Another use of the parameter could give it another type, and so another text.
+  // A parameter that is used twice does not count as the key: its other use could give it another type, and so another text.
   return {
     text,
     relations,
@@ -67,7 +67,7 @@ export function routeOf(text: string): Route {
 export function keyOf({ key }: Route, { parameters = [], parameterTypes = [] }: Statement): string | undefined {
   if (typeof key !== 'number') return key;
   if (!textTypes.includes(parameterTypes[key - 1] ?? 0)) return undefined;
-  // No row is equal to NULL, so any key does for it.
+  // No row's key equals NULL, so any key can stand in for a NULL parameter.
   return Buffer.from(parameters[key - 1] ?? '').toString();
 }
 
@@ -84,7 +84,7 @@ class Survey {
   readonly parameters = new Map<number, number>();
   hasBrokenName = false;
 
-  /** `queries` has the names that WITH has defined for this part. */
+  /** Visits a part of the tree. `outer` has the names that enclosing WITH clauses have defined. */
   visit(part: unknown, outer: ReadonlySet<string>): void {
     if (typeof part !== 'object' || part === null) return;
     const queries = 'withClause' in part ? this.#visitWith(part.withClause as WithClause, outer) : outer;
@@ -128,7 +128,10 @@ function hasLineBreak(part: unknown): boolean {
   return typeof part === 'string' ? part.includes('\n') : Object.values(part ?? {}).some(hasLineBreak);
 }
 
-/** The parser has cut long names, and several topics may begin alike. Spaces fill the rest, so that errors keep their positions. */
+/**
+ * Replaces long table names with their `shortName`, because the parser cuts them and several topics may begin alike. Spaces fill the rest, so that
+ * errors keep their positions.
+ */
 function withShortNames(text: string, relations: readonly Relation[]): string {
   const cut = new Set(relations.map(({ name }) => name).filter(({ length }) => length === nameLengthMax));
   if (cut.size === 0) return text;

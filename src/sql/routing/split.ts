@@ -12,7 +12,7 @@ const writes = /^(Insert|Update|Delete|Merge|Truncate|Create|Alter|Drop|Rename|I
 const sessionKinds = /^(Variable|Transaction|ClosePortal|Deallocate|Unlisten|Discard|Fetch|DeclareCursor)/;
 
 export interface Tree extends Excerpt {
-  /** Its locations count the bytes of the whole text. */
+  /** The statement's tree. Its locations are byte offsets in the whole text. */
   readonly node: Node;
 }
 
@@ -102,7 +102,7 @@ function commandOf({ node, text, offset }: Tree): Command | undefined {
   };
 }
 
-/** Returns `all` for `DISCARD_ALL`. */
+/** Returns the last word of a constant in lower case, such as `all` for `DISCARD_ALL`. */
 function lastWord<Word extends string>(constant: string): Word {
   return constant.slice(constant.lastIndexOf('_') + 1).toLowerCase() as Word;
 }

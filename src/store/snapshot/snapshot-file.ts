@@ -19,7 +19,7 @@ import {
 
 export type { DumpPart, PartKeeper, PartName } from '../dump-parts.ts';
 
-/** File systems allow 255 bytes, and unfinished files have a longer name. */
+/** The longest name of a snapshot, without its suffix. File systems allow 255 bytes, and unfinished files have a longer name. */
 const nameLengthMax = 200;
 
 export interface SnapshotFileOptions {
@@ -30,11 +30,11 @@ export interface SnapshotFileOptions {
   readonly disk?: SnapshotDisk;
 }
 
-/** The part of a header that the store does not know. */
+/** The fields of a header that the caller supplies, because the store does not know them. */
 export type SnapshotSubject = Omit<SnapshotHeader, 'entryLayout' | 'ordered' | 'seed' | 'headersKnownFrom'>;
 
 /**
- * `DATA_DIR/snapshots/TOPIC-NODENAME-PORT.snapshot`, with characters that every file system allows. Long names are cut. Where
+ * Returns the path `DATA_DIR/snapshots/TOPIC-NODENAME-PORT.snapshot`, with characters that every file system allows. Long names are cut. Where
  * topics that differ only by case would share a file, a name with capitals gets a hash too, unless the file exists without one.
  */
 export function snapshotPath(dataDir: string, node: { topic: string; nodename: string; apiPort: number }): string {
@@ -62,7 +62,7 @@ export class SnapshotFile {
   readonly #store: ArenaStore;
   readonly #disk: SnapshotDisk | undefined;
   #seed: HashSeed;
-  /** The orders that were read at the start, or offered to the last snapshot. */
+  /** The names of the sort orders that were read at the start, or offered to the last snapshot. */
   #savedOrders: readonly string[] = [];
 
   constructor({ path, store, seed, disk }: SnapshotFileOptions) {
@@ -72,12 +72,12 @@ export class SnapshotFile {
     this.#disk = disk;
   }
 
-  /** Snapshots fit only stores with the same answer. */
+  /** Whether the store keeps its keys in order. A snapshot only fits a store with the same setting. */
   get ordered(): boolean {
     return this.#store.keepsOrder;
   }
 
-  /** Whether a new snapshot would have an order that the last one lacks. */
+  /** Whether a new snapshot would have a sort order that the last one lacks. */
   get hasNewOrders(): boolean {
     return this.#orders.some((name) => !this.#savedOrders.includes(name));
   }
@@ -86,7 +86,7 @@ export class SnapshotFile {
     return this.#store.isOrdered ? [keyOrderName, ...(this.keeper?.ready ?? [])].map(({ name }) => name) : [];
   }
 
-  /** undefined: the file does not exist. Rejects like `SnapshotReader.open`. */
+  /** Opens the snapshot, or returns undefined if the file does not exist. Rejects like `SnapshotReader.open`. */
   async open(): Promise<SnapshotReader | undefined> {
     try {
       return await SnapshotReader.open(this.path);
@@ -97,8 +97,8 @@ export class SnapshotFile {
   }
 
   /**
-   * Fills the store, which then uses the hash seed of the snapshot. If it rejects, the store is empty. Returns the errors of orders that cannot
-   * be read, which the store does without.
+   * Fills the store, which then uses the hash seed of the snapshot. If it rejects, the store is empty. Returns the errors of saved sort orders that
+   * cannot be read; the store works without these orders.
    */
   async restore(snapshot: SnapshotReader, signal: AbortSignal): Promise<readonly unknown[]> {
     const faults: unknown[] = [];
@@ -132,7 +132,7 @@ export class SnapshotFile {
     }
   }
 
-  /** Rejects with the error of the system, or when `signal` aborts. The previous snapshot then remains. */
+  /** Writes a new snapshot. Rejects with the error of the system, or when `signal` aborts. The previous snapshot then remains. */
   async write(subject: SnapshotSubject, reach: () => SnapshotReach, signal: AbortSignal): Promise<WrittenSnapshot> {
     const { headersKnownFrom, keepsOrder: ordered } = this.#store;
     const header = { ...subject, entryLayout: entryLayoutVersion, ordered, seed: this.#seed, headersKnownFrom };

@@ -11,36 +11,36 @@ import { checksum } from './file-bytes.ts';
 
 const startMagic = Buffer.from('BITASNP\x02', 'latin1');
 const endMagic = Buffer.from('BITAEND\x02', 'latin1');
-/** Version 1 has no parts and no `idEnd`. */
+/** The oldest version that can be read. Version 1 has no parts and no `idEnd`. */
 const versionMin = 1;
-/** Entries hold ids as signed numbers. */
+/** The limit of ids, which entries hold as signed 32-bit numbers. */
 const idEndMax = 2 ** 31;
 export const versionAt = startMagic.length - 1;
-/** Magic number and length of the header. */
+/** The size of the magic number and the header's length, with which the file begins. */
 export const headerStartBytes = 12;
 const checksumBytes = 4;
-/** Enough for a hundred thousand partitions. */
+/** The limit for the JSON of the header or the summary. It is enough for a hundred thousand partitions. */
 const textBytesMax = 16 * 1024 * 1024;
 const rowBytes = 24;
 export const footerBytes = 20;
-/** More than the largest store has with the smallest entries. */
+/** The limit of blocks in a file. Even the largest store with the smallest entries has fewer. */
 const blocksMax = 2 ** 20;
 
-/** Written before the first entry. */
+/** The facts that a snapshot has before its first entry. */
 export interface SnapshotHeader {
-  /** `entryLayoutVersion` */
+  /** The `entryLayoutVersion` of the entries. */
   readonly entryLayout: number;
   readonly topic: string;
-  /** undefined: the brokers have no topic ids. */
+  /** The topic's id, or undefined if the brokers have no topic ids. */
   readonly topicId: string | undefined;
-  /** Only without `topicId`: the text of the records by which the topic is recognized. */
+  /** The text of the records by which the topic is recognized. It is set only if there is no `topicId`. */
   readonly landmarks?: string | undefined;
   readonly clusterId: string | undefined;
-  /** By which all keys are in the partition that it gives, if that is known; else `auto`. */
+  /** The partitioner that all keys are known to follow, or `auto` if none is known. */
   readonly partitioner: string;
-  /** The text of the table's `OwnerRecords`; empty: there are none. */
+  /** The text of the table's `OwnerRecords`. It is empty if there are none. */
   readonly owners: string;
-  /** Which partitions the node kept; absent: all. */
+  /** Says which partitions the node kept. It is absent if the node kept all. */
   readonly coverage?: string | undefined;
   readonly deleteRetentionMs: number;
   /** Whether entries have ids. */
@@ -50,45 +50,45 @@ export interface SnapshotHeader {
   readonly createdAtMs: number;
   /** When the node last had all records of the topic. */
   readonly caughtUpAtMs: number;
-  /** By partition: where to resume reading the log. */
+  /** For each partition, the offset at which to resume reading the topic. */
   readonly positions: readonly number[];
-  /** By partition: where the log started when the node began to read it. */
+  /** For each partition, its first offset at the time when the node began to read it. */
   readonly logStarts: readonly number[];
-  /** By partition: entries from this offset on say whether their records have headers. Absent: no entry does. */
+  /** For each partition, the offset from which entries say whether their records have headers. If this is absent, no entry says so. */
   readonly headersKnownFrom?: readonly number[] | undefined;
-  /** By reason: how many records before `positions` the node has skipped. Absent: none, or the node did not count them. */
+  /** The number of records before `positions` that the node has skipped, by reason. It is absent if there were none, or the node did not count them. */
   readonly skipped?: Readonly<Partial<Record<string, number>>> | undefined;
-  /** By column: how many records before `positions` had Debezium's placeholder. Absent: none, or the node did not count them. */
+  /** The number of records before `positions` that had Debezium's placeholder, by column. It is absent if there were none, or the node did not count them. */
   readonly unavailable?: Readonly<Record<string, number>> | undefined;
 }
 
-/** Written after the last entry. */
+/** The facts that a snapshot has after its last entry. */
 export interface SnapshotSummary {
-  /** By partition: the snapshot may contain records below this offset. */
+  /** For each partition, the offset below which the snapshot may contain records. */
   readonly knownTo: readonly number[];
-  /** By partition: the leader epoch of the last record below `knownTo`; -1: there is none. */
+  /** For each partition, the leader epoch of the last record below `knownTo`, or -1 if there is none. */
   readonly leaderEpochs: readonly number[];
-  /** The text of the schemas by which delete events were told from rows. Absent: the table has no such events, or no registry. */
+  /** The text of the schemas by which delete events were told from rows. It is absent if the table has no such events, or no registry. */
   readonly schemas?: string | undefined;
-  /** The text of the table's `Overruns`. Absent: there are none. */
+  /** The text of the table's `Overruns`. It is absent if there are none. */
   readonly overruns?: string | undefined;
   readonly entries: number;
   readonly tombstones: number;
-  /** Entries of keys that have another one, in another partition, that counts. */
+  /** The number of copies that lose to a copy of their key in another partition. */
   readonly beaten: number;
-  /** Keys that have such entries. */
+  /** The number of keys that have copies in several partitions. */
   readonly splitKeys: number;
   readonly keyBytes: number;
   readonly valueBytes: number;
   /** See `DumpTotals`. */
   readonly idEnd?: number | undefined;
-  /** In the order of the file. Only with `idEnd`. */
+  /** The parts in the order of the file. They are present only together with `idEnd`. */
   readonly parts?: readonly PartRow[] | undefined;
 }
 
 /** Describes a `DumpPart` in the file. */
 export interface PartRow extends PartName {
-  /** By piece. */
+  /** The length of each piece. `checksums` has the checksum of each. */
   readonly lengths: readonly number[];
   readonly checksums: readonly number[];
 }
@@ -121,7 +121,7 @@ export function partBytes({ lengths }: PartRow): number {
   return lengths.reduce((sum, length) => sum + length, 0);
 }
 
-/** Whether `bytes` are `magic`, with any version that can be read as the last byte. */
+/** Returns whether `bytes` equal `magic`, except that the last byte may be any version that can be read. */
 function isMagic(bytes: Buffer, magic: Buffer): boolean {
   const version = bytes.at(-1)!;
   return bytes.subarray(0, -1).equals(magic.subarray(0, -1)) && version >= versionMin && version <= magic.at(-1)!;
@@ -136,7 +136,7 @@ export function encodeHeader(header: SnapshotHeader): Buffer {
   return bytes;
 }
 
-/** The length of the whole header, from its first `headerStartBytes`. */
+/** Returns the length of the whole header, given its first `headerStartBytes` bytes. */
 export function headerBytes(start: Buffer, fileBytes: number): number {
   if (start.length < headerStartBytes || !isMagic(start.subarray(0, startMagic.length), startMagic)) {
     throw new SnapshotFault(0, 'this is not a snapshot of a known version');
@@ -149,7 +149,7 @@ export function headerBytes(start: Buffer, fileBytes: number): number {
   return bytes;
 }
 
-/** `bytes` is the whole header. */
+/** Checks and decodes a header. `bytes` is the whole header. */
 export function decodeHeader(bytes: Buffer): SnapshotHeader {
   const end = bytes.length - checksumBytes;
   if (bytes.readUInt32LE(end) !== checksum(bytes.subarray(0, end))) {
@@ -187,7 +187,7 @@ export function decodeHeader(bytes: Buffer): SnapshotHeader {
   };
 }
 
-/** Index, summary and footer. */
+/** Encodes the end of the file: the index of the blocks, the summary and the footer. */
 export function encodeTail(rows: readonly BlockRow[], summary: SnapshotSummary): Buffer {
   const text = Buffer.from(JSON.stringify(summary));
   const bytes = Buffer.alloc(rows.length * rowBytes + text.length + footerBytes);
@@ -204,7 +204,7 @@ export function encodeTail(rows: readonly BlockRow[], summary: SnapshotSummary):
   return bytes;
 }
 
-/** The length of index, summary and footer together, from the footer. */
+/** Reads from the footer how long the index, the summary and the footer are together. */
 export function tailBytes(footer: Buffer, fileBytes: number): number {
   const at = fileBytes - footerBytes;
   if (footer.length < footerBytes || !isMagic(footer.subarray(footerBytes - endMagic.length), endMagic)) {
@@ -218,7 +218,7 @@ export function tailBytes(footer: Buffer, fileBytes: number): number {
   return bytes;
 }
 
-/** `bytes` is index, summary and footer. `start` is where they start in the file, `blocksStart` where the blocks do. */
+/** Decodes the index, the summary and the footer in `bytes`. `start` is their offset in the file, and `blocksStart` is the offset of the first block. */
 export function decodeTail(
   bytes: Buffer,
   { start, blocksStart }: { readonly start: number; readonly blocksStart: number },
@@ -255,7 +255,7 @@ export function decodeTail(
     ...(fields.overruns !== undefined && { overruns: string(fields, 'overruns', summaryAt) }),
     entries: wholeNumber(fields, 'entries', summaryAt),
     tombstones: wholeNumber(fields, 'tombstones', summaryAt),
-    // Snapshots with entry layout 1 have none.
+    // Snapshots with entry layout 1 lack these two counts.
     beaten: fields.beaten === undefined ? 0 : wholeNumber(fields, 'beaten', summaryAt),
     splitKeys: fields.splitKeys === undefined ? 0 : wholeNumber(fields, 'splitKeys', summaryAt),
     keyBytes: wholeNumber(fields, 'keyBytes', summaryAt),
@@ -288,7 +288,7 @@ function decodeParts(fields: Fields, byte: number): Pick<SnapshotSummary, 'idEnd
   return { idEnd, parts };
 }
 
-/** Only a single entry may be longer than a block. */
+/** Returns whether the row describes a possible block. Only a block with a single entry may exceed `blockBytesMax`. */
 function isBlock({ count, entryBytes }: BlockRow): boolean {
   if (count === 1) return entryBytes > 0;
   return count > 0 && count <= blockEntriesMax && entryBytes >= count * entryBytesMin && entryBytes <= blockBytesMax;

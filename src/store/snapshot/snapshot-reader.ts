@@ -23,9 +23,9 @@ import {
   versionAt,
 } from './snapshot-format.ts';
 
-/** Blocks that are read at once. With single ones, waking the thread that reads would cost this one a third of its time. */
+/** This many blocks are read at once. With single blocks, waking the I/O thread would cost the main thread a third of its time. */
 const blocksPerRead = 16;
-/** Reading takes about as long as adding what was read, so neither must wait for the other. */
+/** This many reads run ahead. Reading blocks takes about as long as adding them to the store, so neither should wait for the other. */
 const readsAhead = 2;
 
 /** The part of a `FileHandle` that the reader uses. */
@@ -76,7 +76,7 @@ export class SnapshotReader {
     return SnapshotReader.of(await open(path, 'r'));
   }
 
-  /** Closes the file if it rejects. */
+  /** Reads the header, the index and the summary of an open file. If it rejects, it closes the file. */
   static async of(handle: SnapshotHandle): Promise<SnapshotReader> {
     try {
       const { size } = await handle.stat();
@@ -136,7 +136,7 @@ export class SnapshotReader {
     for (const _ of restore.freeIds()) await yieldToEventLoop();
   }
 
-  /** The pieces of a part, each with the right checksum; undefined if the snapshot has no such part. */
+  /** Returns the pieces of a part after checking their checksums, or undefined if the snapshot has no such part. */
   async readPart({ name, version }: PartName): Promise<Buffer[] | undefined> {
     let byte = this.#rows.reduce((end, row) => end + blockBytes(row), this.#blocksStart);
     for (const part of this.summary.parts ?? []) {
@@ -200,7 +200,7 @@ export class SnapshotReader {
     });
     const parts = blocks.flatMap(({ slots, place }) => [slots, place.bytes]);
     const done = readFully(this.#handle, parts, start);
-    // Handled by whoever awaits it.
+    // `restoreTo` gets the error when it awaits `done`.
     done.catch(() => {});
     return { blocks, done };
   }

@@ -21,14 +21,14 @@ import {
 /** The file system, which tests replace. */
 export type SnapshotDisk = Pick<typeof files, 'open' | 'rename' | 'rm'>;
 
-/** Which records the dump may contain. */
+/** Says which records the dump may contain. */
 export type SnapshotReach = Pick<SnapshotSummary, 'knownTo' | 'leaderEpochs' | 'schemas' | 'overruns'>;
 
 export interface SnapshotWriting {
   readonly path: string;
   readonly header: SnapshotHeader;
   readonly dump: StoreDump;
-  /** Written after those of the dump. */
+  /** Further parts, which are written after the dump's own. */
   readonly parts?: readonly DumpPart[] | undefined;
   /** Called after the last entry has been taken from the store. */
   readonly reach: () => SnapshotReach;
@@ -38,11 +38,11 @@ export interface SnapshotWriting {
 
 export interface WrittenSnapshot {
   readonly bytes: number;
-  /** Keys with a value. */
+  /** The number of keys with a value. */
   readonly keys: number;
 }
 
-/** In the names of unfinished snapshots. */
+/** The name of an unfinished snapshot contains this text. */
 export const unfinishedInfix = '.tmp-';
 
 /**
@@ -98,7 +98,7 @@ async function writeAll(
       for (const block of dump.step()) {
         await underway;
         underway = writeBlock(block);
-        // Handled by whoever awaits it.
+        // A later `await underway` gets the error.
         underway.catch(() => {});
       }
       await yieldToEventLoop();

@@ -1,10 +1,13 @@
-/** A search seldom needs more of a fence than this. */
+/** The size of a slot, which holds the start of a fence. A search seldom needs more of a fence than fits there. */
 const slotBytes = 24;
 
-/** No text of a leaf sorts before its fence, and all of the previous leaf do. The first one is not used. */
+/**
+ * Holds the lower bound, or *fence*, of each leaf. No text of a leaf sorts before its fence, and all texts of the previous leaf do. The first fence
+ * is not used.
+ */
 export class Fences {
   readonly texts: string[] = [];
-  /** For each fence, its length up to `slotBytes`, and its first bytes. The strings lie all over the heap, so each would miss the processor's cache. */
+  /** Has a slot for each fence, with its length up to `slotBytes` and its first bytes. Reading `texts` instead would miss the processor's cache. */
   #slots = Buffer.alloc(0);
 
   insert(number: number, fence: string): void {
@@ -22,7 +25,10 @@ export class Fences {
     this.texts.splice(number, 1);
   }
 
-  /** A binary search. The fences between two others share with the text what both of those do, so it compares that only once. */
+  /**
+   * Returns the number of the leaf for a text, by binary search. A prefix that the text shares with both bounds of the search is not compared
+   * again, since all fences between them have it too.
+   */
   leafOf(text: Buffer, start: number, length: number): number {
     const slots = this.#slots;
     let low = 0;

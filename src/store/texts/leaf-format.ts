@@ -42,7 +42,7 @@ export class LeafReader {
   text: Buffer = Buffer.alloc(0);
   length = 0;
 
-  /** The last four bytes of the text. */
+  /** The id that the last four bytes of the text encode. */
   get id(): number {
     const { text, length } = this;
     return (text[length - 4]! << 24) | (text[length - 3]! << 16) | (text[length - 2]! << 8) | text[length - 1]!;
@@ -57,7 +57,7 @@ export class LeafReader {
     this.restEnd = this.restStart + (rest === longLength ? leaf.readUInt32BE(at + 1) : rest);
   }
 
-  /** `text` must have what the entry shares. Throws if the entry ends after the leaf. */
+  /** Reads an entry into `text`, which must already hold the prefix that the entry shares. Throws if the entry ends after the leaf. */
   readText(leaf: Buffer, start: number): void {
     this.readHead(leaf, start);
     if (!(this.restEnd <= leaf.length && this.shared <= this.text.length)) throw new Error('a text is cut short');
@@ -65,7 +65,7 @@ export class LeafReader {
     this.length = copyText(this.text, this.shared, leaf, this.restStart, this.restEnd);
   }
 
-  /** Reads the entry at `starts[i]` when `text` has only its first `known` bytes. The others come from the entries before it. */
+  /** Reads the entry at `starts[i]` when `text` holds only its first `known` bytes. The rest of the shared prefix comes from the entries before it. */
   readBackwards(leaf: Buffer, starts: readonly number[], i: number, known: number): void {
     this.readHead(leaf, starts[i]!);
     const { shared } = this;

@@ -12,7 +12,7 @@ export function sortedOrder(list: TextList): Int32Array {
   const order = new Int32Array(count);
   for (let i = 0; i < count; i += 1) order[i] = i;
   const moved = new Int32Array(count);
-  // A text that has ended goes into bucket 0, and each other one into that after its byte.
+  // A text that has ended goes into bucket 0. Any other text goes into the bucket numbered its byte plus 1.
   const buckets = new Uint16Array(count);
   const places = new Int32Array(257);
   // The ranges that are left, three numbers each: start, end, and how many bytes their texts are known to share.
@@ -51,7 +51,7 @@ export function sortedOrder(list: TextList): Int32Array {
   return order;
 }
 
-/** How many bytes after the first `depth` all texts of the range share, up to a limit that keeps a wasted look cheap. */
+/** Returns how many bytes after the first `depth` all texts of the range share. It checks at most 16, so that a fruitless check stays cheap. */
 function commonLength(
   { bytes, starts }: TextList,
   order: Int32Array,

@@ -7,21 +7,21 @@ export type Run = Buffer[];
 const ended = -1;
 const byteBits = 9;
 
-/** Merges runs into leaves. What it knows of each run is in a few arrays, because an object for each would not stay in the processor's cache. */
+/** Merges runs into leaves. The state of the runs is in a few arrays, because an object for each run would not stay in the processor's cache. */
 export class RunMerge {
-  /** The size of the blocks that it has read and let go. */
+  /** The total size of the blocks that the merge has read and released. */
   freedBytes = 0;
   readonly #runs: readonly Run[];
   /** For each run: its current block, and the place of its next entry there. */
   readonly #blocks: Buffer[];
   readonly #places: Int32Array;
-  /** The first text of each run, at intervals of `#lengthMax`. */
+  /** The current text of each run, at intervals of `#lengthMax`. */
   readonly #texts: Buffer;
   readonly #lengths: Int32Array;
   readonly #lengthMax: number;
-  /** A tournament of those texts. Node `i` has the run that lost there, and the nodes `2i` and `2i + 1` below it. Node 0 has the winner. */
+  /** A tournament tree of the runs' current texts. Node `i` has the run that lost there, and its children are `2i` and `2i + 1`. Node 0 has the winner. */
   readonly #losers: Int32Array;
-  /** For each run, `#codeOf` its text beside the one that it lost to; for the winner, beside the winner before. */
+  /** For each run, the `#codeOf` its text relative to the text that it lost to. The winner's code is relative to the previous winner. */
   readonly #codes: Int32Array;
   readonly #reader = new LeafReader();
   #leaf = Buffer.alloc(0);
@@ -71,7 +71,7 @@ export class RunMerge {
       for (let node = (losers.length + winner) >> 1; node > 0; node >>= 1) {
         const other = losers[node]!;
         const otherCode = codes[other]!;
-        // All bits are set if the other one wins. The processor would guess a branch wrong half of the time.
+        // `swaps` has all bits set if the other run wins. A mask avoids a branch, which the processor would mispredict half of the time.
         const swaps = code !== otherCode ? (code - otherCode) >> 31 : this.#beats(winner, other) ? 0 : -1;
         losers[node] = other ^ ((winner ^ other) & swaps);
         winner ^= (winner ^ other) & swaps;
@@ -101,7 +101,7 @@ export class RunMerge {
     return this.#codeOf(run, shared);
   }
 
-  /** Whether the text of run `a` comes first. Both codes must be beside the same text. The loser's is then beside the winner. */
+  /** Returns whether the text of run `a` comes first. Both codes must be relative to the same text. Afterwards, the loser's code is relative to the winner. */
   #beats(a: number, b: number): boolean {
     const codes = this.#codes;
     const code = codes[a]!;
@@ -119,8 +119,8 @@ export class RunMerge {
   }
 
   /**
-   * Says how much the run's text shares with a lower one, and which byte follows. Of two codes beside the same text, the higher one belongs to the
-   * lower text, so most comparisons read no text. This is known as offset-value coding.
+   * Returns a code for how many bytes the run's text shares with a lower text, and which byte follows. If two codes are relative to the same text,
+   * the higher code belongs to the lower text, so most comparisons read no text. This is known as offset-value coding.
    */
   #codeOf(run: number, shared: number): number {
     return (

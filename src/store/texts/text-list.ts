@@ -52,14 +52,14 @@ export class TextList {
   }
 }
 
-/** How many bytes are the same from these two places on, up to `lengthMax`. */
+/** Returns the length of the common prefix of `a` from `aStart` and `b` from `bStart`, up to `lengthMax`. */
 export function sharedLength(a: Buffer, aStart: number, b: Buffer, bStart: number, lengthMax: number): number {
   let length = 0;
   while (length < lengthMax && a[aStart + length] === b[bStart + length]) length += 1;
   return length;
 }
 
-/** Returns the end in `to`. For a few bytes, a loop is faster than a call into Node.js. */
+/** Copies bytes, and returns where they end in `to`. For a few bytes, a loop is faster than a call into Node.js. */
 export function copyText(to: Buffer, at: number, from: Buffer, start: number, end: number): number {
   let next = at;
   for (let i = start; i < end; i += 1) to[next++] = from[i]!;

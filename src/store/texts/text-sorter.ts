@@ -3,7 +3,7 @@ import { sortedOrder } from './radix-sort.ts';
 import { type Run, RunMerge } from './run-merge.ts';
 import { sharedLength, TextList } from './text-list.ts';
 
-/** So much fits into the processor's cache, and is sorted in a few milliseconds. */
+/** A run of this size fits into the processor's cache, and is sorted in a few milliseconds. */
 const runBytesMax = 256 * 1024;
 /** The merge frees the memory of a run in blocks of this size. */
 const blockBytes = 16 * 1024;
@@ -21,7 +21,7 @@ export class TextSorter {
   #lengthMax = 0;
   #merge: RunMerge | undefined;
 
-  /** Tests use small runs. */
+  /** Only tests pass `runBytes`, to get small runs. */
   constructor(runBytes = runBytesMax) {
     this.#runBytes = runBytes;
   }
@@ -35,7 +35,7 @@ export class TextSorter {
     return this.list.end >= this.#runBytes;
   }
 
-  /** It takes no more texts. */
+  /** Whether the merge has begun. The sorter then takes no more texts. */
   get isMerging(): boolean {
     return this.#merge !== undefined;
   }
@@ -68,7 +68,10 @@ export class TextSorter {
     this.#merge = new RunMerge(this.#runs, this.#lengthMax);
   }
 
-  /** The next texts as a leaf of up to `bytesMax`, unless the first takes most of that. It is valid until the next call. undefined: none is left. */
+  /**
+   * Returns the next texts as a leaf, or undefined if none is left. The leaf has up to `bytesMax` bytes, unless its first text takes most of that.
+   * It is valid until the next call.
+   */
   nextLeaf(bytesMax: number): Buffer | undefined {
     return this.#merge!.nextLeaf(bytesMax);
   }
