@@ -88,7 +88,7 @@ export class ArenaStore implements Store {
   #values = 0;
   #tombstones = 0;
   /** The number of copies that lose to a copy in another partition. While it is 0, a write takes only one look-up. */
-  #beaten = 0;
+  #beatenCount = 0;
   #splitKeys = 0;
   #droppedTo: number[] = [];
   #keyBytes = 0;
@@ -109,7 +109,7 @@ export class ArenaStore implements Store {
     this.#sweeper = new Sweeper(this.#entries, {
       listeners: this.listeners,
       guard: () => this.guard,
-      hasSplitKeys: () => this.#beaten > 0,
+      hasSplitKeys: () => this.#beatenCount > 0,
       copiesOf: (bytes, start, end) => this.#copiesOf(this.#hash(bytes, start, end), bytes, start, end),
       drop: (reference) => this.#changing(() => this.#drop(reference)),
     });
@@ -217,10 +217,10 @@ export class ArenaStore implements Store {
     // Lets go of the buffer, which may be large.
     this.#sourceBuffer = empty;
     this.#source = emptyView;
-    const isRound = this.#building !== undefined || this.#sweeper.dropSome(nowMs, entriesMax, expired);
+    const isRoundOver = this.#building !== undefined || this.#sweeper.dropSome(nowMs, entriesMax, expired);
     this.#changing(() => this.#compactor.work(entriesMax / sweptPerCompacted));
     this.listeners.endBatch();
-    return isRound;
+    return isRoundOver;
   }
 
   /** Walks by hash, because a walk through the arena would miss entries that the compactor moves meanwhile. */
@@ -283,7 +283,7 @@ export class ArenaStore implements Store {
     this.#sweeper.restart();
     this.#values = 0;
     this.#tombstones = 0;
-    this.#beaten = 0;
+    this.#beatenCount = 0;
     this.#splitKeys = 0;
     this.#droppedTo = [];
     this.#keyBytes = 0;
@@ -325,7 +325,7 @@ export class ArenaStore implements Store {
       table.show();
       this.#values = valuesAmong(totals);
       this.#tombstones = totals.tombstones;
-      this.#beaten = totals.beaten;
+      this.#beatenCount = totals.beaten;
       this.#splitKeys = totals.splitKeys;
       this.#keyBytes = totals.keyBytes;
       this.#valueBytes = totals.valueBytes;
@@ -344,7 +344,7 @@ export class ArenaStore implements Store {
       this.#entries,
       this.#runs,
       this.#hash(empty, 0, 0),
-      () => this.#beaten > 0,
+      () => this.#beatenCount > 0,
     );
     if (!this.#building.next().done) return false;
     this.#building = undefined;
@@ -361,7 +361,7 @@ export class ArenaStore implements Store {
 
   changes(range: KeyRange, since: readonly number[] | undefined, nowMs: number): ChangedKeys {
     return pageOf(this.#sorted, this.#entries, range, unchangedPerPageMax, (entry, reference) => {
-      const isIncluded = since === undefined ? entry.isLive(nowMs) : this.#isSince(entry, since);
+      const isIncluded = since === undefined ? entry.isLive(nowMs) : this.#hasChangedSince(entry, since);
       return isIncluded ? stateOf(this.#entries.read(reference).copyKey(), this.#entries.cursor, nowMs) : undefined;
     });
   }
@@ -381,9 +381,9 @@ export class ArenaStore implements Store {
   }
 
   /** Whether any copy of the key is at or after the position of its partition. */
-  #isSince({ chunk, keyStart, keyEnd, partition, offset }: EntryCursor, positions: readonly number[]): boolean {
+  #hasChangedSince({ chunk, keyStart, keyEnd, partition, offset }: EntryCursor, positions: readonly number[]): boolean {
     if (offset >= (positions[partition] ?? 0)) return true;
-    if (this.#beaten === 0) return false;
+    if (this.#beatenCount === 0) return false;
     const others = this.#hash(chunk.bytes, keyStart, keyEnd) ^ 1;
     return this.#table.findAll(others, chunk.bytes, keyStart, keyEnd).some((reference) => {
       const copy = this.#entries.read(reference);
@@ -418,7 +418,7 @@ export class ArenaStore implements Store {
         id = entries.cursor.id;
         if (others.length === 0) this.#splitKeys += 1;
       }
-      isSplit = isBeaten || (this.#beaten > 0 && table.find(hash ^ 1, buffer, keyStart, keyEnd) !== 0);
+      isSplit = isBeaten || (this.#beatenCount > 0 && table.find(hash ^ 1, buffer, keyStart, keyEnd) !== 0);
     }
     const isNew = oldReference === 0 && !isBeaten;
     if (!isNew) this.rows?.changing(keyId);
@@ -430,7 +430,7 @@ export class ArenaStore implements Store {
       if (entries.hasIds) id = entries.addId(reference, this.#building !== undefined);
       if (!this.#isIndexed && this.#building === undefined) this.#runs.note(id, record);
     } else {
-      this.#giveUp(oldReference);
+      this.#discardEntry(oldReference);
       table.move(slotHash, oldReference, reference);
       if (entries.hasIds) entries.moveId(id, reference);
     }
@@ -441,7 +441,7 @@ export class ArenaStore implements Store {
     else if (oldReference === 0 && this.#isIndexed) this.#index?.add(id, buffer, keyStart, keyEnd);
     this.#keyBytes += keyEnd - keyStart;
     if (!isTombstone) this.#valueBytes += record.valueEnd - record.valueStart;
-    if (isBeaten) this.#beaten += 1;
+    if (isBeaten) this.#beatenCount += 1;
     else if (isTombstone) this.#tombstones += 1;
     else this.#values += 1;
     if (isSplit) this.#elect(hash, buffer, keyStart, keyEnd);
@@ -456,7 +456,7 @@ export class ArenaStore implements Store {
   /** Returns references to all copies of a key, the winner first. */
   #copiesOf(hash: number, bytes: Buffer, start: number, end: number): number[] {
     const winner = this.#table.find(hash, bytes, start, end);
-    if (winner === 0 || this.#beaten === 0) return winner === 0 ? [] : [winner];
+    if (winner === 0 || this.#beatenCount === 0) return winner === 0 ? [] : [winner];
     return [winner, ...this.#table.findAll(hash ^ 1, bytes, start, end)];
   }
 
@@ -474,11 +474,11 @@ export class ArenaStore implements Store {
     this.#table.add(hash, best.reference);
     this.#table.add(hash ^ 1, winner.reference);
     // The copies swap ids, because the winner must have the id that the index knows.
-    this.#changeRole(winner.reference, best.id);
-    this.#changeRole(best.reference, winner.id);
+    this.#toggleWinner(winner.reference, best.id);
+    this.#toggleWinner(best.reference, winner.id);
   }
 
-  #changeRole(reference: number, id: number): void {
+  #toggleWinner(reference: number, id: number): void {
     const entries = this.#entries;
     const chunk = entries.arena.chunkOf(reference);
     const position = entries.arena.positionOf(reference);
@@ -494,7 +494,7 @@ export class ArenaStore implements Store {
   #count({ isBeaten, isTombstone, keyStart, keyEnd, valueStart, valueEnd }: EntryCursor, sign: 1 | -1): void {
     this.#keyBytes += sign * (keyEnd - keyStart);
     this.#valueBytes += sign * (valueEnd - valueStart);
-    if (isBeaten) this.#beaten += sign;
+    if (isBeaten) this.#beatenCount += sign;
     else if (isTombstone) this.#tombstones += sign;
     else this.#values += sign;
   }
@@ -508,7 +508,7 @@ export class ArenaStore implements Store {
   }
 
   /** Removes the entry from the counts and frees its memory. Returns its size. */
-  #giveUp(reference: number): number {
+  #discardEntry(reference: number): number {
     const entry = this.#entries.read(reference);
     const { bytes } = entry;
     this.#count(entry, -1);
@@ -530,7 +530,7 @@ export class ArenaStore implements Store {
     const hash = this.#hash(bytes, keyStart, keyEnd);
     const keyId = entries.read(reference).isBeaten ? -1 : entries.cursor.id;
     if (keyId >= 0) this.rows?.changing(keyId);
-    if (this.#beaten > 0 && !entries.read(reference).isBeaten) this.#elect(hash, bytes, keyStart, keyEnd, true);
+    if (this.#beatenCount > 0 && !entries.read(reference).isBeaten) this.#elect(hash, bytes, keyStart, keyEnd, true);
     const { isBeaten, id } = entries.read(reference);
     this.#table.remove(isBeaten ? hash ^ 1 : hash, reference);
     if (isBeaten && this.#table.find(hash ^ 1, bytes, keyStart, keyEnd) === 0) this.#splitKeys -= 1;
@@ -540,7 +540,7 @@ export class ArenaStore implements Store {
     const { keyRemoved, keyRewritten } = this.listeners.with;
     if (isBeaten) for (const each of keyRewritten) each.keyRewritten(hash >>> 0);
     else for (const each of keyRemoved) each.keyRemoved(bytes.subarray(keyStart, keyEnd), hash >>> 0, id);
-    this.#compactor.owe(this.#giveUp(reference));
+    this.#compactor.owe(this.#discardEntry(reference));
   }
 
   #relocate(reference: number, { chunk, keyStart, keyEnd, bytes, id, isBeaten }: EntryCursor): void {

@@ -55,7 +55,7 @@ export function entryBytes(
 ): number {
   const keyLength = record.keyEnd - record.keyStart;
   const valueLength = isTombstone ? 0 : record.valueEnd - record.valueStart;
-  const contentType = typeOf(record, isTombstone);
+  const contentType = contentTypeOf(record, isTombstone);
   const traits = traitsOf(record, isTombstone, droppableAtMs);
   const bytes =
     varintBytes(record.partition * headUnit) +
@@ -112,7 +112,7 @@ export function writeEntry(
     at += 8;
   }
   if ((traits & typed) !== 0) {
-    const contentType = typeOf(record, isTombstone)!;
+    const contentType = contentTypeOf(record, isTombstone)!;
     at = writeVarint(bytes, at, contentType.length);
     for (let i = 0; i < contentType.length; i += 1) bytes[at + i] = contentType.charCodeAt(i);
     at += contentType.length;
@@ -157,14 +157,14 @@ function traitsOf(record: RecordView, isTombstone: boolean, droppableAtMs: numbe
   const { timestampMs } = record;
   return (
     (isTombstone ? tombstone : 0) +
-    (typeOf(record, isTombstone) === undefined ? 0 : typed) +
+    (contentTypeOf(record, isTombstone) === undefined ? 0 : typed) +
     (droppableAtMs === undefined ? 0 : droppable) +
     (record.hasHeaders === true && !isTombstone ? withHeaders : 0) +
     (timestampMs >= 0 && timestampMs < timestampMsMax ? 0 : wideTimestamp)
   );
 }
 
-function typeOf({ contentType, expiresAtMs }: RecordView, isTombstone: boolean): string | undefined {
+function contentTypeOf({ contentType, expiresAtMs }: RecordView, isTombstone: boolean): string | undefined {
   if (isTombstone) return expiresAtMs === undefined ? undefined : '';
   return contentType;
 }

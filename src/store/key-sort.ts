@@ -28,7 +28,7 @@ export function* sortByKey(ids: PagedUint32, keys: KeysById, secretSeed: number)
   const ranges: number[] = [0, ids.length, 0, 0];
   let work = 0;
   let random = secretSeed;
-  const anyWord = (start: number, end: number): number => {
+  const randomWord = (start: number, end: number): number => {
     random = (Math.imul(random, 1_664_525) + 1_013_904_223) | 0;
     return words.get(start + Math.floor(((random >>> 0) / 2 ** 32) * (end - start))) | 0;
   };
@@ -59,7 +59,7 @@ export function* sortByKey(ids: PagedUint32, keys: KeysById, secretSeed: number)
       continue;
     }
     // The pivot is the median of three random words, so that nobody can choose keys that sort slowly.
-    const pivot = middleOf(anyWord(start, end), anyWord(start, end), anyWord(start, end));
+    const pivot = medianOf(randomWord(start, end), randomWord(start, end), randomWord(start, end));
     let lessEnd = start;
     let greaterStart = end;
     for (let i = start; i < greaterStart; ) {
@@ -100,7 +100,7 @@ function sortSmall(ids: PagedUint32, words: PagedUint32, start: number, end: num
   }
 }
 
-function middleOf(a: number, b: number, c: number): number {
+function medianOf(a: number, b: number, c: number): number {
   return Math.max(Math.min(a, b), Math.min(Math.max(a, b), c));
 }
 

@@ -68,12 +68,12 @@ export class Listeners {
   readonly with = Object.fromEntries(frequent.map((member) => [member, []])) as unknown as ByMember;
   readonly all = new Set<Listener>();
   /** The listeners with `changed`. Clients may bring thousands at once, so their array is made only when it is needed. */
-  readonly #ofClients = new Set<Listener>();
+  readonly #changeListeners = new Set<Listener>();
   #withChanged: readonly Listener[] | undefined;
   readonly #byName = new Map<string, Set<Listener>>();
 
   get withChanged(): readonly Having<'changed'>[] {
-    this.#withChanged ??= [...this.#ofClients];
+    this.#withChanged ??= [...this.#changeListeners];
     return this.#withChanged as Having<'changed'>[];
   }
 
@@ -86,14 +86,14 @@ export class Listeners {
     const members = names === undefined ? frequent.filter((member) => member in listener) : [];
     this.all.add(listener);
     if (names === undefined && 'changed' in listener) {
-      this.#ofClients.add(listener);
+      this.#changeListeners.add(listener);
       this.#withChanged = undefined;
     }
     for (const member of members) lists[member] = [...lists[member], listener];
     for (const name of names ?? []) this.#byName.set(name, (this.#byName.get(name) ?? new Set()).add(listener));
     return () => {
       if (!this.all.delete(listener)) return;
-      if (this.#ofClients.delete(listener)) this.#withChanged = undefined;
+      if (this.#changeListeners.delete(listener)) this.#withChanged = undefined;
       for (const member of members) lists[member] = lists[member].filter((each) => each !== listener);
       for (const name of names ?? []) {
         const named = this.#byName.get(name);

@@ -7,7 +7,7 @@ import { type News, newsAt, openAt, type SharedStore, versionAt, waitingAt } fro
 /** After this many attempts on a store that keeps changing, the reader gives up, and the thread that owns the store has to answer. */
 const attemptsMax = 32;
 /** The reader spins this many times before it sleeps. That takes a few microseconds, as most changes do, and costs less than being woken. */
-const looksBeforeWait = 2_000;
+const spinsBeforeWait = 2_000;
 const waitMs = 1;
 const nothing = new Chunk(new ArrayBuffer(0));
 
@@ -23,7 +23,7 @@ export class SharedReader {
   #directoryBits = 0;
   #hash: KeyHash = () => 0;
   /** The store's count of `News` messages when this reader last received them. */
-  #heard = -1;
+  #receivedNewsCount = -1;
   /** An atomic write to this word orders the thread's reads before the second check of the version. */
   readonly #fence = new Int32Array(new SharedArrayBuffer(4));
 
@@ -32,7 +32,7 @@ export class SharedReader {
     this.#entry = new EntryCursor(store.hasIds);
     this.#chunkBits = Math.log2(store.chunkBytes / granuleBytes);
     // News is also handled between reads, or an idle reader would keep the memory of freed chunks.
-    store.news.on('message', (news: News) => this.#take(news));
+    store.news.on('message', (news: News) => this.#applyNews(news));
     store.news.unref();
   }
 
@@ -49,7 +49,7 @@ export class SharedReader {
       if (version === undefined) continue;
       if (Atomics.load(control, openAt) === 0) return undefined;
       try {
-        if (Atomics.load(control, newsAt) !== this.#heard) this.#hear();
+        if (Atomics.load(control, newsAt) !== this.#receivedNewsCount) this.#receiveNews();
         const entry = this.#find(bytes, start, end);
         // Check the version before `take` copies the value, because a concurrent change may have garbled its length.
         if (this.#hasChanged(version)) continue;
@@ -74,7 +74,7 @@ export class SharedReader {
   #steadyVersion(): number | undefined {
     const { control } = this.#store;
     let version = Atomics.load(control, versionAt);
-    for (let looks = 1; (version & 1) === 1 && looks < looksBeforeWait; looks += 1) {
+    for (let looks = 1; (version & 1) === 1 && looks < spinsBeforeWait; looks += 1) {
       version = Atomics.load(control, versionAt);
     }
     if ((version & 1) === 0) return version;
@@ -112,17 +112,17 @@ export class SharedReader {
     return true;
   }
 
-  #hear(): void {
+  #receiveNews(): void {
     const count = Atomics.load(this.#store.control, newsAt);
     for (;;) {
       const received = receiveMessageOnPort(this.#store.news);
       if (received === undefined) break;
-      this.#take(received.message as News);
+      this.#applyNews(received.message as News);
     }
-    this.#heard = count;
+    this.#receivedNewsCount = count;
   }
 
-  #take(news: News): void {
+  #applyNews(news: News): void {
     if ('chunk' in news) {
       this.#chunks[news.chunk] = news.memory && new Chunk(news.memory);
       // Otherwise the cursor could keep the memory of a freed chunk.

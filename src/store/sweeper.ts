@@ -21,16 +21,16 @@ const empty = Buffer.alloc(0);
 export class Sweeper {
   readonly #entries: Entries;
   readonly #store: Swept;
-  readonly #swept: EntryWalk;
+  readonly #walk: EntryWalk;
 
   constructor(entries: Entries, store: Swept) {
     this.#entries = entries;
     this.#store = store;
-    this.#swept = new EntryWalk(entries);
+    this.#walk = new EntryWalk(entries);
   }
 
   restart(): void {
-    this.#swept.restart();
+    this.#walk.restart();
   }
 
   /** Sweeps up to `entriesMax` entries. Returns true if it has reached the end of the store. */
@@ -42,9 +42,9 @@ export class Sweeper {
       if (reference === undefined || this.#entries.cursor.offset !== offset) continue;
       if (!this.#isNeeded(this.#entries.cursor, nowMs)) this.#store.drop(reference);
     }
-    const { entry } = this.#swept;
+    const { entry } = this.#walk;
     for (let looked = 0; looked < entriesMax; looked += 1) {
-      if (!this.#swept.step()) return true;
+      if (!this.#walk.step()) return true;
       const { partition, offset, isTombstone, isBeaten, droppableAtMs: expiresAtMs } = entry;
       if (isTombstone && !isBeaten && entry.hasContentType)
         expired?.ended?.(entry.chunk.bytes.subarray(entry.keyStart, entry.keyEnd));
@@ -57,7 +57,7 @@ export class Sweeper {
         if (expiresAtMs > expired.givenUpMs) continue;
       }
       if (entry.droppableAtMs > nowMs || this.#isNeeded(entry, nowMs)) continue;
-      if (guard === undefined) this.#store.drop(this.#swept.reference);
+      if (guard === undefined) this.#store.drop(this.#walk.reference);
       else guard.offer(entry);
     }
     return false;

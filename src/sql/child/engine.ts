@@ -99,8 +99,8 @@ export class Engine {
       });
     };
     // Most statements need no list of the tables, which would cost a round trip.
-    const isPlain = system === undefined && own.every((each) => isPublic(each) && !each.name.includes('~'));
-    const tables = isPlain || own.length === 0 ? own.map(({ name }) => name) : await fullNames();
+    const areNamesFinal = system === undefined && own.every((each) => isPublic(each) && !each.name.includes('~'));
+    const tables = areNamesFinal || own.length === 0 ? own.map(({ name }) => name) : await fullNames();
     if (system !== undefined && own.length > 0) {
       const what = "A statement with both tables and PostgreSQL's catalogue";
       throw unsupported(what, 'Ask the catalogue in a statement of its own.', positionOf(route, system));
@@ -121,7 +121,7 @@ export class Engine {
       const { parameterTypes, columns } = postgres.describe(statement);
       return { parameterTypes, columns: catalogue.named(columns) };
     } catch (error) {
-      throw advised(error, route, shapes);
+      throw withTypeHint(error, route, shapes);
     }
   }
 
@@ -136,7 +136,7 @@ export class Engine {
     const rows = await this.#duck
       .run({ statement, tables, key: keyOf(route, statement), definer }, task)
       .catch((error: unknown) => {
-        throw advised(error, route, shapes);
+        throw withTypeHint(error, route, shapes);
       });
     const parts = await this.#parts;
     const batches = new Batches(() => rows.next());
@@ -186,7 +186,7 @@ export class Engine {
   }
 }
 
-function advised(error: unknown, { words }: Route, shapes: readonly TableShape[]): unknown {
+function withTypeHint(error: unknown, { words }: Route, shapes: readonly TableShape[]): unknown {
   if (!(error instanceof SqlError)) return error;
   return new SqlError({ ...error.fault, hint: typeHint(error.fault, words, shapes) ?? error.fault.hint });
 }

@@ -265,7 +265,7 @@ export class Column {
   #putJson(document: Document, start: number, end: number, declared: DeclaredType | undefined, row: number): void {
     const { bytes, isTyped } = document;
     if (declared === 'jsonText') this.cells.putText(row, openedColumn(jsonOf(document, start, end)));
-    else if (isTight(bytes, start, end, isTyped)) this.cells.put(row, bytes, start, end);
+    else if (isCompactJson(bytes, start, end, isTyped)) this.cells.put(row, bytes, start, end);
     else this.cells.putText(row, jsonOf(document, start, end));
   }
 }
@@ -276,7 +276,7 @@ export function isExact(type: ColumnType): boolean {
 }
 
 /** Returns true only if `jsonOf` would leave the value unchanged. */
-function isTight(bytes: Buffer, start: number, end: number, isTyped: boolean): boolean {
+function isCompactJson(bytes: Buffer, start: number, end: number, isTyped: boolean): boolean {
   for (let at = start; at < end; at += 1) {
     const byte = bytes[at]!;
     if (byte <= 0x20 || (isTyped && byte === 0x65 && bytes[at + 1] === 0x39)) return false;

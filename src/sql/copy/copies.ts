@@ -28,7 +28,7 @@ export class Copies {
   /** Returns the columns of the tables. It reads the rows of a table that is not copied yet, but keeps none. */
   async shapes(names: readonly string[], ask: Ask, signal?: AbortSignal): Promise<TableShape[]> {
     const shapes: TableShape[] = [];
-    for (const name of names) shapes.push(await this.#with(name, ask, signal, async (copy) => copy.shape));
+    for (const name of names) shapes.push(await this.#withCopy(name, ask, signal, async (copy) => copy.shape));
     return shapes;
   }
 
@@ -46,7 +46,7 @@ export class Copies {
   async #openRow(name: string, key: string, ask: Ask, signal: AbortSignal | undefined): Promise<OpenTables> {
     const connection = await this.#snapshots.instance.connect();
     const close = (): void => void disconnect(connection);
-    return this.#with(name, ask, signal, async (copy) => {
+    return this.#withCopy(name, ask, signal, async (copy) => {
       const relation = 'found';
       const moment = await copy.find(key, ask, connection, relation);
       const { shape, storedNames } = copy;
@@ -107,7 +107,7 @@ export class Copies {
   }
 
   /** Refreshes the columns of a table, and calls `use` under its lock. It starts over if the feed has ended or `use` returns undefined. */
-  async #with<T>(
+  async #withCopy<T>(
     name: string,
     ask: Ask,
     signal: AbortSignal | undefined,

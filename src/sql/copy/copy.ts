@@ -138,7 +138,7 @@ export class Copy {
       }
       if (!this.#skipPass(opened) && !(await this.#pass(ask, needsRows))) return false;
       if (mayNarrow && this.moment !== undefined) this.#reader.narrow();
-      this.#checkCells();
+      this.#dropRowsIfCellsLost();
       if (!needsRows || this.#stored !== undefined) return true;
     }
   }
@@ -155,7 +155,7 @@ export class Copy {
       return reader.read(found.rows, bytes, i, -1);
     });
     reader.endBatch();
-    this.#checkCells();
+    this.#dropRowsIfCellsLost();
     // The columns may hold cells of other rows that are not flushed yet.
     const { columns } = reader;
     const restorers = columns.map(({ cells }) => cells.setAside());
@@ -191,7 +191,7 @@ export class Copy {
     this.#reader.forgetRows();
   }
 
-  #checkCells(): void {
+  #dropRowsIfCellsLost(): void {
     if (this.#reader.hasLostCells) void this.dropRows();
     this.#reader.hasLostCells = false;
   }
@@ -260,7 +260,7 @@ export class Copy {
     this.#received = serial;
     this.#batchCount += 1;
     reader.endBatch();
-    this.#checkCells();
+    this.#dropRowsIfCellsLost();
   }
 
   #remove(id: number): void {

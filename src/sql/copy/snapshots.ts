@@ -40,15 +40,15 @@ export class Snapshots {
 
   /** Every change of a copy must run through this. A kept transaction would miss it, and would hold the old rows in memory. */
   async changing(change: () => Promise<unknown>): Promise<void> {
-    await this.#outdate();
+    await this.#invalidateSpare();
     try {
       await change();
     } finally {
-      await this.#outdate();
+      await this.#invalidateSpare();
     }
   }
 
-  async #outdate(): Promise<void> {
+  async #invalidateSpare(): Promise<void> {
     const spare = this.#spare;
     this.#spare = undefined;
     this.#changeCount += 1;

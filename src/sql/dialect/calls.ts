@@ -20,7 +20,7 @@ import {
 /** The OIDs of the collations C and POSIX. They sort as the default does, but know no letters beyond ASCII. */
 export const asciiCollations: readonly number[] = [950, 951];
 
-function nativeOr(signature: string, call: Call): Value {
+function nativeOrRemote(signature: string, call: Call): Value {
   // DuckDB may forget the type of an expression that it folds to null.
   if (call.args.some((arg) => arg.constant === null)) return call.slow(call.args);
   const result = natives.get(signature)?.(call, ...call.args.map((arg) => arg.sql)) ?? call.slow(call.args);
@@ -34,7 +34,7 @@ export function cast(session: Session, value: Value, type: string, isByText = fa
   if (isByText && (type === 'text' || type === 'varchar') && !value.remote)
     return { type, sql: printed(session, value) };
   const slow = ([arg]: readonly Value[]) => remote(session, type, [arg!, `::${typeName(type)}`]);
-  return nativeOr(`${isByText ? '::' : ''}${type}(${value.type})`, { session, type, args: [value], slow });
+  return nativeOrRemote(`${isByText ? '::' : ''}${type}(${value.type})`, { session, type, args: [value], slow });
 }
 
 /** Returns keys by which DuckDB compares the first value with the others, or undefined if DuckDB cannot compare them by this operator. */
@@ -105,9 +105,10 @@ export function callFunction(
     const fields = outputs.map(([output, outputType]) => ({ name: output, type: outputType, sql: '' }));
     return remoteSet(session, type, parts, type === 'record' ? fields : undefined);
   };
-  const isPlain = !isAscii && args.length === argumentTypes.length && nodes.every((arg) => arg.kind !== 'NAMEDARGEXPR');
-  const signature = isPlain && schema === 'pg_catalog' ? `${operator ?? name}(${argumentTypes.join()})` : '';
-  const result = nativeOr(signature, { session, type: set ? `_${type}` : type, args, slow });
+  const mayBeNative =
+    !isAscii && args.length === argumentTypes.length && nodes.every((arg) => arg.kind !== 'NAMEDARGEXPR');
+  const signature = mayBeNative && schema === 'pg_catalog' ? `${operator ?? name}(${argumentTypes.join()})` : '';
+  const result = nativeOrRemote(signature, { session, type: set ? `_${type}` : type, args, slow });
   // Equal pieces of SQL may be computed only once, so each call of a volatile function gets a text of its own.
   return volatility === 'v' ? { ...result, sql: `(${result.sql} /* ${freshName('c')} */)` } : result;
 }

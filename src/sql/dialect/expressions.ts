@@ -240,8 +240,9 @@ const nullTest: Translator = (scope, node) => {
 
 const subscript: Translator = (scope, node, type) => {
   const array = expression(scope, node.child('refexpr'));
-  const isPlain = elementType(array.type) && !node.has('reflowerindexpr') && node.list('refupperindexpr').length === 1;
-  if (!isPlain || array.remote || array.constant)
+  const isSingleIndex =
+    elementType(array.type) && !node.has('reflowerindexpr') && node.list('refupperindexpr').length === 1;
+  if (!isSingleIndex || array.remote || array.constant)
     return remoteNode('refexpr', 'refupperindexpr', 'reflowerindexpr')(scope, node, type);
   return elementAt(
     array,

@@ -117,7 +117,7 @@ export class SqlProcess {
     const { clock, idleMs } = this.#options;
     this.#waiting.delete(job);
     this.#send({ kind: 'close', job });
-    if (this.#isReady) this.#limitStopping(job);
+    if (this.#isReady) this.#killUnlessStopped(job);
     if (this.#jobs.size > 0) return;
     if (this.#isFull) void this.end('memory');
     else this.#cancelIdle = clock.after(idleMs, () => void this.end('idle'));
@@ -161,7 +161,7 @@ export class SqlProcess {
       this.#cancelStart();
       for (const job of this.#sent.keys()) {
         if (this.#jobs.has(job)) this.#jobs.get(job)!.onRunning();
-        else this.#limitStopping(job);
+        else this.#killUnlessStopped(job);
       }
       return;
     }
@@ -184,12 +184,12 @@ export class SqlProcess {
     }
   }
 
-  #limitStopping(job: number): void {
+  #killUnlessStopped(job: number): void {
     const sent = this.#sent.get(job);
     if (sent === undefined) return;
     sent.cancelKill = this.#options.clock.after(graceMs, () => {
       // The child has not heard of the cancellation yet, and the statement that blocks it has a limit of its own.
-      if (this.#jobs.has(this.#blockingJob)) return this.#limitStopping(job);
+      if (this.#jobs.has(this.#blockingJob)) return this.#killUnlessStopped(job);
       const message =
         'The SQL process was ended, because a statement went on after it was canceled or had passed BITACORA_SQL_TIMEOUT_MS.';
       this.#options.logger.warn(message);

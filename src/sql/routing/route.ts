@@ -148,8 +148,11 @@ function withShortNames(text: string, relations: readonly Relation[]): string {
 
 function keyIn({ fromClause = [], whereClause, withClause }: SelectStmt): Route['key'] {
   const [from, other] = fromClause;
-  const isPlain = from !== undefined && 'RangeVar' in from && from.RangeVar.alias?.colnames === undefined;
-  return isPlain && other === undefined && withClause === undefined ? keyInCondition(whereClause) : undefined;
+  const isTableWithOwnColumnNames =
+    from !== undefined && 'RangeVar' in from && from.RangeVar.alias?.colnames === undefined;
+  return isTableWithOwnColumnNames && other === undefined && withClause === undefined
+    ? keyInCondition(whereClause)
+    : undefined;
 }
 
 function keyInCondition(node: Node | undefined): Route['key'] {

@@ -160,8 +160,9 @@ export function decodeHeader(bytes: Buffer): SnapshotHeader {
   const positions = wholeNumbers(fields, 'positions', 0, at);
   const [seed0, seed1] = wholeNumbers(fields, 'seed', -(2 ** 31), at);
   const logStarts = wholeNumbers(fields, 'logStarts', 0, at);
-  if (positions.length === 0 || logStarts.length !== positions.length) throw notOf('the number of partitions', at);
-  if (seed0 === undefined || seed1 === undefined) throw notOf('the seed', at);
+  if (positions.length === 0 || logStarts.length !== positions.length)
+    throw invalidField('the number of partitions', at);
+  if (seed0 === undefined || seed1 === undefined) throw invalidField('the seed', at);
   return {
     entryLayout: wholeNumber(fields, 'entryLayout', at),
     topic: string(fields, 'topic', at),
@@ -274,10 +275,10 @@ export function decodeTail(
 
 function decodeParts(fields: Fields, byte: number): Pick<SnapshotSummary, 'idEnd' | 'parts'> {
   const idEnd = wholeNumber(fields, 'idEnd', byte);
-  if (idEnd > idEndMax) throw notOf('idEnd', byte);
-  if (!Array.isArray(fields.parts)) throw notOf('parts', byte);
+  if (idEnd > idEndMax) throw invalidField('idEnd', byte);
+  if (!Array.isArray(fields.parts)) throw invalidField('parts', byte);
   const parts = fields.parts.map((part: Fields | null) => {
-    if (part === null) throw notOf('parts', byte);
+    if (part === null) throw invalidField('parts', byte);
     return {
       name: string(part, 'name', byte),
       version: wholeNumber(part, 'version', byte),
@@ -323,36 +324,36 @@ function parseObject(text: string, byte: number): Fields {
 
 function string(fields: Fields, name: string, byte: number): string {
   const value = fields[name];
-  if (typeof value !== 'string') throw notOf(name, byte);
+  if (typeof value !== 'string') throw invalidField(name, byte);
   return value;
 }
 
 function boolean(fields: Fields, name: string, byte: number): boolean {
   const value = fields[name];
-  if (typeof value !== 'boolean') throw notOf(name, byte);
+  if (typeof value !== 'boolean') throw invalidField(name, byte);
   return value;
 }
 
 function wholeNumber(fields: Fields, name: string, byte: number): number {
   const value = fields[name];
-  if (!Number.isSafeInteger(value) || (value as number) < 0) throw notOf(name, byte);
+  if (!Number.isSafeInteger(value) || (value as number) < 0) throw invalidField(name, byte);
   return value as number;
 }
 
 function wholeNumbers(fields: Fields, name: string, min: number, byte: number): readonly number[] {
   const values = fields[name];
   if (!Array.isArray(values) || !values.every((value) => Number.isSafeInteger(value) && value >= min)) {
-    throw notOf(name, byte);
+    throw invalidField(name, byte);
   }
   return values as number[];
 }
 
 function counts(fields: Fields, name: string, byte: number): Readonly<Record<string, number>> {
   const value = fields[name];
-  if (typeof value !== 'object' || value === null) throw notOf(name, byte);
+  if (typeof value !== 'object' || value === null) throw invalidField(name, byte);
   return Object.fromEntries(Object.keys(value).map((each) => [each, wholeNumber(value as Fields, each, byte)]));
 }
 
-function notOf(name: string, byte: number): SnapshotFault {
+function invalidField(name: string, byte: number): SnapshotFault {
   return new SnapshotFault(byte, `${name} is invalid`);
 }
