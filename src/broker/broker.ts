@@ -21,16 +21,16 @@ import { Topics } from './topics/topics.ts';
 import { TransactionCoordinator, type TransactionTargets } from './txn/coordinator.ts';
 import { ProducerIds } from './txn/producer-ids.ts';
 
-/** Room in a request for everything but its largest message. */
+/** The bytes that a request may have in addition to its largest message. */
 const besideMessageBytes = 64 * 1024;
 
 export interface BrokerParts {
   readonly clock: Clock;
   readonly logger: Logger;
   readonly metrics: Metrics;
-  /** Given to a broker that replaces one the caller has seen end: it may take over that one's lock. */
+  /** The lock token of an earlier broker that the caller has seen end. The new broker may take over that broker's lock. */
   readonly lockToken?: string;
-  /** Kafka's protocol cannot tell a reader which file is damaged. */
+  /** Reports a damaged file to the caller, because Kafka's protocol cannot tell a reader which file is damaged. */
   readonly onDamage?: (damage: DamagedSegmentError) => void;
 }
 
@@ -38,7 +38,7 @@ export interface BrokerParts {
 export class Broker {
   /** The advertised addresses, in the order of the options. */
   readonly listeners: readonly Listener[];
-  /** It is undefined without an access file. */
+  /** The logins of clients, or undefined if there is no access file. */
   readonly logins: BrokerAccess['logins'];
   readonly #stop: () => Promise<void>;
 

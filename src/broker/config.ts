@@ -12,7 +12,7 @@ const flushIntervalMs = 1_000;
 
 type Values = ValuesOf<typeof brokerOptions>;
 
-/** Options of the broker that a node starts: it serves this machine only, and all that the node does not set has its default. */
+/** Returns the options of the broker that a node starts. That broker serves only this machine, and uses defaults for all other options. */
 export function embeddedBroker({
   brokerPort,
   dataDir,
@@ -25,7 +25,7 @@ export function embeddedBroker({
   return brokerOptionsOf({ ...defaults, brokerPort, dataDir, brokerFlush, acceptDataLoss, accessFile, connectionsMax });
 }
 
-/** Checks what the user has set for the broker. Throws a `FatalError` of one line. */
+/** Checks the user's settings and returns the broker's options. Throws a `FatalError` with a one-line message if they are invalid. */
 export function brokerOptionsOf(values: Values): BrokerOptions {
   const { connectionsMax, requestBytesMax, defaultPartitions, autoCreateTopics } = values;
   const { compactionIntervalMs, retentionIntervalMs, groupDelayMs, diskPercentMax } = values;
@@ -46,7 +46,7 @@ export function brokerOptionsOf(values: Values): BrokerOptions {
   };
 }
 
-/** `localhost` is listened on over IPv4 and IPv6, since clients may try either; they are told the IPv4 address. */
+/** For `localhost`, the broker listens on IPv4 and IPv6, since clients may try either. It advertises the IPv4 address. */
 const loopback = { hosts: ['127.0.0.1', '::1'], advertised: '127.0.0.1' };
 
 function listenersOf(values: Values): ListenerOptions[] {

@@ -18,10 +18,10 @@ const touchEveryMs = 5_000;
 const untouchedStaleMs = 30_000;
 /** Removing a dead owner's lock takes less than this, unless the remover was killed. */
 const burialMaxMs = 5_000;
-/** Systems tell the age of a process in whole seconds, and FAT keeps times in steps of two. */
+/** The possible error in the age of a process: systems report it in whole seconds, and FAT stores file times in steps of two seconds. */
 const ageErrorMs = 5_000;
 const retryMs = 50;
-/** Together longer than `burialMaxMs`. */
+/** All attempts together must take longer than `burialMaxMs`. */
 const attemptsMax = 200;
 
 interface Owner {
@@ -33,15 +33,14 @@ interface Owner {
 }
 
 /**
- * Keeps two brokers off one folder, with a file that names its owner. Node.js has no system file locks, so a killed
- * owner is recognized by its process id and start time.
+ * Keeps two brokers off one folder, with a file that names its owner. Node.js has no system file locks, so a killed owner is recognized
+ * by its process id and start time.
  *
- * If several brokers start at once on a folder that is free, or whose owner is dead, exactly one gets it. The lock file
- * is written under another name and then linked, which fails if a lock exists. To remove a dead owner's lock, a broker
- * first links it to a name made of that owner's token, then checks that it still is that owner's lock. So nobody
- * removes the lock of the next owner.
+ * If several brokers start at once on a folder that is free, or whose owner is dead, exactly one gets it. The lock file is written under
+ * another name and then linked, which fails if a lock exists. To remove a dead owner's lock, a broker first links it to a name made of
+ * that owner's token, then checks that it still is that owner's lock. So nobody removes the lock of the next owner.
  *
- * An owner in this process counts as alive, because threads cannot be checked. Only who has seen it end may take its
+ * An owner in this process counts as alive, because threads cannot be checked. Only a caller that has seen the owner end may take its
  * lock, by passing the same token.
  */
 export class FolderLock {
@@ -62,10 +61,7 @@ export class FolderLock {
     this.#stopTouching = clock.after(touchEveryMs, touch);
   }
 
-  /**
-   * Rejects with a `FolderInUseError`. A lock with the same `token` is taken over: the caller knows that its broker has
-   * ended.
-   */
+  /** Locks the folder, or rejects with a `FolderInUseError`. Takes over a lock with the same `token`: the caller knows that its broker has ended. */
   static async take(folder: string, clock: Clock, token = newLockToken()): Promise<FolderLock> {
     const path = join(folder, '.lock');
     const owner = { pid: process.pid, started: await startTicksOf(process.pid), host: hostname(), token };
@@ -100,16 +96,16 @@ export class FolderLock {
     if (await this.#isOurs()) await utimes(this.#path, now, now);
   }
 
-  /** Another machine may have taken the lock when this one slept for a while. */
+  /** Whether the lock file still names this owner. Another machine may have taken the lock while this machine was suspended. */
   async #isOurs(): Promise<boolean> {
     return (await ownerOf(this.#path))?.token === this.#owner.token;
   }
 }
 
-/** For a series of brokers of which only one runs at a time. */
+/** Returns a token to be shared by a series of brokers, of which only one runs at a time. */
 export const newLockToken = (): string => randomBytes(8).toString('hex');
 
-/** false: `to` exists, or `from` does not. */
+/** Links or copies a file. Returns false if `to` exists or `from` does not. */
 async function linked(from: string, to: string): Promise<boolean> {
   try {
     await linkOrCopy(from, to);
@@ -120,7 +116,7 @@ async function linked(from: string, to: string): Promise<boolean> {
   }
 }
 
-/** undefined: no lock, or not a readable one. */
+/** Returns the owner that the lock file names, or undefined if the file is missing or unreadable. */
 async function ownerOf(path: string): Promise<Owner | undefined> {
   try {
     const value: unknown = JSON.parse(await readFile(path, 'utf8'));
@@ -152,13 +148,13 @@ async function isAlive(
   return sinceTouchMs < untouchedStaleMs || sinceTouchMs < (await ageMsOf(owner.pid)) + ageErrorMs;
 }
 
-/** Whether the file is empty and new. Without hard links, a lock is so while its owner creates it. */
+/** Whether the file is empty and new. On a file system without hard links, a lock looks like this while its owner creates it. */
 async function isBeingCreated(path: string): Promise<boolean> {
   const found = await stat(path).catch(() => undefined);
   return found?.size === 0 && Date.now() - found.mtimeMs < burialMaxMs;
 }
 
-/** false: another broker is removing the lock, or has replaced it. */
+/** Removes a dead owner's lock. Returns false if another broker is removing the lock or has replaced it. */
 async function buried(path: string, dead: Owner | undefined): Promise<boolean> {
   const grave = `${path}.${dead?.token ?? 'unreadable'}.dead`;
   if (!(await linked(path, grave))) {
@@ -168,7 +164,7 @@ async function buried(path: string, dead: Owner | undefined): Promise<boolean> {
     return false;
   }
   const isOfDead = async (file: string) => (await ownerOf(file))?.token === dead?.token;
-  // Without hard links, the grave is a copy, which may have been made of the next owner's incomplete lock.
+  // Without hard links, the `.dead` file is a copy, which may have been made from the next owner's incomplete lock.
   const isSame = (await isOfDead(grave)) && !(await isBeingCreated(path)) && (await isOfDead(path));
   if (isSame) await rm(path, { force: true });
   await rm(grave, { force: true });

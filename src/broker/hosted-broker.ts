@@ -16,7 +16,7 @@ export interface WorkerInput {
 }
 
 export interface WorkerData extends WorkerInput {
-  /** The same for each thread of this host, so that a new one can take over the lock of the one before. */
+  /** All threads of a `HostedBroker` get the same token, so that a new thread can take over the folder lock of the previous one. */
   readonly lockToken: string;
 }
 
@@ -31,7 +31,7 @@ export type FromWorker =
   | { readonly kind: 'log'; readonly json: string }
   | { readonly kind: 'damage'; readonly path: string; readonly message: string }
   | { readonly kind: 'started'; readonly addresses: readonly string[] }
-  /** `isTaken`: another broker has the folder or the port. */
+  /** `isTaken` is true if another broker has the folder or the port. */
   | { readonly kind: 'failed'; readonly isTaken: boolean; readonly message: string }
   | { readonly kind: 'metrics'; readonly id: number; readonly text: string };
 
@@ -41,7 +41,7 @@ export interface HostedBrokerOptions {
   readonly logger: Logger;
 }
 
-/** Another broker has the folder or the port. The caller may be able to use that one. */
+/** Another broker has the folder or the port. The caller may be able to use that broker. */
 export class BrokerTakenError extends FatalError {}
 
 const restartFirstMs = 500;
@@ -49,7 +49,7 @@ const restartCapMs = 30_000;
 const metricsTimeoutMs = 2_000;
 const stopTimeoutMs = 15_000;
 
-/** A thread without a broker. */
+/** A thread that was started ahead of time and has no broker yet. */
 let spare: Worker | undefined;
 
 /** Starts a thread that loads the broker's modules, for the next broker to run in. */
@@ -57,7 +57,7 @@ export function prepareThread(): void {
   const worker = newThread();
   spare = worker;
   worker.unref();
-  // A broker then starts a thread itself, and reports the error.
+  // If the spare thread fails, the next broker starts its own thread and reports any error.
   worker
     .once('error', () => {})
     .once('exit', () => {
@@ -65,7 +65,7 @@ export function prepareThread(): void {
     });
 }
 
-/** Another program's broker has taken the port meanwhile. */
+/** Ends the spare thread. Call this if another program's broker has taken the port meanwhile. */
 export function discardThread(): void {
   void spare?.terminate();
   spare = undefined;
@@ -83,8 +83,8 @@ function newThread(): Worker {
 }
 
 /**
- * Runs a broker in a worker thread, so that neither thread delays the other. If the thread ends unexpectedly, a new one
- * is started: acknowledged records are on disk.
+ * Runs a broker in a worker thread, so that the broker and the main thread do not delay each other. If the thread ends unexpectedly, a
+ * new one is started. That is safe, because acknowledged records are on disk.
  */
 export class HostedBroker implements Service {
   readonly name = 'broker';
@@ -92,12 +92,12 @@ export class HostedBroker implements Service {
   readonly #backoff = new Backoff(restartFirstMs, restartCapMs);
   readonly #stopped = new AbortController();
   readonly #scrapes = new Map<number, (text: string) => void>();
-  /** By the name of a partition's folder. */
+  /** Messages about damaged files, by the name of the partition's folder. */
   readonly #damages = new Map<string, string>();
   readonly #lockToken = newLockToken();
   #input: WorkerInput;
   #nextScrape = 0;
-  /** Set before the broker has started. */
+  /** The broker's thread. It is already set while the broker is starting. */
   #worker: Worker | undefined;
   #isStarted = false;
 
@@ -106,13 +106,13 @@ export class HostedBroker implements Service {
     this.#input = options.input;
   }
 
-  /** A thread that starts later gets these issuers too. */
+  /** Sends the issuers to the broker. A thread that starts later gets them too. */
   changeIssuers(issuers: readonly IssuerSettings[]): void {
     this.#input = { ...this.#input, options: { ...this.#input.options, issuers } };
     this.#send({ kind: 'issuers', issuers });
   }
 
-  /** Rejects with a `BrokerTakenError` or another `FatalError`. */
+  /** Starts the broker. Rejects with a `BrokerTakenError` or another `FatalError` if it cannot start. */
   async run(): Promise<void> {
     await this.#start();
   }
@@ -129,7 +129,7 @@ export class HostedBroker implements Service {
     cancel();
   }
 
-  /** In Prometheus' format. Empty if the broker does not answer. */
+  /** Returns the broker's metrics in Prometheus' format, or an empty text if the broker does not answer. */
   metrics(): Promise<string> {
     if (!this.#isStarted) return Promise.resolve('');
     const id = this.#nextScrape;
@@ -146,7 +146,7 @@ export class HostedBroker implements Service {
     });
   }
 
-  /** Names the partition's damaged file and the cure; undefined: no reader has met damage there. */
+  /** Returns a message that names the partition's damaged file and how to repair it, or undefined if no reader has found damage there. */
   damageOf(topic: string, partition: number): string | undefined {
     return this.#damages.get(`${topic}-${partition}`);
   }

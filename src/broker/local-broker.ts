@@ -16,13 +16,13 @@ export interface LocalBrokerOptions {
 }
 
 const dialTimeoutMs = 1_000;
-/** Another node may have locked the folder while its broker still recovers. */
+/** How long to wait for the broker of another node, which may have locked the folder and still be recovering. */
 const otherStartsWithinMs = 15_000;
 const lookAgainEveryMs = 200;
 
 /**
- * One broker for all nodes of a machine. A node that finds no broker on the port starts one. Nodes that come later, or
- * lose the race for the folder or port, use that one.
+ * One broker for all nodes of a machine. A node that finds no broker on the port starts one. Nodes that come later, or lose the race for
+ * the folder or port, use the first node's broker.
  */
 export class LocalBroker implements Service {
   readonly name = 'local broker';
@@ -35,7 +35,7 @@ export class LocalBroker implements Service {
     this.#options = options;
   }
 
-  /** Rejects with a `FatalError`. */
+  /** Starts a broker, or uses the one that already runs. Rejects with a `FatalError` if neither works. */
   async run(): Promise<void> {
     const { hosted, port, clock } = this.#options;
     if (await answers(port, clock)) return this.#join();
@@ -48,7 +48,7 @@ export class LocalBroker implements Service {
     }
   }
 
-  /** Whoever started a node for a look around may not expect to see the data of another program. */
+  /** Uses the broker that already runs, and logs that, because a user who is trying out a node may not expect another program's data. */
   #join(): void {
     discardThread();
     const { port, logger } = this.#options;
@@ -65,7 +65,7 @@ export class LocalBroker implements Service {
     if (this.isHost) await this.#options.hosted.stop();
   }
 
-  /** How a node logs in to the broker; undefined: no login needed. It changes whenever a broker starts. */
+  /** The node's login at the broker, or undefined if none is needed. The login changes whenever a broker starts. */
   get login(): NodeLogin | undefined {
     return nodeLogin(this.#options.folder);
   }
@@ -87,13 +87,13 @@ export class LocalBroker implements Service {
       if (clock.monotonicMs() > deadlineMs) {
         throw new FatalError(`${taken.message}; and no broker answers on localhost:${port}`, { cause: taken });
       }
-      // Keeps the process alive, which a timer of the clock would not.
+      // `sleep` keeps the process alive, which a timer of `clock` would not.
       await sleep(lookAgainEveryMs);
     }
   }
 }
 
-/** Call it early: the broker's thread then loads while this one does something else. */
+/** Prepares a broker's thread if nothing listens on the port. Call this early, so that the thread loads while the main thread does other work. */
 export async function prepareBroker(port: number, clock: Clock): Promise<void> {
   if (!(await answers(port, clock))) prepareThread();
 }

@@ -14,13 +14,13 @@ import type { Options } from '../runtime/options/read-options.ts';
 import type { ListenerOptions } from './server/broker-server.ts';
 import type { FlushPolicy } from './storage/log-types.ts';
 
-/** Plain data, so that it can be sent to a worker thread. */
+/** The options of a broker. They are plain data, so that they can be sent to a worker thread. */
 export interface BrokerOptions {
-  /** Created if missing. */
+  /** The folder for the broker's files. It is created if it is missing. */
   readonly folder: string;
   readonly listeners: readonly ListenerOptions[];
   readonly flush: FlushPolicy;
-  /** Start although records are gone that were on the disk. */
+  /** Whether to start even if records that were on the disk are now lost. */
   readonly acceptsDataLoss?: boolean;
   /** The file with names, tokens and rights (ACCESS_FILE). Without it, every client may do everything. */
   readonly accessFile: string | undefined;
@@ -29,7 +29,7 @@ export interface BrokerOptions {
   readonly connectionsMax: number;
   /** If this is undefined, the limit is `requestBytesPreset`, or more if a topic allows larger messages. */
   readonly requestBytesMax: number | undefined;
-  /** For topics created without a partition count. */
+  /** The number of partitions of a topic that is created without a partition count. */
   readonly defaultPartitions: number;
   readonly autoCreateTopics: boolean;
   /** How long the first member of a new group waits for others, to save a second rebalance. */
@@ -37,8 +37,8 @@ export interface BrokerOptions {
   readonly compactionIntervalMs: number;
   readonly retentionIntervalMs: number;
   /**
-   * Above this, the oldest segments of topics with the cleanup policy `delete` are deleted. undefined: the disk may
-   * fill up.
+   * When the disk is fuller than this, the broker deletes the oldest segments of topics with the cleanup policy `delete`. If undefined, the
+   * disk may fill up.
    */
   readonly diskUsedPercentMax: number | undefined;
 }

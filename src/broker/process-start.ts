@@ -5,7 +5,10 @@ import { promisify } from 'node:util';
 
 const askTimeoutMs = 10_000;
 
-/** In clock ticks since boot: field 22 of Linux's /proc/PID/stat. Empty on other systems, and if the process is hidden. */
+/**
+ * Returns the start time of a process in clock ticks since boot, from field 22 of Linux's /proc/PID/stat. Returns an empty text on other
+ * systems, or if the process is hidden.
+ */
 export async function startTicksOf(pid: number): Promise<string> {
   try {
     const text = await readFile(`/proc/${pid}/stat`, 'utf8');
@@ -16,7 +19,7 @@ export async function startTicksOf(pid: number): Promise<string> {
   }
 }
 
-/** For how long the process has existed at most, to about a second. If the system does not tell, this is the time since it has booted. */
+/** Returns an upper bound for the age of the process, to about a second. If the system does not report the age, the bound is the time since boot. */
 export async function ageMsOf(pid: number): Promise<number> {
   const told = await askAgeSeconds(pid).catch(() => undefined);
   return 1_000 * (told ?? (pid === process.pid ? process.uptime() : uptime()));

@@ -23,7 +23,7 @@ export type StateEntry =
       readonly key: Buffer | null;
       readonly value: Buffer | null;
       readonly timestampMs: number;
-      /** undefined: the record belongs to no transaction. */
+      /** The producer whose transaction includes the record, or undefined if the record belongs to no transaction. */
       readonly transaction: ProducerIdentity | undefined;
     }
   | { readonly kind: 'marker'; readonly producer: ProducerIdentity; readonly commit: boolean };

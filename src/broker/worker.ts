@@ -11,11 +11,11 @@ import { PortUnavailableError } from './server/broker-server.ts';
 
 tuneThread();
 
-/** The thread that `HostedBroker` starts. It first loads these modules, then waits for its broker's options. */
+/** The port to `HostedBroker`, which starts this thread. The thread first loads its modules, then waits for its broker's options. */
 const port = parentPort!;
 const tell = (message: FromWorker): void => port.postMessage(message);
 const metrics = new Metrics({ process: false });
-/** undefined: it did not start. */
+/** Resolves with the broker, or with undefined if it has not started. */
 let broker: Promise<Broker | undefined> = Promise.resolve(undefined);
 
 async function start({ options, logLevel, lockToken }: WorkerData): Promise<Broker | undefined> {
@@ -42,7 +42,7 @@ async function start({ options, logLevel, lockToken }: WorkerData): Promise<Brok
 
 port.on('message', (message: ToWorker) => {
   if (message.kind === 'start') broker = start(message.data);
-  // The node has just read the same files of keys. If one fails here, the thread ends and is started again.
+  // The node has just read the issuers' key files too. If reading one fails here, the thread ends and is restarted.
   else if (message.kind === 'issuers') void broker.then((started) => started?.logins?.changeIssuers(message.issuers));
   else if (message.kind === 'metrics') {
     metrics.text().then(

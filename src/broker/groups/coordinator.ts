@@ -25,7 +25,7 @@ import { type CommittedOffset, OffsetTable } from './offset-table.ts';
 import { defaultGroupSettings, type GroupSettings } from './settings.ts';
 
 export interface GroupCoordinatorOptions {
-  /** `__consumer_offsets`. Only this coordinator and transaction markers write to it. */
+  /** The log of `__consumer_offsets`. Apart from transaction markers, only this coordinator writes to it. */
   readonly log: StateLog;
   readonly clock: Clock;
   readonly logger: Logger;
@@ -44,9 +44,9 @@ export interface CommitRequest extends MemberIdentity {
   readonly groupId: string;
   readonly generationId: number;
   readonly offsets: readonly OffsetToCommit[];
-  /** How long the client wants the offsets to be kept; undefined: as long as the broker does. */
+  /** How long the client wants the offsets to be kept. If undefined, the broker's retention applies. */
   readonly retentionMs?: number | undefined;
-  /** The error for an unknown group that the client's version understands. */
+  /** The error to return for an unknown group. It depends on the version of the client's request. */
   readonly unknownGroup: 'ILLEGAL_GENERATION' | 'GROUP_ID_NOT_FOUND';
   /** The producer whose transaction includes the commit. */
   readonly producer?: ProducerIdentity;
@@ -54,7 +54,7 @@ export interface CommitRequest extends MemberIdentity {
 
 export interface FetchedOffset extends TopicPartition {
   readonly error: KafkaErrorName;
-  /** undefined: there is none, or a transaction may change it. */
+  /** The committed offset, or undefined if there is none or it is withheld because a transaction may change it. */
   readonly committed: CommittedOffset | undefined;
 }
 
@@ -78,17 +78,14 @@ export interface DescribedMember
 interface Entry {
   readonly id: string;
   readonly group: Group;
-  /**
-   * When the last member left, by the wall clock; undefined: there are members, there never were any, or the time is
-   * unknown.
-   */
+  /** When the last member left, by the wall clock. It is undefined if the group has members, never had any, or the time is unknown. */
   emptySinceMs: number | undefined;
-  /** By the monotonic clock; infinite: there is no timer. */
+  /** When the group's timer fires, by the monotonic clock, or Infinity if no timer is set. */
   timerAtMs: number;
   cancelTimer: () => void;
 }
 
-/** Node.js runs longer timers at once. A timer that fires too early is set again. */
+/** The longest delay that Node.js supports: it fires longer timers at once. A timer that fires too early is set again. */
 const timerMaxMs = 2 ** 31 - 1;
 const noTimer = (): void => {};
 
@@ -182,7 +179,7 @@ export class GroupCoordinator {
   }
 
   heartbeat(groupId: string, member: MemberIdentity, generationId: number): KafkaErrorName {
-    // Members can only go on until the coordinator knows their group again.
+    // The coordinator does not know the groups yet, so it lets their members continue.
     if (this.#phase === 'loading') return 'NONE';
     this.#assertActive();
     if (groupId === '') return 'INVALID_GROUP_ID';
@@ -204,11 +201,11 @@ export class GroupCoordinator {
     return outcomes;
   }
 
-  /** Resolves with the outcome for each offset once they are in the log. */
+  /** Commits offsets, and resolves with the outcome of each one when they are in the log. */
   async commitOffsets(request: CommitRequest): Promise<KafkaErrorName[]> {
     this.#assertActive();
     const outcomes = request.offsets.map((offset) => this.#checkOffset(offset));
-    // Like Kafka, which ignores the group if none of the partitions exists.
+    // As in Kafka, the group is not checked if none of the partitions exists.
     if (outcomes.every((outcome) => outcome === 'UNKNOWN_TOPIC_OR_PARTITION')) return outcomes;
     const error = this.#checkCommit(request);
     if (error !== 'NONE') {
@@ -220,8 +217,8 @@ export class GroupCoordinator {
   }
 
   /**
-   * The committed offsets of the group; `partitions` is null for all of them. With `requireStable`, offsets that an
-   * open transaction may change are withheld (KIP-447).
+   * Returns the group's committed offsets, for all partitions if `partitions` is null. With `requireStable`, offsets that an open
+   * transaction may change are withheld (KIP-447).
    */
   fetchOffsets(
     groupId: string,
@@ -241,13 +238,13 @@ export class GroupCoordinator {
     return [...this.#groups.values()].map(listingOf);
   }
 
-  /** undefined: the group does not exist. */
+  /** Returns undefined if the group does not exist. */
   describe(groupId: string): GroupDescription | undefined {
     this.#assertActive();
     const entry = this.#groups.get(groupId);
     if (entry === undefined) return undefined;
     const { group } = entry;
-    // Otherwise the members' metadata is that of the previous protocol.
+    // Unless the group is stable, the members' metadata belongs to the previous protocol.
     const isStable = group.state === 'Stable';
     return {
       ...listingOf(entry),
@@ -260,7 +257,7 @@ export class GroupCoordinator {
     };
   }
 
-  /** The topics that the group reads or has committed offsets of. */
+  /** Returns the topics that the group reads, or for which it has committed offsets. */
   topicsOf(groupId: string): ReadonlySet<string> {
     const committed = this.#offsets.partitionsOf(groupId).map(({ topic }) => topic);
     return new Set([...(this.#groups.get(groupId)?.group.topics ?? []), ...committed]);
@@ -345,7 +342,7 @@ export class GroupCoordinator {
     this.#guarded(entry, () => written(error, this.#clock.monotonicMs()));
   }
 
-  /** Each group has one timer at most. One that fires too early does nothing and is set again. */
+  /** Sets the group's only timer for its next deadline. A timer that fires too early does nothing and is set again. */
   #arm(entry: Entry): void {
     const dueMs = this.#phase === 'stopped' ? undefined : entry.group.nextDeadlineMs;
     if (dueMs !== undefined && dueMs >= entry.timerAtMs) return;
@@ -360,7 +357,7 @@ export class GroupCoordinator {
     });
   }
 
-  /** Nobody awaits these calls, so errors are logged here. */
+  /** Runs `act` and sets the group's timer. Logs errors, because no caller awaits the result. */
   #guarded(entry: Entry, act: () => void): void {
     try {
       act();
@@ -441,7 +438,7 @@ export class GroupCoordinator {
     });
   }
 
-  /** Runs on a timer, where nobody else catches errors. */
+  /** Calls `#expire` and logs its errors, because it runs on a timer, where no caller would catch them. */
   #expireIfOld(entry: Entry): KeyAndValue[] {
     try {
       return this.#expire(entry);

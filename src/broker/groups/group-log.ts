@@ -8,7 +8,7 @@ import { coordinatorError } from './coordinator-error.ts';
 import { groupRecord, type KeyAndValue, type LoggedGroup, readRecord } from './group-records.ts';
 import type { OffsetTable } from './offset-table.ts';
 
-/** Limits a batch of removals. */
+/** The most removal records in one batch. */
 const removalBatchRecords = 1_000;
 
 /** Reads and writes the records of `__consumer_offsets`. */
@@ -41,7 +41,7 @@ export class GroupLog {
     return error;
   }
 
-  /** Reports any error to the group, or its members would wait forever. */
+  /** Logs a group's state. Returns an error code instead of throwing, because the group's members would otherwise wait forever. */
   async appendGroup(groupId: string, state: LoggedGroup): Promise<KafkaErrorName> {
     try {
       return await this.append([groupRecord(groupId, state)]);
@@ -51,7 +51,7 @@ export class GroupLog {
     }
   }
 
-  /** If this fails, a restart may restore what was removed. */
+  /** Logs the removal of offsets or groups. If this fails, a restart may restore them. */
   async appendRemovals(records: readonly KeyAndValue[]): Promise<KafkaErrorName> {
     const appended: Promise<KafkaErrorName>[] = [];
     // Starts all appends at once, so that a later commit follows them in the log.

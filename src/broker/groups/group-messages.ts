@@ -19,7 +19,7 @@ export interface MemberSnapshot {
   readonly assignment: Buffer;
 }
 
-/** Kafka's names, which clients show. Kafka calls a missing group Dead. */
+/** The states of a group, under Kafka's names, which clients display. Kafka calls a missing group Dead. */
 export type GroupState = 'Empty' | 'PreparingRebalance' | 'CompletingRebalance' | 'Stable';
 
 export interface JoinRequest {
@@ -32,9 +32,9 @@ export interface JoinRequest {
   readonly rebalanceTimeoutMs: number;
   readonly protocolType: string;
   readonly protocols: readonly Protocol[];
-  /** The client can join again with the id that it gets (KIP-394). */
+  /** Whether the client can join again with a member id that the broker gives it (KIP-394). */
   readonly knowsMemberIds: boolean;
-  /** The client can lead without assigning partitions again (KIP-814). */
+  /** Whether the client can be the leader without assigning partitions again (KIP-814). */
   readonly canSkipAssignment: boolean;
 }
 
@@ -60,10 +60,10 @@ export interface SyncRequest {
   readonly memberId: string;
   readonly groupInstanceId: string | null;
   readonly generationId: number;
-  /** null: the client did not send it. */
+  /** The protocol type, or null if the client did not send it. */
   readonly protocolType: string | null;
   readonly protocolName: string | null;
-  /** By member id. Only those of the leader are used. */
+  /** The assignments by member id. Only the leader's request counts. */
   readonly assignments: ReadonlyMap<string, Buffer>;
 }
 
@@ -75,7 +75,7 @@ export interface SyncReply {
 }
 
 export interface MemberIdentity {
-  /** Empty: the member with this instance id. */
+  /** An empty id stands for the member that has `groupInstanceId`. */
   readonly memberId: string;
   readonly groupInstanceId: string | null;
 }
@@ -89,7 +89,7 @@ export interface GroupSnapshot {
   readonly members: readonly MemberSnapshot[];
 }
 
-/** Writes the state to the log, and then calls `written`, but never at once. */
+/** Writes a group's state to the log, and then calls `written`, never synchronously. */
 export type LogState = (snapshot: GroupSnapshot, written: (error: KafkaErrorName, nowMs: number) => void) => void;
 
 export const noAssignment: Buffer = Buffer.alloc(0);

@@ -10,7 +10,7 @@ import type { CommittedOffset } from './offset-table.ts';
  */
 
 const keyKinds = { offset: 1, group: 2 } as const;
-/** The kind of offsets before they could expire; their fields are the same. */
+/** The kind of key that offsets had before they could expire. It has the same fields as the current kind. */
 const oldOffsetKind = 0;
 
 const offsetKey = message(
@@ -70,7 +70,7 @@ const groupValue = message(
   },
 );
 
-/** Like Kafka, the last version without tagged fields, which older versions can read (KIP-915). */
+/** The version of the values that the broker writes. As in Kafka, it is the last one without tagged fields, which old brokers can read (KIP-915). */
 const writtenVersion = 3;
 /** The only version with an expiry time. */
 const expiringVersion = 1;
@@ -80,7 +80,7 @@ export interface KeyAndValue {
   readonly value: Buffer | null;
 }
 
-/** Lengths are int16 in these records, and member ids add to the name of their client. */
+/** The longest name in a record. Lengths are int16, and a member id is longer than the client's name from which it is made. */
 const nameBytesMax = 32_000;
 
 export function fitsRecords(...names: ReadonlyArray<string | null>): boolean {
@@ -99,11 +99,11 @@ export type GroupRecord =
 
 export interface LoggedGroup {
   readonly snapshot: GroupSnapshot;
-  /** When the group reached this state; undefined: unknown in old records. */
+  /** When the group reached this state, or undefined if the record is too old to have the time. */
   readonly sinceMs: number | undefined;
 }
 
-/** Without `committed` it removes the offset. */
+/** Returns the record that stores an offset, or that removes it if `committed` is undefined. */
 export function offsetRecord(
   groupId: string,
   topic: string,
@@ -124,7 +124,7 @@ export function offsetRecord(
   return { key, value: encodeState(offsetValue, value, version) };
 }
 
-/** Without `state` it removes the group. */
+/** Returns the record that stores a group, or that removes it if `state` is undefined. */
 export function groupRecord(groupId: string, state: LoggedGroup | undefined): KeyAndValue {
   const key = encodeState(groupKey, { group: groupId }, 0, keyKinds.group);
   if (state === undefined) return { key, value: null };
@@ -144,7 +144,7 @@ export function groupRecord(groupId: string, state: LoggedGroup | undefined): Ke
   return { key, value: encodeState(groupValue, value, writtenVersion) };
 }
 
-/** undefined: the record is of an unknown kind. Throws a `WireError` if it is damaged. */
+/** Decodes a record. Returns undefined if its kind is unknown, and throws a `WireError` if it is damaged. */
 export function readRecord(key: Buffer, value: Buffer | null): GroupRecord | undefined {
   const kind = new WireReader(key).int16();
   const fields = key.subarray(2);
@@ -183,7 +183,7 @@ function readGroup(value: Buffer): LoggedGroup {
         // The first version has only the session timeout.
         rebalanceTimeoutMs: rebalanceTimeout === -1 ? sessionTimeout : rebalanceTimeout,
         sessionTimeoutMs: sessionTimeout,
-        // Copied, because groups live longer than the buffer of the log.
+        // The bytes are copied, because groups live longer than the buffer of the log.
         subscription: Buffer.from(subscription),
         assignment: Buffer.from(assignment),
       })),

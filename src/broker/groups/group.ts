@@ -35,23 +35,23 @@ export interface GroupTimes {
   readonly newMemberJoinTimeoutMs: number;
 }
 
-/** A member waits in one request only: a new one ends the previous one. */
+/** The error for a member's waiting request when the member sends a new one. A member waits in only one request at a time. */
 const superseded = 'REBALANCE_IN_PROGRESS';
 
 type JoinWaiter = (reply: JoinReply) => void;
 
 interface JoinTimer {
   readonly atMs: number;
-  /** Set for a group that was empty: how much longer it may wait. */
+  /** The current delay, and how much longer the group may wait after it. It is set only if the group was empty before. */
   readonly initial: { readonly delayMs: number; readonly remainingMs: number } | undefined;
 }
 
 /**
- * A group of Kafka's classic protocol, without clock, sockets or disk. Requests and ticks pass in the time (`nowMs`,
- * monotonic). Call `tick` at `nextDeadlineMs`, which each of them may change.
+ * A group of Kafka's classic protocol, without clock, sockets or disk. Requests and ticks pass in the time (`nowMs`, monotonic). Call
+ * `tick` at `nextDeadlineMs`, which every request and tick may change.
  *
- * States: Empty; PreparingRebalance, while it waits for all members to join; CompletingRebalance, while it waits for
- * the leader's assignment; Stable, when the assignment is in the log.
+ * States: Empty; PreparingRebalance, while it waits for all members to join; CompletingRebalance, while it waits for the leader's
+ * assignment; Stable, when the assignment is in the log.
  */
 export class Group {
   readonly #times: GroupTimes;
@@ -76,7 +76,7 @@ export class Group {
     this.#log = log;
   }
 
-  /** Restores the state from the log. The members stay if they are heard of within their session timeout. */
+  /** Restores the state from the log. The members stay if they send a request within their session timeout. */
   restore(snapshot: GroupSnapshot, nowMs: number): void {
     this.#generationId = snapshot.generationId;
     this.#protocolType = snapshot.protocolType;
@@ -105,7 +105,7 @@ export class Group {
     return this.#generationId;
   }
 
-  /** undefined: nobody has joined; the group only has offsets. */
+  /** The members' protocol type, or undefined if no member has ever joined and the group only has offsets. */
   get protocolType(): string | undefined {
     return this.#protocolType;
   }
@@ -135,7 +135,7 @@ export class Group {
     return metadataFor(member, this.#protocolName);
   }
 
-  /** Members use Kafka's consumer protocol, so their subscriptions are known. */
+  /** Whether the members use Kafka's consumer protocol, in which the broker can read their subscriptions. */
   get isOfConsumers(): boolean {
     return this.#protocolType === consumerProtocolType;
   }
@@ -145,12 +145,12 @@ export class Group {
     return this.#topics ?? new Set();
   }
 
-  /** Consumers whose subscriptions cannot be read may use any topic. */
+  /** Whether a member subscribes to the topic. Consumers whose subscriptions cannot be read count as subscribed to every topic. */
   isSubscribedTo(topic: string): boolean {
     return this.#topics?.has(topic) ?? this.isOfConsumers;
   }
 
-  /** When to call `tick`; undefined: not before the next request. */
+  /** When to call `tick`, or undefined if no tick is needed before the next request. */
   get nextDeadlineMs(): number | undefined {
     let nextMs = Math.min(this.#joinTimer?.atMs ?? Infinity, this.#syncDeadlineMs ?? Infinity);
     for (const atMs of this.#pendingMembers.values()) nextMs = Math.min(nextMs, atMs);
@@ -158,7 +158,7 @@ export class Group {
     return nextMs === Infinity ? undefined : nextMs;
   }
 
-  /** Replies at once or later. `newMemberId` is used for a new member. */
+  /** Handles a join, and calls `reply` at once or later. A new member gets `newMemberId`. */
   join(request: JoinRequest, newMemberId: string, nowMs: number, reply: JoinWaiter): void {
     const { memberId, groupInstanceId } = request;
     const protocols = distinctProtocols(request.protocols);
@@ -172,7 +172,7 @@ export class Group {
       if (old === undefined) this.#admit(asked, newMemberId, nowMs, reply);
       else this.#replaceStatic(old, asked, newMemberId, nowMs, reply);
     } else if (request.knowsMemberIds) {
-      // Otherwise a client that retries its join would become another member each time.
+      // The client first gets an id. Without one, each retry of its join would create another member.
       this.#pendingMembers.set(newMemberId, nowMs + request.sessionTimeoutMs);
       reply(joinFailure('MEMBER_ID_REQUIRED', newMemberId));
     } else {
@@ -243,13 +243,13 @@ export class Group {
     return !isTransactional && this.#state === 'CompletingRebalance' ? 'REBALANCE_IN_PROGRESS' : 'NONE';
   }
 
-  /** A commit also extends the session. */
+  /** Notes that a member has committed offsets, which extends its session. */
   hasCommitted(memberId: string, nowMs: number): void {
     const member = this.#members.get(memberId);
     if (member !== undefined) this.#extendSession(member, nowMs);
   }
 
-  /** Does everything that is due. */
+  /** Handles the deadlines that have passed: those of pending members, sessions, syncs and joins. */
   tick(nowMs: number): void {
     for (const [memberId, atMs] of [...this.#pendingMembers]) {
       if (atMs > nowMs) continue;
@@ -258,7 +258,7 @@ export class Group {
     }
     for (const member of this.#members.all()) this.#tickSession(member, nowMs);
     if (this.#syncDeadlineMs !== undefined && this.#syncDeadlineMs <= nowMs) this.#syncIsOver(nowMs);
-    // Last, because members removed above may complete the rebalance.
+    // Joins are checked last, because removing members above may complete the rebalance.
     this.#tickJoin(nowMs);
   }
 
@@ -269,7 +269,7 @@ export class Group {
 
   #rejoin(request: JoinRequest, nowMs: number, reply: JoinWaiter): void {
     const { memberId, groupInstanceId } = request;
-    // Only members without an instance id get such ids.
+    // Only members without an instance id get pending member ids.
     if (groupInstanceId === null && this.#pendingMembers.delete(memberId)) {
       this.#admit(request, memberId, nowMs, reply);
       return;
@@ -314,7 +314,7 @@ export class Group {
     this.#rebalance(nowMs);
   }
 
-  /** A static member has restarted: it replaces its old self under a new id, which fences the old one (KIP-345). */
+  /** Replaces a static member that has restarted. The member gets a new id, which fences its old id (KIP-345). */
   #replaceStatic(old: Member, request: JoinRequest, newMemberId: string, nowMs: number, reply: JoinWaiter): void {
     failWaits(old, 'FENCED_INSTANCE_ID');
     const next: Member = { ...old, id: newMemberId, isNew: false };
@@ -374,7 +374,7 @@ export class Group {
     this.#joinTimer = { atMs: nowMs + this.#members.rebalanceTimeoutMs(), initial: undefined };
   }
 
-  /** An empty group always waits its whole initial delay. */
+  /** Completes the rebalance if all members have joined. A group that was empty always waits for its whole initial delay. */
   #completeIfAllJoined(nowMs: number): void {
     const isWaiting = this.#state === 'PreparingRebalance' && this.#stateBefore !== 'Empty';
     if (isWaiting && this.#hasAllJoined()) this.#completeRebalance(nowMs);
@@ -399,8 +399,8 @@ export class Group {
   }
 
   /**
-   * Everybody has joined, or time is up. Dynamic members that have not joined are removed; static ones stay until their
-   * session expires.
+   * Ends the wait for joins, when all members have joined or time is up. Dynamic members that have not joined are removed; static ones stay
+   * until their session expires.
    */
   #completeRebalance(nowMs: number): void {
     this.#joinTimer = undefined;
@@ -484,7 +484,7 @@ export class Group {
     const isLeader = this.#members.leaderId === next.id;
     // The session may have expired during the write.
     this.#extendSession(next, nowMs);
-    // Clients that cannot skip the assignment must not learn that they lead, so they are told that their old id does.
+    // A client that cannot skip the assignment must not learn that it is the leader, so the reply names its old id as the leader.
     if (canSkipAssignment) completeJoin(next, { ...reply, skipAssignment: isLeader });
     else completeJoin(next, { ...reply, leader: isLeader ? old.id : reply.leader, members: [] });
   }

@@ -16,16 +16,16 @@ export interface Member {
   readonly clientHost: string;
   rebalanceTimeoutMs: number;
   sessionTimeoutMs: number;
-  /** In order of preference. */
+  /** The protocols that the member supports, in order of preference. */
   protocols: readonly Protocol[];
   assignment: Buffer;
   /** Whether the member still waits for its first response, without which it cannot send heartbeats. */
   isNew: boolean;
-  /** Set while the member waits in a join. */
+  /** Replies to the member's join request. It is set only while that request waits. */
   join: ((reply: JoinReply) => void) | undefined;
-  /** Set while the member waits in a sync. */
+  /** Replies to the member's sync request. It is set only while that request waits. */
   sync: ((reply: SyncReply) => void) | undefined;
-  /** When the member is removed unless it is heard of; undefined: it is waiting for a reply. */
+  /** When the member is removed unless it sends a request. It is undefined if the deadline passed while the member waited for a reply. */
   sessionDeadlineMs: number | undefined;
 }
 
@@ -43,12 +43,12 @@ export class Members {
     return this.#leaderId;
   }
 
-  /** In the order in which they joined. */
+  /** Iterates over the members in the order in which they joined. */
   [Symbol.iterator](): IterableIterator<Member> {
     return this.#byId.values();
   }
 
-  /** A copy, for callers that add or remove members. */
+  /** Returns a copy of the list of members, so that the caller can add or remove members while it iterates. */
   all(): Member[] {
     return [...this.#byId.values()];
   }
@@ -77,7 +77,7 @@ export class Members {
     return true;
   }
 
-  /** The first member becomes the leader. */
+  /** Adds a member. The first member becomes the leader. */
   add(member: Member): void {
     this.#put(member);
     this.#leaderId ??= member.id;
@@ -93,7 +93,7 @@ export class Members {
     if (this.#leaderId === member.id) this.#leaderId = this.#byId.keys().next().value;
   }
 
-  /** Replaces a member, also as the leader. */
+  /** Replaces a member. If the old member was the leader, the new one becomes the leader. */
   replace(old: Member, next: Member): void {
     this.#byId.delete(old.id);
     this.#put(next);
@@ -117,8 +117,8 @@ export class Members {
   }
 
   /**
-   * Each member votes for its first protocol that all support; ties go to the one named first. Every member supports at
-   * least one of these.
+   * Chooses a protocol by vote. Each member votes for its first protocol that all members support, and a tie goes to the protocol named
+   * first. The members must have a protocol in common.
    */
   selectProtocol(): string {
     const common = this.#commonProtocols();
@@ -130,7 +130,7 @@ export class Members {
     return [...votes].reduce((best, next) => (next[1] > best[1] ? next : best))[0];
   }
 
-  /** The longest timeout of all members. */
+  /** Returns the longest rebalance timeout of all members. */
   rebalanceTimeoutMs(): number {
     let longestMs = 0;
     for (const { rebalanceTimeoutMs } of this) longestMs = Math.max(longestMs, rebalanceTimeoutMs);
@@ -166,13 +166,13 @@ export function completeSync(member: Member, reply: SyncReply): boolean {
   return sync !== undefined;
 }
 
-/** Replies to whatever the member waits in. */
+/** Fails the member's waiting join or sync request with this error. */
 export function failWaits(member: Member, error: KafkaErrorName, memberId = member.id): void {
   completeJoin(member, joinFailure(error, memberId));
   completeSync(member, syncFailure(error));
 }
 
-/** Removes duplicates, which would count as two members. */
+/** Removes duplicate protocols, because a duplicate would be counted as the support of a second member. */
 export function distinctProtocols(protocols: readonly Protocol[]): Protocol[] {
   const byName = new Map<string, Protocol>();
   for (const protocol of protocols) if (!byName.has(protocol.name)) byName.set(protocol.name, protocol);
@@ -191,7 +191,7 @@ export function sameProtocols(ours: readonly Protocol[], theirs: readonly Protoc
 
 const noMetadata: Buffer = Buffer.alloc(0);
 
-/** Empty before the first generation. */
+/** Returns the member's metadata for the protocol. The result is empty before the first generation. */
 export function metadataFor({ protocols }: Pick<Member, 'protocols'>, protocolName: string | undefined): Buffer {
   return protocols.find(({ name }) => name === protocolName)?.metadata ?? noMetadata;
 }

@@ -5,7 +5,7 @@ interface Candidate {
   readonly group: Group;
   readonly topic: string;
   readonly committed: CommittedOffset;
-  /** When the last member left; undefined: unknown, or there are members. */
+  /** When the last member left, or undefined if the time is unknown or the group has members. */
   readonly emptySinceMs: number | undefined;
 }
 

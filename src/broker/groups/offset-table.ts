@@ -3,19 +3,17 @@ import type { TopicPartition } from '../topics/topic-name.ts';
 
 export interface CommittedOffset {
   readonly offset: number;
-  /** The epoch of the last record read; -1: unknown. */
+  /** The leader epoch of the last record that the client has read, or -1 if it is unknown. */
   readonly leaderEpoch: number;
-  /** Any text of the client. */
+  /** A text that the client stores with the offset. */
   readonly metadata: string;
-  /** Since the epoch, like `expiresAtMs`. */
+  /** The time of the commit, in Unix milliseconds like `expiresAtMs`. */
   readonly committedAtMs: number;
-  /** Set by old clients; undefined: the broker's retention applies. */
+  /** The expiry time, which only old clients set. If undefined, the broker's retention applies. */
   readonly expiresAtMs: number | undefined;
 }
 
-/**
- * `position` is the order in the log. The later of two commits wins, even if the earlier one became visible after it.
- */
+/** A commit with its position in the order of the log. The later of two commits wins, even if the earlier one became visible after it. */
 interface Entry {
   readonly committed: CommittedOffset;
   readonly position: number;
@@ -32,8 +30,8 @@ interface Pending {
 }
 
 /**
- * The committed offsets of all groups, and those of open transactions, which become visible when these commit
- * (KIP-447). Call it in the order of the log, also when reading that again.
+ * The committed offsets of all groups, and the offsets of open transactions, which become visible when their transaction commits
+ * (KIP-447). Apply changes in the order of the log, also during a replay.
  */
 export class OffsetTable {
   readonly #byGroup = new Map<string, PartitionMap<Entry>>();
@@ -77,8 +75,8 @@ export class OffsetTable {
   }
 
   /**
-   * Ends a transaction. Markers of an older epoch are ignored. If a plain commit follows the transactional one in the
-   * log, it wins, since compaction would keep only that.
+   * Ends a transaction. Markers of an older epoch are ignored. If a plain commit follows the transactional one in the log, the plain commit
+   * wins, since compaction would keep only the later record.
    */
   complete({ producerId, producerEpoch }: ProducerIdentity, isCommit: boolean): void {
     const pending = this.#pending.get(producerId);
@@ -98,7 +96,7 @@ export class OffsetTable {
     return this.#byGroup.get(groupId)?.get(topic, partition)?.committed;
   }
 
-  /** Without open transactions. */
+  /** Returns the group's committed offsets, without those of open transactions. */
   offsetsOf(groupId: string): PartitionOffset[] {
     return [...(this.#byGroup.get(groupId) ?? [])].map(({ topic, partition, value }) => {
       return { topic, partition, committed: value.committed };

@@ -7,14 +7,14 @@ export interface GroupSettings extends GroupTimes {
   /** How long unused offsets are kept (KIP-211). */
   readonly offsetsRetentionMs: number;
   readonly offsetsRetentionCheckMs: number;
-  /** Length of the metadata of an offset. */
+  /** The most characters in the metadata of an offset. */
   readonly offsetMetadataCharactersMax: number;
 }
 
 const minuteMs = 60_000;
 
 /**
- * Kafka's defaults (https://kafka.apache.org/documentation/#brokerconfigs) except for the first. Kafka waits 3 s, which
+ * Kafka's defaults (https://kafka.apache.org/documentation/#brokerconfigs) except for `initialRebalanceDelayMs`. Kafka waits 3 s, which
  * saves large groups some rebalances but would slow down tests and laptops.
  */
 export const defaultGroupSettings: GroupSettings = {

@@ -1,16 +1,19 @@
 import { WireError, WireReader } from '../../kafka/protocol/wire.ts';
 
-/** Only these groups have metadata that a broker can read. */
+/** The protocol type of consumers. The broker can read the members' metadata only in groups of this type. */
 export const consumerProtocolType = 'consumer';
 
-/** All topics that the members subscribe to; undefined: the metadata of a member cannot be read. */
+/** Returns all topics that the members subscribe to, or undefined if the metadata of a member cannot be read. */
 export function subscribedTopics(metadata: readonly Buffer[]): ReadonlySet<string> | undefined {
   const topics = new Set<string>();
   for (const each of metadata) if (!addTopics(each, topics)) return undefined;
   return topics;
 }
 
-/** All versions of the consumer protocol start with the version and the names of the topics. */
+/**
+ * Adds a member's topics to the set, or returns false if they cannot be read. In every version of the consumer protocol, the metadata
+ * starts with the version and the names of the topics.
+ */
 function addTopics(metadata: Buffer, topics: Set<string>): boolean {
   try {
     const reader = new WireReader(metadata);

@@ -1,9 +1,9 @@
 import type { ClientAccess } from '../security/client-access.ts';
 
-/** No operations were asked for. */
+/** The value in a response if the client did not ask for its authorized operations. */
 export const notAsked = -2147483648;
 
-/** Bits of KIP-430. */
+/** The bit of each operation in a mask (KIP-430). */
 const bits = {
   ...{ read: 3, write: 4, create: 5, delete: 6, alter: 7, describe: 8 },
   ...{ clusterAction: 9, describeConfigs: 10, alterConfigs: 11, idempotentWrite: 12 },

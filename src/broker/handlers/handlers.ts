@@ -68,7 +68,7 @@ export interface HandlerParts {
   readonly options: BrokerOptions;
 }
 
-/** All supported APIs by key. ApiVersions lists exactly these. */
+/** Returns the handlers of all supported APIs by API key. ApiVersions lists exactly these APIs. */
 export function brokerHandlers(parts: HandlerParts): ReadonlyMap<number, Handler> {
   const { topics, groups, transactions, quotas, access, clock, options } = parts;
   const { defaultPartitions, autoCreateTopics, folder } = options;
@@ -129,7 +129,7 @@ export function brokerHandlers(parts: HandlerParts): ReadonlyMap<number, Handler
   return byKey;
 }
 
-/** For requests about the whole cluster. Other handlers check the topics, groups or transactions that a request names. */
+/** Restricts a request about the whole cluster to administrators. Other handlers check the topics, groups or transactions that a request names. */
 function forAdmins(handler: Handler): Handler {
   return {
     ...handler,

@@ -17,8 +17,8 @@ export interface QuotaStore {
 }
 
 /**
- * The longest delay. Kafka has no such limit, so a wrong quota can silence clients for days after it is corrected. It
- * must be shorter than the timeout of idle connections.
+ * The longest delay for a client over its quota. Kafka has no such limit, so there a wrong quota can silence clients for days after it is
+ * corrected. The delay must be shorter than the timeout of idle connections.
  */
 const throttleMaxMs = 5 * 60_000;
 
@@ -47,7 +47,7 @@ export class ClientQuotas {
     return this.#store.quotas;
   }
 
-  /** Throws a `KafkaError` if `alter` would reject with it. */
+  /** Throws the `KafkaError` with which `alter` would reject these changes, if any. */
   check(changes: readonly QuotaChange[]): void {
     withChanges(this.#store.quotas, changes);
   }
@@ -62,7 +62,7 @@ export class ClientQuotas {
     if (this.#table.isEmpty) for (const key of quotaKeys) this.#windows[key].clear();
   }
 
-  /** The most bytes that a client can get at once; undefined: no limit. */
+  /** Returns the most bytes that a client can get at once, or undefined if it has no quota. */
   burstBytes(key: QuotaKey, client: QuotaClient): number | undefined {
     const applied = this.#table.appliedTo(client, key);
     return applied === undefined ? undefined : burstOf(applied.perSecond);

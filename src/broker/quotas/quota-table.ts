@@ -3,7 +3,7 @@ import { KafkaError } from '../../kafka/protocol/errors.ts';
 export const entityTypes = ['user', 'client-id'] as const;
 export type EntityType = (typeof entityTypes)[number];
 
-/** Who a quota is for. null: everybody without a quota of their own. */
+/** The user or client that a quota applies to. A null name stands for all users or clients without a quota of their own. */
 export type QuotaEntity = Readonly<Partial<Record<EntityType, string | null>>>;
 
 /**
@@ -20,13 +20,13 @@ export interface EntityQuotas {
 
 export interface QuotaChange {
   readonly entity: QuotaEntity;
-  /** undefined: remove the quota. */
+  /** The new value of each quota, or undefined to remove the quota. */
   readonly values: ReadonlyMap<QuotaKey, number | undefined>;
 }
 
 export interface QuotaClient {
   readonly user: string;
-  /** Empty: the client has none, so only quotas of users apply. */
+  /** The client id. If it is empty, only quotas of users apply. */
   readonly clientId: string;
 }
 
@@ -36,7 +36,7 @@ export interface AppliedQuota {
   readonly sharedBy: string;
 }
 
-/** Limits the metadata file, which has them all. */
+/** The most users and clients with quotas. This limits the size of the metadata file, which stores all quotas. */
 export const entitiesMax = 10_000;
 
 /** Returns the changed quotas. Throws a `KafkaError` POLICY_VIOLATION if there are too many. */
@@ -70,7 +70,7 @@ export class QuotaTable {
     return this.#byKey.size === 0;
   }
 
-  /** The first match in Kafka's order (https://kafka.apache.org/documentation/#design_quotas). */
+  /** Returns the first quota that matches the client, in Kafka's order (https://kafka.apache.org/documentation/#design_quotas). */
   appliedTo({ user, clientId }: QuotaClient, key: QuotaKey): AppliedQuota | undefined {
     const hasId = clientId !== '';
     const both = { user, 'client-id': clientId };
@@ -96,7 +96,7 @@ export class QuotaTable {
   }
 }
 
-/** Equal for equal entities. 0 stands for a missing type, since names are strings or null. */
+/** Returns a key that is equal for equal entities. 0 stands for a missing type, since names are strings or null. */
 export function entityKey(entity: QuotaEntity): string {
   return JSON.stringify(entityTypes.map((type) => (entity[type] === undefined ? 0 : entity[type])));
 }

@@ -14,7 +14,7 @@ interface Sample {
  * client does not look fast.
  */
 export class RateWindow {
-  /** Oldest first. */
+  /** The samples, oldest first. */
   #samples: Sample[] = [];
 
   add(amount: number, nowMs: number): void {
@@ -34,7 +34,7 @@ export class RateWindow {
     return sum / (this.spanMs(nowMs) / 1_000);
   }
 
-  /** The time covered by the rate. At least all samples but the last, which may have just begun. */
+  /** Returns the time over which the rate is measured. It is at least the length of a full window without its last sample, which may have just begun. */
   spanMs(nowMs: number): number {
     this.#dropOld(nowMs);
     const elapsedMs = nowMs - (this.#samples[0]?.startMs ?? nowMs);
@@ -42,7 +42,7 @@ export class RateWindow {
     return elapsedMs + missing * sampleMs;
   }
 
-  /** Whether a new window would measure the same. */
+  /** Whether the window has no samples left, so that it can be discarded. */
   isIdle(nowMs: number): boolean {
     this.#dropOld(nowMs);
     return this.#samples.length === 0;
@@ -54,7 +54,7 @@ export class RateWindow {
   }
 }
 
-/** The most that can be used at once after a rest. */
+/** Returns the most bytes that a client can use at once after an idle period. */
 export function burstOf(perSecondMax: number): number {
   return perSecondMax * (samplesMax - 1);
 }

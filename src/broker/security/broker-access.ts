@@ -9,7 +9,7 @@ import { ClientAccess, type TopicsInUse } from './client-access.ts';
 import { needsByApi } from './rights.ts';
 
 export interface BrokerAccessOptions extends Omit<LoginsOptions, 'list'> {
-  /** ACCESS_FILE; undefined: every client may do everything. */
+  /** The path in ACCESS_FILE. If undefined, every client may do everything. */
   readonly path: string | undefined;
   /** The folder in which nodes of this machine find their token. */
   readonly folder: string;
@@ -20,14 +20,14 @@ export interface BrokerAccessOptions extends Omit<LoginsOptions, 'list'> {
 export interface Login {
   readonly name: string;
   readonly key: string;
-  /** It is set if the client has logged in by the claims of a JWT. */
+  /** The client's token. It is set only if the client has logged in by the claims of a JWT. */
   readonly token?: Token;
 }
 
 export interface Caller {
   /** The name of the API. */
   readonly api: string;
-  /** undefined: the listener requires no login. */
+  /** The client's login, or undefined if the listener requires none. */
   readonly login: Login | undefined;
   readonly address: string;
 }
@@ -39,9 +39,9 @@ const anybody: Entry = { name: 'ANONYMOUS', key: '', grants: everything };
 export class BrokerAccess implements Service {
   readonly name = 'access control';
   readonly #options: BrokerAccessOptions;
-  /** It is undefined without an access file. */
+  /** The logins of clients, or undefined if there is no access file. */
   readonly logins: Logins | undefined;
-  /** The entry of nodes on this machine. */
+  /** The access entry that nodes on this machine log in with. */
   #node: Entry | undefined;
 
   /** Throws a `FatalError` if the file cannot be used. */
@@ -72,7 +72,7 @@ export class BrokerAccess implements Service {
     return this.logins !== undefined;
   }
 
-  /** Takes the message of SASL's mechanism PLAIN (RFC 4616). Rejects with a `KafkaError` SASL_AUTHENTICATION_FAILED, or a `WireError`. */
+  /** Logs a client in with a message of SASL's mechanism PLAIN (RFC 4616). Rejects with a `KafkaError` SASL_AUTHENTICATION_FAILED, or a `WireError`. */
   async logIn(message: Buffer): Promise<Login> {
     const [authorization = '', name = '', secret = '', ...more] = message.toString('utf8').split('\0');
     const token = tokenOf(secret, name);
@@ -90,7 +90,7 @@ export class BrokerAccess implements Service {
     throw new KafkaError('SASL_AUTHENTICATION_FAILED', `Authentication failed: ${reason}`);
   }
 
-  /** What the client may do with one request, by its current rights. */
+  /** Returns the client's rights for one request. Each check uses the rights that the client has at that time. */
   of({ api, login, address }: Caller): ClientAccess {
     const { topicsInUse, logger } = this.#options;
     return new ClientAccess({
@@ -123,7 +123,7 @@ export interface NodeLogin {
   readonly password: string;
 }
 
-/** How a node logs in to this machine's broker with its data in `folder`; undefined: no login needed. */
+/** Returns a node's login at the local broker whose data is in `folder`, or undefined if no login is needed. */
 export function nodeLogin(folder: string): NodeLogin | undefined {
   try {
     return { mechanism: 'plain', username: nodeName, password: readFileSync(tokenPath(folder), 'utf8') };

@@ -29,7 +29,7 @@ const errors = {
 
 const rights = ['read', 'write', 'admin'] as const;
 
-/** What the client may do with one request. Logs only the first refusal of the request. */
+/** Checks a client's rights for one request. Logs only the first refusal of the request. */
 export class ClientAccess {
   readonly #options: ClientAccessOptions;
   #hasRefused = false;
@@ -38,7 +38,7 @@ export class ClientAccess {
     this.#options = options;
   }
 
-  /** Doesn't log a refusal, so it is also for leaving items out of a list. */
+  /** Whether the client may use the resource. This logs no refusal, so it also suits filtering a list. */
   may(kind: ResourceKind, name = ''): boolean {
     const { needs, topicsInUse } = this.#options;
     if (this.#isAdmin) return true;
@@ -69,10 +69,10 @@ export class ClientAccess {
     throw new KafkaError(error, `"${this.#entry.name}" ${this.#lack(kind, name)}.`);
   }
 
-  /** The broker doesn't look at keys, so only a right to all keys of a table is a right to its topic. */
+  /** Whether the client has the right to the topic. The broker does not look at keys, so this takes a right to all keys of the table. */
   mayUseTopic(topic: string, right: Right | 'any'): boolean {
     if (right === 'any') return rights.some((each) => this.mayUseTopic(topic, each));
-    // A right to every table does not include internal topics, which tell about all groups, and those through which nodes find each other.
+    // A right to every table excludes internal topics, which reveal all groups, and the side topics through which nodes find each other.
     const isSpecial = isInternalTopic(topic) || topic.endsWith(membersSuffix);
     const grants = this.#entry.grants.filter(({ table }) => table !== undefined || !isSpecial);
     return this.#isAdmin || prefixesOf({ grants }, right, topic).includes('');

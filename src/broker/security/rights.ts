@@ -13,7 +13,7 @@ export interface Needs {
   readonly cluster?: true;
 }
 
-/** By the name of the API. The rights follow Kafka's ACLs. */
+/** The rights that each API needs, by the API's name. They follow Kafka's ACLs. */
 export const needsByApi: Readonly<Record<string, Needs>> = {
   Produce: { topic: 'write' },
   Fetch: { topic: 'read' },
@@ -64,14 +64,14 @@ export const needsByApi: Readonly<Record<string, Needs>> = {
   DescribeTransactions: { transaction: true },
   // The response has only the transactions that the client may use.
   ListTransactions: {},
-  // Unsupported, so every client gets an error.
+  // The broker does not support these two APIs, so every client gets an error.
   ConsumerGroupHeartbeat: {},
   ConsumerGroupDescribe: {},
   ListConfigResources: { cluster: true },
   DescribeTopicPartitions: { topic: 'any' },
 };
 
-/** `Fetch` for FetchRequest. */
+/** Returns the API name of a request, such as `Fetch` for FetchRequest. */
 export function apiName({ name }: { readonly name: string }): string {
   return name.replace(/Request$/, '');
 }

@@ -2,11 +2,11 @@
 export interface AnswerRoom {
   /** The answer may contain this many bytes of records. */
   readonly bytes: number;
-  /** Less than requested. */
+  /** Whether `bytes` is less than the caller asked for. */
   readonly isShort: boolean;
-  /** Gives back what the answer does not need. */
+  /** Keeps this many bytes reserved, and frees the rest. */
   keep(bytes: number): void;
-  /** May be called again. */
+  /** Frees the reservation. A second call does nothing. */
   free(): void;
 }
 
@@ -29,7 +29,7 @@ export class AnswerMemory {
     return this.#usedBytes;
   }
 
-  /** The caller must free it. */
+  /** Reserves up to `wantedBytes`. The caller must free the reservation. */
   reserve(wantedBytes: number): AnswerRoom {
     const bytes = Math.min(wantedBytes, Math.max(this.#bytesMax - this.#usedBytes, this.#leastBytes));
     let heldBytes = 0;

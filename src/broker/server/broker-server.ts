@@ -7,21 +7,21 @@ import { Connection, type ServerParts, type ServerStats } from './connection.ts'
 import type { Listener } from './handler.ts';
 import { RequestMemory } from './request-memory.ts';
 
-/** PEM texts. */
+/** A certificate, its key and the authorities for clients, in PEM format. */
 export interface TlsMaterial {
   readonly cert: string;
   readonly key: string;
-  /** If set, clients need a certificate signed by one of these. */
+  /** If set, clients need a certificate signed by one of these authorities. */
   readonly clientCa?: string | undefined;
 }
 
 /** One port for clients, open on one or more interfaces. */
 export interface ListenerOptions {
   readonly hosts: readonly string[];
-  /** 0: any free port. */
+  /** The port, or 0 for any free port. */
   readonly port: number;
   readonly advertisedHost: string;
-  /** The port itself by default. */
+  /** The port that clients are told to connect to. The default is the port that the broker listens on. */
   readonly advertisedPort?: number | undefined;
   readonly tls?: TlsMaterial | undefined;
   readonly requiresLogin: boolean;
@@ -31,9 +31,9 @@ export interface BrokerServerOptions extends ServerParts {
   readonly connectionsMax: number;
 }
 
-/** For the TLS handshake, and for the login. */
+/** The time that a client has for the TLS handshake, and again for the login. */
 const handshakeTimeoutMs = 10_000;
-/** As in Kafka (`connections.max.idle.ms`). Clients reconnect when they need to. */
+/** The broker closes a connection that is idle for this long, like Kafka's `connections.max.idle.ms`. Clients reconnect when they need to. */
 const idleTimeoutMs = 10 * 60_000;
 const complaintEveryMs = 60_000;
 
@@ -70,7 +70,7 @@ export class BrokerServer {
       try {
         await listening(server, host, port);
       } catch (error) {
-        // A machine without IPv6 cannot listen there; one of several addresses is enough.
+        // A machine without IPv6 cannot listen on an IPv6 address. One working address of several is enough.
         const { code } = error as NodeJS.ErrnoException;
         if ((code === 'EADDRNOTAVAIL' || code === 'EAFNOSUPPORT') && options.hosts.length > 1) continue;
         for (const each of servers) each.close();
@@ -83,7 +83,7 @@ export class BrokerServer {
     if (servers.length === 0) throw new FatalError(`none of these addresses exists here: ${options.hosts.join(', ')}`);
     listener.advertisedPort = options.advertisedPort ?? port;
     for (const server of servers) {
-      // Without a listener for it, the error would end the process.
+      // An 'error' event without a listener would end the process.
       server.on('error', (error) => this.#complain(`Cannot accept a client: ${error.message}`));
     }
     this.#servers.push(...servers);
@@ -118,7 +118,7 @@ export class BrokerServer {
         this.#connect(socket, listener, asksWho ? certificateLogin(socket) : undefined);
       },
     );
-    // A client counts before its TLS handshake too.
+    // A client counts toward the connection limit even before its TLS handshake.
     server.on('connection', (socket: Socket) => this.#admit(socket));
     server.on('tlsClientError', (error, socket) => {
       this.stats.refused += 1;
@@ -129,7 +129,7 @@ export class BrokerServer {
     return server;
   }
 
-  /** false: the limit is reached, and the client is rejected. */
+  /** Counts a new connection. Returns false, and closes the connection, if the limit is reached. */
   #admit(socket: Socket): boolean {
     const { connectionsMax } = this.#options;
     if (this.#sockets.size >= connectionsMax) {
@@ -167,7 +167,7 @@ export class PortUnavailableError extends FatalError {
   }
 }
 
-/** The common name of the client's certificate, if one of the authorities has signed it. */
+/** Returns a login under the common name of the client's certificate, which TLS has already verified. */
 function certificateLogin(socket: TLSSocket): Login {
   const name = String(socket.getPeerCertificate().subject?.CN ?? '');
   return { name, key: certificateKey(name) };

@@ -25,7 +25,7 @@ export interface ServerParts {
 export interface ConnectionOptions extends ServerParts {
   readonly socket: Socket;
   readonly listener: Listener;
-  /** From the client's certificate; undefined: the client logs in later, or needs no login. */
+  /** The login from the client's certificate, or undefined if the client logs in later or needs no login. */
   readonly login: Login | undefined;
   readonly stats: ServerStats;
   readonly memory: RequestMemory;
@@ -38,9 +38,9 @@ export interface ServerStats {
   refused: number;
 }
 
-/** Only records need more. A request of many small parts takes long to decode, and nobody else is served meanwhile. */
+/** The size limit of all requests but Produce. A request of many small parts takes long to decode, which delays other clients. */
 const smallRequestBytesMax = 2 * 1024 * 1024;
-/** Clients need no large requests to log in. */
+/** The size limit of requests before the login, which needs no large requests. */
 const anonymousRequestBytesMax = 64 * 1024;
 /** The connection is paused while more requests than this wait for an earlier one. */
 const waitingMax = 64;
@@ -48,18 +48,18 @@ const waitingMax = 64;
 const waitingBytesMax = 1024 * 1024;
 
 interface Response {
-  /** Sent one after the other. */
+  /** The parts of the response, which are sent in order. */
   readonly parts: readonly Buffer[];
   readonly release?: (() => void) | undefined;
 }
 
-/** Most answers fit. */
+/** The default size of a response's buffer. Most responses fit into it. */
 const smallAnswerBytes = 1_024;
 
 /** Slows down password guessing. Same as Kafka's `connection.failed.authentication.delay.ms`. */
 const failedLoginDelayMs = 100;
 
-/** A longer request may have so many parts that it is read, and its response written, in several turns. */
+/** A larger request may have so many parts that decoding it, and encoding its response, is spread over several turns of the event loop. */
 const oneTurnBytesMax = 64 * 1024;
 const fetchKey = 1;
 const apiVersionsKey = 18;
@@ -79,13 +79,13 @@ export class Connection implements RequestHolder {
   #waitingBytes = 0;
   readonly #frames: FrameReader;
   #arrivedBytes = 0;
-  /** Memory of answers that are not fully sent. */
+  /** Functions that free the memory of responses that are not fully sent. */
   readonly #releases = new Set<() => void>();
   #isBusy = false;
-  /** The client has closed its side. As in Kafka, requests that arrived before are still handled. */
+  /** Whether the client has closed its side. As in Kafka, requests that arrived before are still handled. */
   #hasFinished = false;
   #hasFailedLogin = false;
-  /** From the last answer. */
+  /** The delay that the last response imposed on the client for exceeding its quota. */
   #throttleTimeMs = 0;
 
   constructor(options: ConnectionOptions) {
@@ -125,7 +125,7 @@ export class Connection implements RequestHolder {
     socket.on('end', () => {
       this.#hasFinished = true;
     });
-    // 'close' follows.
+    // A 'close' event follows every error, and its listener cleans up.
     socket.on('error', () => {});
   }
 
@@ -178,7 +178,7 @@ export class Connection implements RequestHolder {
     this.steer();
   }
 
-  /** Throws if there is no way to answer; the connection is then closed. */
+  /** Handles one request. Throws if there is no way to answer, and the caller then closes the connection. */
   async #answer(frame: Buffer): Promise<Response | undefined> {
     const { handlers, stats, faults } = this.#options;
     stats.requests += 1;
@@ -192,7 +192,7 @@ export class Connection implements RequestHolder {
       throw new WireError(`${request.name} has ${frame.length} bytes; up to ${smallRequestBytesMax} are allowed`);
     }
     if (!includesVersion(request.versions, version)) return this.#answerUnknownVersion(header, handler);
-    // Nobody would get the records, and they would take the memory that other fetches need.
+    // Skip a fetch on a closed connection: nobody would get the records, and they would take memory that other fetches need.
     if (header.apiKey === fetchKey && this.#ended.signal.aborted) return undefined;
     const isLarge = frame.length > oneTurnBytesMax;
     const bytes = frame.subarray(header.bodyStart);
@@ -227,17 +227,14 @@ export class Connection implements RequestHolder {
     this.#ended.signal.addEventListener('abort', stop);
   }
 
-  /** Handshake version 0: the SASL message and the empty response have no Kafka header. */
+  /** Handles a login after SaslHandshake version 0, in which the SASL message and the empty response have no Kafka header. */
   async #logIn(message: Buffer): Promise<Response> {
     this.#state.login = await this.#options.access.logIn(message);
     this.#state.expects = undefined;
     return { parts: [Buffer.alloc(4)] };
   }
 
-  /**
-   * ApiVersions is answered in version 0, which lists the supported versions (KIP-35). Other requests cannot be
-   * answered.
-   */
+  /** Answers an ApiVersions request of an unknown version in version 0, with the supported versions (KIP-35). Throws for any other API. */
   #answerUnknownVersion(
     { version, correlationId }: RequestHeader,
     { request, response, advertised }: Handler,
@@ -265,17 +262,14 @@ export class Connection implements RequestHolder {
     };
   }
 
-  /**
-   * A client over its quota gets its answer at once, but its next request waits: not every client waits by itself
-   * (KIP-219).
-   */
+  /** Delays the next request of a client that is over its quota, because not every client waits by itself (KIP-219). */
   async #mute(): Promise<void> {
     const delayMs = this.#throttleTimeMs;
     this.#throttleTimeMs = 0;
     await pause(this.#options.clock, delayMs, this.#ended.signal);
   }
 
-  /** As in Kafka, a wrong password costs time and the connection. */
+  /** Logs a failed login and waits before the response. As in Kafka, the connection is closed afterwards. */
   async #delayFailedLogin(): Promise<void> {
     this.#hasFailedLogin = true;
     const { socket, logger } = this.#options;
@@ -291,7 +285,7 @@ export class Connection implements RequestHolder {
     socket.destroySoon();
   }
 
-  /** false: wait for the socket to drain. Answers of the same turn go out in one system call. */
+  /** Sends a response. Returns false if the caller must wait for the socket to drain. Responses of the same turn go out in one system call. */
   #send({ parts, release }: Response): boolean {
     const { socket } = this.#options;
     if (this.#ended.signal.aborted) {

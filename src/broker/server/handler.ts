@@ -6,10 +6,10 @@ export interface RequestContext {
   readonly version: number;
   readonly clientId: string;
   readonly clientHost: string;
-  /** Without the length prefix. */
+  /** The size of the request without its length prefix. */
   readonly requestBytes: number;
   readonly connection: ConnectionState;
-  /** What the client may do with this request. */
+  /** The client's rights for this request. */
   readonly access: ClientAccess;
   /** Aborted when the connection closes. */
   readonly signal: AbortSignal;
@@ -19,7 +19,7 @@ export interface ConnectionState {
   readonly listener: Listener;
   /** Set after SaslHandshake: a SASL message follows, with or without a Kafka header (handshake version 0). */
   expects: 'login' | 'raw login' | undefined;
-  /** undefined: not logged in, or no login required. */
+  /** The client's login, or undefined if the client has not logged in or needs no login. */
   login: Login | undefined;
 }
 
@@ -31,18 +31,18 @@ export interface Listener {
 }
 
 /**
- * The messages of one API, and the code that handles them. It may throw a `KafkaError`; anything else counts as a
- * fault. Both become error answers.
+ * The messages of one API, and the code that handles them. `handle` may throw a `KafkaError`, and any other exception counts as a bug.
+ * The client gets an error response in both cases.
  */
 export interface Handler extends Api {
   /** The versions that ApiVersions lists, which may be more than those supported. */
   readonly advertised: Versions;
   handle(context: RequestContext, body: unknown): Promise<unknown> | unknown;
-  /** undefined: the message has no field for an error, so the connection is closed. */
+  /** Returns the response for an error, or undefined if the message has no field for one. The connection is then closed. */
   failure(errorCode: number, errorMessage: string, body: unknown): unknown;
 }
 
-/** Not part of the message. */
+/** Extra fields that a handler may add to a response for the connection. They are not sent to the client. */
 export interface ResponseHints {
   /** Size of the answer without records. */
   readonly expectedBytes?: number;
@@ -52,12 +52,12 @@ export interface ResponseHints {
 
 interface HandlerParts<Q extends Message, S extends Message> {
   readonly advertised?: Versions;
-  /** undefined: the client expects no answer. */
+  /** Returns the response, or undefined if the client expects none. */
   handle(
     context: RequestContext,
     body: MessageValue<Q>,
   ): Promise<MessageInput<S> | undefined> | MessageInput<S> | undefined;
-  /** Default: `errorCode` and `errorMessage`, if the message has them. */
+  /** Returns the response for an error. The default response has `errorCode` and `errorMessage`, if the message has these fields. */
   failure?(errorCode: number, errorMessage: string, body: MessageValue<Q>): MessageInput<S> | undefined;
 }
 

@@ -16,15 +16,15 @@ interface Layout {
   readonly rest: Codec;
 }
 
-/** By the name and the version of a message. */
+/** Caches the layouts by the name and version of their message. */
 const layouts = new Map<string, Layout>();
 
-/** Rejects with a `WireError`. */
+/** Decodes a request over several turns of the event loop. Rejects with a `WireError` if the request is malformed. */
 export function decodeInTurns(request: Message, body: Buffer, version: number): Promise<unknown> {
   return inTurns(decode(layoutOfMessage(request, version), new WireReader(body)));
 }
 
-/** Returns a message whose `encode` only passes on the finished bytes of this value. */
+/** Encodes the value over several turns of the event loop. Returns a message whose `encode` only writes the finished bytes. */
 export async function encodedInTurns(message: Message, value: unknown, version: number): Promise<Message> {
   const writer = new WireWriter();
   await inTurns(encode(layoutOfMessage(message, version), writer, value as Value));

@@ -19,8 +19,9 @@ interface Holding {
 
 const heldBytesMax = 8 * 1024 * 1024;
 /**
- * Above this, the connection that holds the most is closed. It is higher than `heldBytesMax` because each of thousands of connections may hold a
- * small part of a request. The largest holding does not count, since a request may be as large as a topic allows.
+ * When all connections together hold more bytes than this, the one that holds the most is closed. The limit is higher than `heldBytesMax`
+ * because each of thousands of connections may hold a small part of a request. The largest holding does not count, since a request may be
+ * as large as a topic allows.
  */
 const heldBytesLimit = 64 * 1024 * 1024;
 const nothing = { heldBytes: 0, missingBytes: 0, arrivedBytes: 0 };
@@ -37,7 +38,7 @@ export class RequestMemory {
   readonly #holdings = new Map<RequestHolder, Holding>();
   readonly #waiting = new Set<RequestHolder>();
   #heldBytes = 0;
-  /** Received bytes at the last check, of connections that have been reading since then. */
+  /** For each connection that was reading at the last check and has not been paused since, the bytes that it had received then. */
   #checked = new Map<RequestHolder, number>();
   #cancelCheck: (() => void) | undefined;
 
@@ -66,7 +67,7 @@ export class RequestMemory {
     return mayRead;
   }
 
-  /** The connection has ended. */
+  /** Frees the memory of a connection that has ended. */
   release(holder: RequestHolder): void {
     this.hold(holder, nothing);
   }

@@ -10,7 +10,7 @@ export interface AbortedTransaction {
   readonly lastStableOffset: number;
 }
 
-/** version 2 | producerId 8 | firstOffset 8 | lastOffset 8 | lastStableOffset 8 */
+/** The size of an entry. Its fields, with their bytes, are: version 2, producerId 8, firstOffset 8, lastOffset 8, lastStableOffset 8. */
 const entryBytes = 34;
 const entryVersion = 0;
 
@@ -27,7 +27,7 @@ export function writeAborted(transactions: readonly AbortedTransaction[]): Buffe
   return buffer;
 }
 
-/** Reads bytes whose checksum has been verified. */
+/** Decodes a transaction index. The caller must have verified its checksum. */
 export function readAborted(buffer: Buffer): AbortedTransaction[] {
   const transactions: AbortedTransaction[] = [];
   for (let at = 0; at + entryBytes <= buffer.length; at += entryBytes) {
@@ -42,8 +42,8 @@ export function readAborted(buffer: Buffer): AbortedTransaction[] {
 }
 
 /**
- * Aborted transactions with records from `fromOffset` up to, but not including, `endOffset`. `lists` has the entries of
- * each segment, in order.
+ * Returns the aborted transactions with records from `fromOffset` up to, but not including, `endOffset`. `lists` has the entries of each
+ * segment, in order.
  */
 export function abortedWithin(
   lists: Iterable<readonly AbortedTransaction[]>,

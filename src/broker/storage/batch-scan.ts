@@ -12,15 +12,15 @@ import { WireError } from '../../kafka/protocol/wire.ts';
 
 export const readFromFile = promisify(read);
 
-/** Bytes that can be scanned without blocking the event loop for long. */
+/** The size of one read, small enough that scanning it does not block the event loop for long. */
 const chunkBytes = 256 * 1024;
 
-/** A batch in memory that the scan reuses for the next ones. */
+/** A batch that a scan has read. The scan reuses `buffer` for later batches. */
 export interface ScannedBatch {
   readonly header: BatchHeader;
   readonly buffer: Buffer;
   readonly at: number;
-  /** In the file. */
+  /** The batch's position in the file. */
   readonly position: number;
 }
 
@@ -33,7 +33,7 @@ export interface ScanRange {
 export interface ScanEnd {
   /** Where the last valid batch ends. */
   readonly position: number;
-  /** Why the scan ended early; undefined: it reached the end, or `visit` stopped it. */
+  /** Why the scan ended early, or undefined if it reached the end or `visit` stopped it. */
   readonly fault: string | undefined;
 }
 

@@ -12,13 +12,13 @@ import {
 import { WireError } from '../../kafka/protocol/wire.ts';
 import type { LogConfig } from './log-types.ts';
 
-/** Larger batches are refused, so that no client can exhaust the memory. */
+/** The most bytes of a batch after decompression. Larger batches are refused, so that no client can exhaust the memory. */
 const unpackedBytesMax = 64 * 1024 * 1024;
-/** Checking and compacting a batch takes one turn of the event loop. */
+/** The most records in a batch, because a batch is checked or compacted in a single turn of the event loop. */
 const batchRecordsMax = 500_000;
 const magicAt = 16;
 const noTimestamp = -1;
-/** Records that a refusal names. A hostile batch may have millions. */
+/** The most invalid records that an error response lists. A hostile batch may have millions. */
 const recordErrorsMax = 100;
 
 export interface RecordError {
@@ -62,8 +62,8 @@ export function checkOwnBatch(batch: Buffer, config: LogConfig): BatchHeader {
 }
 
 /**
- * Checks compressed records if the topic has rules for each one: it is compacted, or limits past timestamps. Otherwise a
- * consumer that cannot read them reports it. undefined: nothing to check. Rejects with a `KafkaError` INVALID_RECORD,
+ * Checks compressed records if the topic has rules for each one: it is compacted, or limits past timestamps. In other topics, consumers
+ * are the first to notice unreadable records. Returns undefined if there is nothing to check. Rejects with a `KafkaError` INVALID_RECORD,
  * INVALID_TIMESTAMP or CORRUPT_MESSAGE.
  */
 export function checkCompressedRecords(batch: Buffer, config: LogConfig, nowMs: number): Promise<void> | undefined {
@@ -141,7 +141,7 @@ function checkClaims(header: BatchHeader, { messageTimestampType }: LogConfig): 
   if (maxTimestampMs < -1 || !Number.isSafeInteger(maxTimestampMs)) {
     throw new KafkaError('INVALID_TIMESTAMP', `Timestamp ${maxTimestampMs} is invalid.`);
   }
-  // Timestamps of records are relative to it, and compaction must be able to write them again.
+  // The timestamps of records are relative to the base timestamp, and compaction must be able to write them again.
   if (!Number.isSafeInteger(baseTimestampMs)) {
     throw new KafkaError('INVALID_TIMESTAMP', `Timestamp ${baseTimestampMs} is invalid.`);
   }
@@ -182,7 +182,7 @@ function checkRecords(bytes: Buffer, header: BatchHeader, config: LogConfig, now
   if (errors.length > 0) throw new RejectedRecords(name, errors);
 }
 
-/** What `message.timestamp.before.max.ms` and `message.timestamp.after.max.ms` allow. */
+/** Returns the range of timestamps that `message.timestamp.before.max.ms` and `message.timestamp.after.max.ms` allow. */
 function timestampLimits(config: LogConfig, nowMs: number): { earliestMs: number; latestMs: number } {
   if (config.messageTimestampType === 'LogAppendTime') return { earliestMs: -Infinity, latestMs: Infinity };
   const { timestampBeforeMaxMs, timestampAfterMaxMs } = config;

@@ -48,7 +48,7 @@ export class CompactionOutput {
     this.#isUnchanged = false;
   }
 
-  /** The last batch is the marker of this transaction. */
+  /** Notes an aborted transaction, whose marker must be the batch that was added last. */
   noteAborted(transaction: AbortedTransaction): void {
     this.#segments.at(-1)!.noteAborted(transaction);
   }

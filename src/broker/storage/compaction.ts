@@ -27,9 +27,9 @@ export interface CompactionJob {
   readonly config: LogConfig;
   readonly producers: ProducerStates;
   readonly isStopping: () => boolean;
-  /** Replaces `old` with the result of `swap`, in one turn. */
+  /** Replaces the segments `old` with the result of `swap`, in one turn of the event loop. */
   readonly replace: (old: readonly Segment[], swap: () => Swapped) => void;
-  /** Everything before `offset` is compacted. */
+  /** Notes that everything before `offset` is compacted. */
   readonly noteClean: (offset: number) => void;
 }
 
@@ -45,20 +45,20 @@ export interface CompactionResult {
 }
 
 export interface DirtyLimits {
-  /** Everything before it has been compacted. */
+  /** Everything before this offset has been compacted. */
   readonly cleanOffset: number;
   /** The last stable offset. Compaction stops there. */
   readonly endOffset: number;
   readonly nowMs: number;
-  /** `min.compaction.lag.ms` */
+  /** The topic's `min.compaction.lag.ms`. */
   readonly lagMs: number;
 }
 
 /** Memory for the map of keys. With more keys, the log is compacted in several passes. */
 const mapBytesMax = 32 * 1024 * 1024;
-/** Larger batches are kept as they are. */
+/** Compaction keeps a batch unchanged if it has more bytes than this after decompression. */
 const unpackedBytesMax = 64 * 1024 * 1024;
-/** Positions in the index have 31 bits, and batches may grow because they are rewritten uncompressed. */
+/** The largest size of an output segment. Positions in the index have 31 bits, and batches may grow because they are rewritten uncompressed. */
 const positionMax = 0x7fff_ffff;
 
 /** The closed segments that have something to compact. */
@@ -71,7 +71,7 @@ function dirtySegments(segments: readonly Segment[], limits: DirtyLimits): reado
   return old.filter(({ nextOffset, bytes }) => bytes > 0 && nextOffset > limits.cleanOffset);
 }
 
-/** Whether enough of the log is new, or something has waited too long for compaction (KIP-354). */
+/** Whether compaction is due, because enough of the log is new or a record has waited too long (KIP-354). */
 export function isDirtyEnough(
   all: readonly Segment[],
   closed: readonly Segment[],
@@ -88,13 +88,12 @@ export function isDirtyEnough(
 }
 
 /**
- * Compacts like Kafka (https://kafka.apache.org/documentation/#design_compactionbasics): finds the last offset of each
- * key in the new part of the log, then rewrites all segments up to there without older records. Offsets do not change.
+ * Compacts like Kafka (https://kafka.apache.org/documentation/#design_compactionbasics): finds the last offset of each key in the new
+ * part of the log, then rewrites all segments up to there without older records. Offsets do not change.
  *
- * Tombstones, and markers of transactions without records, get a time at which they may be removed when compaction
- * first meets them (KIP-534). Records of aborted transactions are removed at once. The last batch of each producer is
- * kept, if need be without records, because a restart finds its sequences there, and so is the last batch of the range.
- * Other work gets its turn every few hundred KB.
+ * Tombstones, and markers of transactions without records, get a time at which they may be removed when compaction first meets them
+ * (KIP-534). Records of aborted transactions are removed at once. The last batch of each producer is kept, if need be without records,
+ * because a restart finds its sequences there. The last batch of the range is kept too. Other work gets its turn every few hundred KB.
  */
 export async function compactSegments(job: CompactionJob): Promise<CompactionResult> {
   let bytesBefore = 0;
@@ -121,7 +120,7 @@ export async function compactSegments(job: CompactionJob): Promise<CompactionRes
   }
 }
 
-/** Groups neighbors that fit into one segment. */
+/** Groups neighboring segments that together fit into one segment. */
 function groupsOf(segments: readonly Segment[], { segmentBytes }: LogConfig): Segment[][] {
   const groups: Segment[][] = [];
   let bytes = 0;
@@ -140,8 +139,8 @@ function groupsOf(segments: readonly Segment[], { segmentBytes }: LogConfig): Se
 }
 
 /**
- * The last offset of each key from `fromOffset` on, and the offset where the map ends: the end of the last segment, or
- * where the map was full.
+ * Maps each key from `fromOffset` on to its last offset. Also returns the offset where the map ends: the end of the last segment, or
+ * where the map became full.
  */
 async function mapOf(
   job: CompactionJob,
@@ -175,7 +174,7 @@ async function addKeys(map: OffsetMap, { header, buffer, at }: ScannedBatch): Pr
   });
 }
 
-/** The records of a batch; undefined: they cannot be read, so the batch is kept as it is. */
+/** Returns the decompressed records of a batch, or undefined if they cannot be read. Compaction then keeps the batch unchanged. */
 async function unpacked(buffer: Buffer, at: number, header: BatchHeader): Promise<Buffer | undefined> {
   try {
     const bytes = await recordBytes(buffer, at, header, unpackedBytesMax);
@@ -187,7 +186,7 @@ async function unpacked(buffer: Buffer, at: number, header: BatchHeader): Promis
   }
 }
 
-/** Like `rewritten`; undefined: the timestamps cannot be written, so the batch is kept as it is. */
+/** Calls `rewritten`, but returns undefined if the timestamps cannot be written. Compaction then keeps the batch unchanged. */
 function writtenAnew(...batch: Parameters<typeof rewritten>): Buffer | undefined {
   try {
     return rewritten(...batch);
@@ -227,7 +226,7 @@ class CleaningPass {
     this.#filter = new TransactionFilter(job.aborted());
   }
 
-  /** Compacts neighboring segments into one; undefined: the log is closing, and nothing has changed. */
+  /** Compacts neighboring segments into one. Returns undefined, and changes nothing, if the log is closing. */
   async clean(old: readonly Segment[]): Promise<CompactionResult | undefined> {
     const { folder, config, replace } = this.#job;
     const output = new CompactionOutput(folder, old[0]!.baseOffset, {
@@ -255,7 +254,7 @@ class CleaningPass {
         return { segments, left: swapSegments(segments, old) };
       });
     } catch (error) {
-      // Removes the files, since the next attempt uses the same names. After a failed swap, the next start does it.
+      // Remove the output files, since the next attempt uses the same names. After a failed swap, the next start cleans up instead.
       if (!hasBegun) await this.#discard(output);
       throw error;
     }

@@ -6,7 +6,7 @@ type Ending = Pick<Marker, 'commit' | 'coordinatorEpoch'>;
 
 const abortType = 0;
 const commitType = 1;
-/** The version in the key (version 2 | type 2) and in the value (version 2 | coordinatorEpoch 4). */
+/** The version of a marker's key and value. The key has an int16 version and type. The value has an int16 version and an int32 coordinator epoch. */
 const schemaVersion = 0;
 
 /** Writes the marker that ends a transaction (https://kafka.apache.org/documentation/#controlbatch). */
@@ -25,7 +25,7 @@ export function writeMarker({ commit, coordinatorEpoch, ...producer }: Marker, t
   });
 }
 
-/** The marker in the control batch at `at`; undefined: it has none. */
+/** Returns the marker in the control batch at `at`, or undefined if the batch has none. */
 export function readMarker(buffer: Buffer, at: number, header: BatchHeader): Ending | undefined {
   const bytes = buffer.subarray(at + batchHeaderBytes, at + header.bytes);
   let marker: Ending | undefined;

@@ -1,7 +1,7 @@
 import { KafkaError } from '../../kafka/protocol/errors.ts';
 import { announcedBytes, hasSoundCrc, lastOffsetAt } from '../../kafka/protocol/record-batch.ts';
 
-/** A segment file does not hold what was written to it. The message names the file and the cure. */
+/** A segment file does not hold what was written to it. The message names the file and how to repair it. */
 export class DamagedSegmentError extends KafkaError {
   readonly path: string;
 
@@ -15,13 +15,13 @@ export class DamagedSegmentError extends KafkaError {
   }
 }
 
-/** The last offset of the batch at `at`; undefined: it is not whole, or its header or CRC is wrong. */
+/** Returns the last offset of the batch at `at`, or undefined if the batch is incomplete, or its header or CRC is wrong. */
 export function soundLastOffset(buffer: Buffer, at: number): number | undefined {
   const lastOffset = lastOffsetAt(buffer, at);
   return lastOffset !== undefined && hasSoundCrc(buffer, at, announcedBytes(buffer, at)!) ? lastOffset : undefined;
 }
 
-/** The CRC does not cover this field, so only the neighbors of a batch can show that it is damaged. */
+/** Reads the base offset of a batch. The CRC does not cover this field, so only the neighboring batches can show that it is damaged. */
 export function baseOffsetAt(buffer: Buffer, at: number): number {
   return buffer.readInt32BE(at) * 0x1_0000_0000 + buffer.readUInt32BE(at + 4);
 }

@@ -47,10 +47,7 @@ export async function freeDisk({ folder, logs, usedPercentMax, logger }: DiskRet
   logger.warn({ segments, freedBytes, usedPercentMax }, 'The disk is too full; deleted the oldest segments');
 }
 
-/**
- * The logs that should drop their first segment, oldest first, to free `excessBytes` if possible. A log may occur
- * several times.
- */
+/** Returns the logs that should drop their first segment, oldest first, to free `excessBytes` if possible. A log may occur several times. */
 export function oldestSegments<Log extends Omit<DeletableLog, 'dropOldestSegment'>>(
   logs: readonly Log[],
   excessBytes: number,
@@ -69,7 +66,7 @@ export function oldestSegments<Log extends Omit<DeletableLog, 'dropOldestSegment
   return chosen;
 }
 
-/** Segments in the order in which a log drops them: none is younger than the one before. */
+/** Returns the size and time of each segment. A log drops its segments in order, so no segment counts as older than the one before it. */
 function inOrder(segments: readonly SegmentFacts[]): { bytes: number; atMs: number }[] {
   let atMs = Number.NEGATIVE_INFINITY;
   return segments.map((segment) => {

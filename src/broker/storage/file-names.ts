@@ -5,11 +5,11 @@ export const timeIndexSuffix = '.timeindex';
 export const transactionIndexSuffix = '.txnindex';
 export const snapshotSuffix = '.snapshot';
 export const leaderEpochsFile = 'leader-epoch-checkpoint';
-/** Follows another suffix: incomplete output of a compaction. */
+/** Marks the incomplete output of a compaction. It is appended to another suffix. */
 export const cleanedSuffix = '.cleaned';
-/** Complete output of a compaction that has yet to replace the old segments. */
+/** Marks the complete output of a compaction that has yet to replace the old segments. */
 export const swapSuffix = '.swap';
-/** About to be deleted. */
+/** Marks a file that is about to be deleted. */
 export const deletedSuffix = '.deleted';
 
 export const indexSuffixes = [offsetIndexSuffix, timeIndexSuffix, transactionIndexSuffix] as const;
@@ -18,7 +18,7 @@ export function offsetFileName(offset: number, suffix: string): string {
   return `${String(offset).padStart(20, '0')}${suffix}`;
 }
 
-/** undefined: the file has another suffix. */
+/** Returns the offset in a file's name, or undefined if the name is not an offset followed by this suffix. */
 export function offsetInName(name: string, suffix: string): number | undefined {
   if (name.length !== 20 + suffix.length || !name.endsWith(suffix)) return undefined;
   const digits = name.slice(0, 20);

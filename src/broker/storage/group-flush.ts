@@ -12,7 +12,7 @@ interface Waiter {
  * files, is different: nothing is lost, so only the current callers fail.
  */
 export class GroupFlush {
-  /** Forces everything to the disk and returns the offset up to which that is done. */
+  /** Forces the log to the disk and returns the offset up to which the log is durable. */
   readonly #sync: () => Promise<number>;
   #flushedOffset: number;
   #waiters: Waiter[] = [];
@@ -43,7 +43,7 @@ export class GroupFlush {
   }
 
   async #run(): Promise<void> {
-    // Includes what is appended in the same turn.
+    // Wait a moment, so that the flush includes the other appends of this turn of the event loop.
     await Promise.resolve();
     while (this.#waiters.length > 0 && this.#failure === undefined) {
       const partakers = this.#waiters.length;

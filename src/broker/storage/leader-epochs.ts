@@ -7,7 +7,7 @@ interface EpochStart {
 export class LeaderEpochs {
   #starts: EpochStart[] = [];
 
-  /** undefined: the text is not valid. */
+  /** Parses a checkpoint file. Returns undefined if the text is invalid. */
   static parse(text: string): LeaderEpochs | undefined {
     const lines = text.split('\n');
     const count = Number(lines[1]);
@@ -36,7 +36,7 @@ export class LeaderEpochs {
     return true;
   }
 
-  /** The largest epoch up to `epoch`, and where it ends; -1 and -1: unknown, like in Kafka. */
+  /** Returns the largest epoch up to `epoch`, and the offset where it ends. As in Kafka, both are -1 if the epoch is unknown. */
   endOffsetFor(epoch: number, logEndOffset: number): { leaderEpoch: number; endOffset: number } {
     const latest = this.#starts.at(-1);
     if (epoch < 0 || latest === undefined || epoch > latest.epoch) return { leaderEpoch: -1, endOffset: -1 };
@@ -46,17 +46,17 @@ export class LeaderEpochs {
     return { leaderEpoch: floor?.epoch ?? epoch, endOffset: this.#starts[higher]!.startOffset };
   }
 
-  /** -1: unknown. */
+  /** Returns the epoch at this offset, or -1 if it is unknown. */
   epochAt(offset: number): number {
     return this.#starts.findLast(({ startOffset }) => startOffset <= offset)?.epoch ?? -1;
   }
 
-  /** The log now ends at `endOffset`. */
+  /** Drops the epochs that start at or after `endOffset`, the new end of the log. */
   cutFrom(endOffset: number): void {
     this.#starts = this.#starts.filter(({ startOffset }) => startOffset < endOffset);
   }
 
-  /** The log now starts at `startOffset`, and so does the epoch there. */
+  /** Drops the epochs before `startOffset`, the new start of the log. The epoch at that offset now starts there. */
   cutBefore(startOffset: number): void {
     const current = this.#starts.findLastIndex((start) => start.startOffset <= startOffset);
     if (current < 0) return;

@@ -24,9 +24,7 @@ interface LogFilesOptions {
 /** The files of one partition's log, and the offsets that they span. `PartitionLog` decides what is written and deleted, and when. */
 export class LogFiles implements ReadableLog, ChangingLog {
   config: LogConfig;
-  /**
-   * In order; the last one is active. The array is replaced when segments are removed, since readers may hold on to it.
-   */
+  /** The segments in order. The last one is active. Removing segments replaces the array, since readers may still use the old one. */
   segments: Segment[];
   logStartOffset: number;
   cleanOffset: number;
@@ -74,7 +72,7 @@ export class LogFiles implements ReadableLog, ChangingLog {
     return this.segments.at(-1)!;
   }
 
-  /** Writes a batch at the end. Throws a `KafkaError` KAFKA_STORAGE_ERROR; then nothing has changed. */
+  /** Writes a batch at the end. Throws a `KafkaError` KAFKA_STORAGE_ERROR; in that case nothing has changed. */
   place(batch: Buffer, header: BatchHeader, leaderEpoch: number, nowMs: number): BatchHeader {
     const baseOffset = this.endOffset;
     const lastOffset = baseOffset + (header.lastOffset - header.baseOffset);
@@ -161,14 +159,14 @@ export class LogFiles implements ReadableLog, ChangingLog {
       this.#setSegments(this.segments.toSpliced(this.segments.indexOf(old[0]!), old.length, ...segments));
       this.durability.noteNames();
       this.isChanged = true;
-      // The tail may contain removed records, such as aborted ones that no index lists any more.
+      // The tail cache may hold records that compaction has removed, such as aborted ones that no index lists any more.
       this.tail.clear();
       for (const segment of segments) this.#writeIndexes(segment);
       this.#unlink(left);
     });
   }
 
-  /** Saves what a start found by scanning, so that the next one need not scan again. */
+  /** Saves what recovery found by scanning the log, so that the next start need not scan it again. */
   settleRecovered(): void {
     this.storing(() => {
       this.#writeEpochs();
@@ -219,7 +217,7 @@ export class LogFiles implements ReadableLog, ChangingLog {
     try {
       return swap();
     } catch (error) {
-      // Some files may have been renamed; the next start completes or undoes that.
+      // Some files may have been renamed; the next start completes or undoes the swap.
       this.hasFailed = true;
       throw error;
     }

@@ -13,7 +13,7 @@ import type { TailCache } from './tail-cache.ts';
 
 export interface ReadOptions {
   readonly maxBytes: number;
-  /** Returns the first batch even if it is larger than `maxBytes`. */
+  /** Whether to return the first batch even if it is larger than `maxBytes`. */
   readonly minOneBatch: boolean;
   readonly isolation: 'read_uncommitted' | 'read_committed';
   /** Allocates memory for records that are read from files; the caller may reuse it. */
@@ -42,20 +42,20 @@ export interface ReadableLog {
   readonly tail: TailCache;
 }
 
-/** Limits a response, which is built in memory. A single batch may be larger. */
+/** The most bytes of one read, because a response is built in memory. A single batch may be larger. */
 const readBytesMax = 16 * 1024 * 1024;
-/** Limits a batch that is searched for a timestamp. */
+/** The most bytes to decompress when a batch is searched for a timestamp. */
 const unpackedBytesMax = 64 * 1024 * 1024;
 const hintsMax = 64;
-/** Indexes kept in memory besides that of the active segment. */
+/** The most indexes to keep in memory besides the index of the active segment. */
 const indexesMax = 4;
 const stepBytes = 4096;
 const lastOffsetDeltaAt = 23;
-/** A read that takes no longer may block the event loop: the system has the file in memory, or the disk is as fast. */
+/** If a read is faster than this, the next read may be synchronous: the system has the file in memory, or the disk is just as fast. */
 const memoryReadMsMax = 1;
 const nothing: ReadResult = { records: Buffer.alloc(0), abortedTransactions: [] };
 
-/** Used within one turn only. */
+/** A shared buffer for reading batch headers. Its content is valid only until the next `await`. */
 const stepBuffer = Buffer.allocUnsafe(stepBytes);
 
 interface ReadLimits {
@@ -67,7 +67,7 @@ interface ReadLimits {
 interface Batches {
   readonly records: Buffer;
   readonly nextOffset: number;
-  /** The segments at the time of reading: a compaction may remove aborted records together with their index entries. */
+  /** The segments at the time of reading. They are kept because a compaction may remove aborted records together with their index entries. */
   readonly segments: readonly Segment[];
 }
 
@@ -82,14 +82,14 @@ interface OpenSegment {
 interface Place {
   readonly segment: Segment;
   readonly position: number;
-  /** The read that ended here did not wait for the disk, so the next one probably will not either. */
+  /** Whether the read that ended here was served from memory. If so, the next read probably will be too. */
   readonly isInMemory: boolean;
 }
 
 /** Finds and reads batches by offset or time. */
 export class LogReader {
   readonly #log: ReadableLog;
-  /** Where reads have ended, since most reads continue an earlier one. */
+  /** The file positions at which recent reads ended, by offset. Most reads continue an earlier one. */
   readonly #hints = new Map<number, Place>();
   readonly #indexed = new Set<Segment>();
 
@@ -97,7 +97,7 @@ export class LogReader {
     this.#log = log;
   }
 
-  /** Rejects with a `KafkaError` OFFSET_OUT_OF_RANGE or KAFKA_STORAGE_ERROR, or a `DamagedSegmentError`. */
+  /** Reads batches from `offset` on. Rejects with a `KafkaError` OFFSET_OUT_OF_RANGE or KAFKA_STORAGE_ERROR, or a `DamagedSegmentError`. */
   async read(offset: number, options: ReadOptions): Promise<ReadResult> {
     const log = this.#log;
     const isCommitted = options.isolation === 'read_committed';
@@ -122,7 +122,7 @@ export class LogReader {
     return { records: found.records, abortedTransactions };
   }
 
-  /** The first record at or after `timestampMs`; undefined: there is none. */
+  /** Returns the first record at or after `timestampMs`, or undefined if there is none. */
   async offsetForTime(timestampMs: number): Promise<TimestampedOffset | undefined> {
     for (let fromOffset = 0; ; ) {
       const open = await this.#openOne(({ segments, logStartOffset }) => {
@@ -137,7 +137,7 @@ export class LogReader {
     }
   }
 
-  /** The first record with the largest timestamp; undefined: no record has a timestamp. */
+  /** Returns the first record with the largest timestamp, or undefined if no record has a timestamp. */
   async offsetOfMaxTimestamp(): Promise<TimestampedOffset | undefined> {
     const open = await this.#openOne(({ segments }) => {
       let latest: Segment | undefined;
@@ -149,7 +149,7 @@ export class LogReader {
     return this.#search(open, maxTimestampMs, maxTimestampOffset);
   }
 
-  /** The index of a closed segment may leave the memory. */
+  /** Notes that a segment is closed, so that its index can be evicted from memory. */
   noteClosed(segment: Segment): void {
     this.#keepIndex(segment);
   }
@@ -221,11 +221,11 @@ export class LogReader {
     }
   }
 
-  /** undefined: the segment was removed meanwhile. Rejects with a `KafkaError` KAFKA_STORAGE_ERROR. */
+  /** Opens a segment. Returns undefined if it was removed meanwhile. Rejects with a `KafkaError` KAFKA_STORAGE_ERROR. */
   async #open(segment: Segment): Promise<OpenSegment | undefined> {
     try {
       const index = segment.loadedIndex ?? (await segment.loadIndex());
-      // No other turn comes between this check and opening the file.
+      // There must be no `await` between this check and opening the file.
       if (!segment.isGone) {
         const handle = readHandles.acquire(segment);
         this.#keepIndex(segment);
@@ -243,7 +243,7 @@ export class LogReader {
   #positionOf(offset: number, { segment, index, fd }: { segment: Segment; index: SegmentIndex; fd: number }): number {
     const hint = this.#hints.get(offset);
     if (hint?.segment === segment && hint.position < segment.bytes) return hint.position;
-    // Starting one batch earlier shows if the offset of the wanted one is damaged.
+    // Start one batch earlier, which reveals whether the offset of the wanted batch is damaged.
     return positionIn(fd, segment, index.positionBefore(offset - 1), offset);
   }
 
@@ -269,7 +269,7 @@ export class LogReader {
     }
   }
 
-  /** The first record of a segment at or after `timestampMs`, from `fromOffset` on. Closes the segment. */
+  /** Returns the segment's first record at or after `timestampMs`, from `fromOffset` on. Releases the segment's file handle. */
   async #search(
     { segment, index, handle }: OpenSegment,
     timestampMs: number,
@@ -292,10 +292,10 @@ export class LogReader {
   }
 }
 
-/** A read that turns out to need the disk must not take long. */
+/** The most bytes of a synchronous read, so that it does not block for long if it needs the disk after all. */
 const blockingReadBytesMax = 1024 * 1024;
 
-/** Fills the buffer. With `isInMemory` it may block the event loop, which takes less time than asking another thread. */
+/** Fills the buffer. With `isInMemory`, it may read synchronously, which is faster than a read on another thread. */
 async function readBytes(fd: number, position: number, buffer: Buffer, isInMemory: boolean): Promise<Buffer> {
   let filled = 0;
   while (filled < buffer.length) {
@@ -327,13 +327,13 @@ interface BatchBounds {
   readonly endOffset: number;
   /** The reader gets no record from this offset on. */
   readonly limit: number;
-  /** Only the first batch may be larger. */
+  /** The most bytes to return. Only the first batch may exceed this limit. */
   readonly maxBytes: number;
-  /** The first offset of the batch that begins `at` bytes after the start of the records, even if that is beyond them. */
+  /** Returns the base offset of the batch that begins `at` bytes after the start of the records, even if it lies beyond their end. */
   readonly offsetAt: (at: number) => number;
 }
 
-/** The length of the whole batches in `records` up to the first damaged one; undefined: the first is damaged. */
+/** Returns the length and end offset of the whole batches in `records` before the first damaged one, or undefined if the first batch is damaged. */
 function soundBatches(records: Buffer, bounds: BatchBounds): { bytes: number; nextOffset: number } | undefined {
   const { firstOffset, endOffset, limit, maxBytes, offsetAt } = bounds;
   let bytes = 0;
@@ -355,7 +355,7 @@ function soundBatches(records: Buffer, bounds: BatchBounds): { bytes: number; ne
   return { bytes, nextOffset };
 }
 
-/** The position of the batch with `offset`, or of the next one. `fromPosition` must not be behind it. */
+/** Returns the position of the batch with `offset`, or of the next batch. `fromPosition` must not be after that batch. */
 function positionIn(fd: number, segment: Segment, fromPosition: number, offset: number): number {
   let position = fromPosition;
   let chunkStart = position;

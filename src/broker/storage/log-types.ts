@@ -2,9 +2,9 @@
 export interface LogConfig {
   readonly segmentBytes: number;
   readonly segmentMs: number;
-  /** -1: forever. */
+  /** How long records are kept, or -1 to keep them forever. */
   readonly retentionMs: number;
-  /** -1: any size. */
+  /** How many bytes of the log are kept, or -1 for no limit. */
   readonly retentionBytes: number;
   readonly maxMessageBytes: number;
   readonly cleanupPolicy: { readonly compact: boolean; readonly delete: boolean };
@@ -31,10 +31,10 @@ export interface AppendOptions {
 export interface Appended {
   readonly baseOffset: number;
   readonly lastOffset: number;
-  /** -1: the records keep their producer's time. */
+  /** The time that the broker gave the records, or -1 if they keep their producer's time. */
   readonly logAppendTimeMs: number;
   readonly logStartOffset: number;
-  /** The batch was appended before; the offsets are those it got then. */
+  /** Whether the batch was appended before. If so, the offsets are those of the first append. */
   readonly isDuplicate: boolean;
 }
 
@@ -50,12 +50,12 @@ export interface Marker extends ProducerIdentity {
 }
 
 export interface ActiveProducer extends ProducerIdentity {
-  /** -1: none since the epoch began. */
+  /** The producer's last sequence number, or -1 if it has written nothing in this epoch. */
   readonly lastSequence: number;
   readonly lastTimestampMs: number;
-  /** -1: no marker yet. */
+  /** The coordinator epoch of the producer's last marker, or -1 if there is no marker yet. */
   readonly coordinatorEpoch: number;
-  /** -1: no transaction is open. */
+  /** The first offset of the producer's open transaction, or -1 if none is open. */
   readonly currentTxnStartOffset: number;
 }
 

@@ -4,27 +4,27 @@ import { moveSync } from '../../runtime/files.ts';
 import type { IndexChecksums, SegmentFacts } from './segment.ts';
 import { writeSynced } from './whole-file.ts';
 
-/** A file of this broker, which Kafka ignores. */
+/** The name of the manifest. This file is specific to this broker, and Kafka ignores it. */
 export const manifestFile = 'bitacora-manifest';
 
-/** What a start need not learn by reading the log. It is compared with the files first. */
+/** Saved facts about a log, so that a start need not read the log. Recovery compares them with the files before it trusts them. */
 export interface Manifest {
   readonly logStartOffset: number;
   /** Everything before this offset has been compacted. */
   readonly cleanOffset: number;
-  /** Segments that are on the disk and have not changed since. */
+  /** The segments that were forced to the disk and have not changed since. */
   readonly segments: readonly (SegmentFacts & { readonly checksums: IndexChecksums })[];
 }
 
 const formatVersion = 1;
 
-/** One line with the checksum of the next, which is JSON. */
+/** Returns the text of the manifest file: a line with a checksum, then the line of JSON that the checksum covers. */
 export function manifestText(manifest: Manifest): string {
   const body = JSON.stringify({ formatVersion, ...manifest });
   return `${crc32c(body)}\n${body}\n`;
 }
 
-/** undefined: the manifest is missing, damaged, or of an unknown version. */
+/** Returns undefined if the manifest is missing, damaged, or of an unknown version. */
 export async function readManifest(path: string): Promise<Manifest | undefined> {
   let text: string;
   try {

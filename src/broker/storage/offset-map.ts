@@ -1,12 +1,12 @@
 const firstSlots = 1024;
 const firstArenaBytes = 16 * 1024;
-/** Memory for a key besides its bytes: offset 8, end 4, hash 4, and slots 4 at a load between a quarter and a half. */
+/** The memory that a key takes besides its own bytes: 8 for its offset, 4 for its end, 4 for its hash, and about three slots of 4 bytes. */
 const keyOverheadBytes = 28;
 const fnvPrime = 0x0100_0193;
 
 /**
- * The last offset of each key. It keeps whole keys, so that no two are ever confused. Open addressing: a slot has the
- * number of an entry plus one; the keys are one after the other in an arena.
+ * Maps each key to its last offset. The map stores whole keys, so it never confuses two keys. It uses open addressing: a slot holds the
+ * index of an entry plus one. The keys lie one after the other in one buffer, the arena.
  */
 export class OffsetMap {
   readonly #bytesMax: number;
@@ -16,11 +16,11 @@ export class OffsetMap {
   #offsets = new Float64Array(firstSlots / 2);
   /** The end of each key in the arena, where the next one starts. */
   #ends = new Uint32Array(firstSlots / 2);
-  /** Saves most comparisons of keys, and all of them when the slots grow. */
+  /** The hash of each key. It saves most comparisons of keys, and all of them when the slots grow. */
   #hashes = new Int32Array(firstSlots / 2);
   #arena = Buffer.allocUnsafe(firstArenaBytes);
 
-  /** `bytesMax`: memory at which the map is full. */
+  /** The map counts as full when it takes `bytesMax` bytes of memory. */
   constructor(bytesMax: number) {
     this.#bytesMax = bytesMax;
   }
@@ -33,7 +33,7 @@ export class OffsetMap {
     return this.#arenaEnd + this.#count * keyOverheadBytes >= this.#bytesMax;
   }
 
-  /** The key is `length` bytes of `buffer` from `start` on. */
+  /** Sets the offset of the key that is in the `length` bytes of `buffer` from `start` on. */
   put(buffer: Buffer, start: number, length: number, offset: number): void {
     const hash = this.#hash(buffer, start, length);
     const slot = this.#slotOf(hash, buffer, start, length);
@@ -53,7 +53,7 @@ export class OffsetMap {
     if (this.#count * 2 > this.#slots.length) this.#growSlots();
   }
 
-  /** -1: the map does not have the key. */
+  /** Returns the key's offset, or -1 if the map does not have the key. */
   get(buffer: Buffer, start: number, length: number): number {
     const held = this.#slots[this.#slotOf(this.#hash(buffer, start, length), buffer, start, length)]!;
     return held > 0 ? this.#offsets[held - 1]! : -1;

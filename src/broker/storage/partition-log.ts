@@ -23,7 +23,7 @@ import { expiredCount } from './retention.ts';
 import type { SegmentFacts } from './segment.ts';
 
 export interface PartitionLogOptions {
-  /** Belongs to this partition alone; created if missing. */
+  /** The partition's own folder. It is created if it is missing. */
   readonly folder: string;
   readonly config: LogConfig;
   readonly clock: Clock;
@@ -31,7 +31,7 @@ export interface PartitionLogOptions {
   readonly flush: FlushPolicy;
   /** The epoch of new batches. */
   readonly leaderEpoch: number;
-  /** See `RecoveryOptions`. */
+  /** Whether to open the log even if records that were on the disk are now lost. */
   readonly acceptsDataLoss?: boolean;
 }
 
@@ -67,7 +67,7 @@ export class PartitionLog {
     const indexIntervalBytes = (): number => (log?.config ?? options.config).indexIntervalBytes;
     const recovered = await recover({ folder, indexIntervalBytes, nowMs: clock.nowMs(), logger, acceptsDataLoss });
     log = new PartitionLog(options, recovered);
-    // Kafka's leaders do the same: the previous epoch ends here, even if nothing is ever appended (KIP-101).
+    // As in Kafka, the previous epoch ends here, even if nothing is ever appended (KIP-101).
     log.#files.epochs.assign(options.leaderEpoch, log.#files.endOffset);
     if (log.#files.isChanged) log.#files.settleRecovered();
     return log;
@@ -119,8 +119,8 @@ export class PartitionLog {
   }
 
   /**
-   * Appends one batch in this turn. Sets its offset, leader epoch and append time in place. Throws a `KafkaError` from
-   * `checkBatch` or `ProducerStates.check`, or KAFKA_STORAGE_ERROR; then nothing was appended.
+   * Appends one batch synchronously. Sets its offset, leader epoch and append time in place. Throws a `KafkaError` from `checkBatch` or
+   * `ProducerStates.check`, or KAFKA_STORAGE_ERROR; in that case nothing was appended.
    */
   append(batch: Buffer, { leaderEpoch, origin }: AppendOptions): Appended {
     this.#requireWritable();
@@ -184,36 +184,36 @@ export class PartitionLog {
     if (this.#options.flush === 'acks-all') await this.#files.durability.upTo(offset);
   }
 
-  /** Rejects with a `KafkaError` OFFSET_OUT_OF_RANGE or KAFKA_STORAGE_ERROR. */
+  /** Reads batches from `offset` on. Rejects with a `KafkaError` OFFSET_OUT_OF_RANGE or KAFKA_STORAGE_ERROR. */
   async read(offset: number, options: ReadOptions): Promise<ReadResult> {
     this.#requireOpen();
     return this.#files.reader.read(offset, options);
   }
 
-  /** Calls `listener` after each append and when the log is closed. Returns a function that stops that. */
+  /** Calls `listener` after each append and when the log is closed. Returns a function that removes the listener. */
   onAdvance(listener: () => void): () => void {
     this.#listeners.add(listener);
     return () => this.#listeners.delete(listener);
   }
 
-  /** The first record at or after `timestampMs`; undefined: there is none. */
+  /** Returns the first record at or after `timestampMs`, or undefined if there is none. */
   async offsetForTime(timestampMs: number): Promise<TimestampedOffset | undefined> {
     this.#requireOpen();
     return this.#files.reader.offsetForTime(timestampMs);
   }
 
-  /** The first record with the largest timestamp; undefined: no record has a timestamp. */
+  /** Returns the first record with the largest timestamp, or undefined if no record has a timestamp. */
   async offsetOfMaxTimestamp(): Promise<TimestampedOffset | undefined> {
     this.#requireOpen();
     return this.#files.reader.offsetOfMaxTimestamp();
   }
 
-  /** The largest epoch up to `leaderEpoch`, and where it ends; -1 and -1: unknown. */
+  /** Returns the largest epoch up to `leaderEpoch`, and the offset where it ends. Both are -1 if the epoch is unknown. */
   endOffsetForEpoch(leaderEpoch: number): { leaderEpoch: number; endOffset: number } {
     return this.#files.epochs.endOffsetFor(leaderEpoch, this.#files.endOffset);
   }
 
-  /** The epoch of the record at this offset, or of the next one; -1: unknown. */
+  /** Returns the epoch of the record at this offset, or of the next record. Returns -1 if the epoch is unknown. */
   epochAt(offset: number): number {
     return this.#files.epochs.epochAt(offset);
   }
@@ -241,7 +241,7 @@ export class PartitionLog {
     return this.#producers.active();
   }
 
-  /** Deletes old segments by age, size and start of the log. */
+  /** Deletes the segments that exceed the retention by age or size, or that lie before the start of the log. */
   retain(nowMs: number): Promise<DeletedSegments> {
     return this.#inTurn(() => {
       this.#tidy(nowMs);
@@ -261,7 +261,7 @@ export class PartitionLog {
     });
   }
 
-  /** Whether enough of the log is new, or something has waited too long (KIP-354). */
+  /** Whether compaction is due, because enough of the log is new or a record has waited too long (KIP-354). */
   isDirtyEnough(nowMs: number): boolean {
     const closed = this.#files.isOld(this.#files.active, nowMs)
       ? this.#files.segments
@@ -296,7 +296,7 @@ export class PartitionLog {
     return this.#files.durability.upTo(this.#files.endOffset);
   }
 
-  /** Finishes running work and saves what shortens the next start. */
+  /** Finishes running work, saves the state that speeds up the next start, and closes the files. */
   async close(): Promise<void> {
     if (this.#isClosed) return;
     await this.#stop();

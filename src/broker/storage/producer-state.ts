@@ -23,7 +23,7 @@ export interface ProducerEntry {
   /** When the producer last wrote, by the clock of this machine. */
   seenMs: number;
   coordinatorEpoch: number;
-  /** undefined: no transaction is open. */
+  /** The first offset of the open transaction, or undefined if none is open. */
   currentTxnFirstOffset: number | undefined;
 }
 
@@ -37,14 +37,17 @@ export interface CompletedTransaction {
 
 type PlacedMarker = Omit<Marker, 'commit'>;
 
-/** Kafka's limit of requests in flight (`max.in.flight.requests.per.connection`). */
+/** How many batches to remember for each producer. This is Kafka's limit of requests in flight (`max.in.flight.requests.per.connection`). */
 const batchesMax = 5;
 const sequenceMax = 0x7fff_ffff;
 
-/** version 2 | crc 4, of all that follows | count 4 | entries, each `entryBytes` */
+/** The version of a snapshot. Its fields, with their bytes, are: version 2, CRC of the rest 4, count 4, and entries of `entryBytes` each. */
 const snapshotVersion = 1;
 const snapshotHeaderBytes = 10;
-/** producerId 8 | epoch 2 | lastSequence 4 | lastOffset 8 | offsetDelta 4 | timestamp 8 | coordinatorEpoch 4 | currentTxnFirstOffset 8 */
+/**
+ * The size of a snapshot's entry. Its fields, with their bytes, are: producerId 8, epoch 2, lastSequence 4, lastOffset 8, offsetDelta 4,
+ * timestamp 8, coordinatorEpoch 4, currentTxnFirstOffset 8.
+ */
 const entryBytes = 46;
 
 /**
@@ -53,7 +56,7 @@ const entryBytes = 46;
  */
 export class ProducerStates {
   readonly #entries = new Map<number, ProducerEntry>();
-  /** First offsets by producer id, in order. */
+  /** The first offset of each open transaction by producer id, oldest first. */
   readonly #open = new Map<number, number>();
 
   /** The start of the oldest open transaction. */
@@ -106,7 +109,7 @@ export class ProducerStates {
     return undefined;
   }
 
-  /** Call this after appending the batch. */
+  /** Updates the producer's state. Call this after appending the batch. */
   add(header: BatchHeader, seenMs: number): void {
     const entry = this.#entryOf(header.producerId, header.producerEpoch);
     if (header.baseSequence >= 0) {
@@ -137,7 +140,7 @@ export class ProducerStates {
     }
   }
 
-  /** Call this after appending the marker; undefined: no transaction was open. */
+  /** Call this after appending the marker. Returns the transaction that the marker ends, or undefined if none was open. */
   addMarker(
     marker: PlacedMarker & { readonly timestampMs: number },
     offset: number,
@@ -170,7 +173,7 @@ export class ProducerStates {
     }
   }
 
-  /** The format of Kafka's `.snapshot` files, which have only the last batch of each producer. */
+  /** Encodes the state in the format of Kafka's `.snapshot` files, which have only the last batch of each producer. */
   snapshot(): Buffer {
     const buffer = Buffer.alloc(snapshotHeaderBytes + this.#entries.size * entryBytes);
     buffer.writeInt16BE(snapshotVersion, 0);
@@ -192,7 +195,7 @@ export class ProducerStates {
     return buffer;
   }
 
-  /** undefined: the snapshot is damaged. `nowMs` is taken as the time of the last write. */
+  /** Decodes a snapshot, or returns undefined if it is damaged. `nowMs` becomes the time of each producer's last write. */
   static parse(buffer: Buffer, nowMs: number): ProducerStates | undefined {
     if (buffer.length < snapshotHeaderBytes || buffer.readInt16BE(0) !== snapshotVersion) return undefined;
     const count = buffer.readInt32BE(6);
@@ -281,7 +284,7 @@ function checkSequence(
   );
 }
 
-/** Sequences wrap around from 2^31 - 1 to 0. The one before the first is -1. */
+/** Adds to a sequence number. Sequences wrap around from 2^31 - 1 to 0, and -1 stands for the number before the first. */
 function plusSequence(sequence: number, delta: number): number {
   const sum = sequence + delta;
   if (sum > sequenceMax) return sum - sequenceMax - 1;

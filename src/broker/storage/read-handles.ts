@@ -8,11 +8,11 @@ export interface ReadableFile {
 interface Handle {
   readonly fd: number;
   users: number;
-  /** The last user closes it. */
+  /** Whether the handle has left the cache, so that its last user must close it. */
   isDropped: boolean;
 }
 
-/** Open files: those in use, and the most recently used ones up to a limit. */
+/** A cache of files that are open for reading. It keeps the files in use, and the most recently used ones up to a limit. */
 export class ReadHandles {
   readonly #idleMax: number;
   readonly #handles = new Map<ReadableFile, Handle>();
@@ -90,7 +90,7 @@ export class WriteHandles {
   }
 }
 
-/** Work that keeps one file open while it waits for the disk. Over the limit, it waits for its turn. */
+/** Limits how many tasks run at once that each keep a file open while they wait for the disk. Further tasks wait for their turn. */
 export class FileTurns {
   #free: number;
   readonly #waiting = new Set<() => void>();
@@ -99,7 +99,7 @@ export class FileTurns {
     this.#free = atOnceMax;
   }
 
-  /** `work` must not take another turn. */
+  /** Runs `work` when it is its turn. `work` must not call `take` itself, which could deadlock. */
   async take<T>(work: () => Promise<T>): Promise<T> {
     if (this.#free > 0) this.#free -= 1;
     else await new Promise<void>((resolve) => this.#waiting.add(resolve));
@@ -116,7 +116,7 @@ export class FileTurns {
   }
 }
 
-// Shared by all partitions. The rest is for folders, indexes and the files of Node.js.
+// All partitions share these limits. The remaining file descriptors are for folders, indexes and the files of Node.js.
 const filesMax = filesWithin(descriptorLimit());
 export const readHandles = new ReadHandles(Math.min(256, Math.floor(filesMax / 4)));
 export const writeHandles = new WriteHandles(Math.floor(filesMax / 2));

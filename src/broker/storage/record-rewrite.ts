@@ -6,7 +6,7 @@ import {
   writeBatch,
 } from '../../kafka/protocol/record-batch.ts';
 
-/** What a batch keeps when records are removed: offsets, producer and sequences. */
+/** Returns the header fields that a batch keeps when records are removed: offsets, producer and sequences. */
 function remainsOf({ baseOffset, lastOffset, ...header }: BatchHeader) {
   const { leaderEpoch, producerId, producerEpoch, baseSequence, isTransactional, isControl, isLogAppendTime } = header;
   return {
@@ -15,14 +15,14 @@ function remainsOf({ baseOffset, lastOffset, ...header }: BatchHeader) {
   };
 }
 
-/** The batch without its records. */
+/** Returns the batch without its records. */
 export function emptied(header: BatchHeader): Buffer {
   return writeBatch({ ...remainsOf(header), records: [] });
 }
 
 /**
- * The batch, uncompressed, with only the records for which `isKept` returns true. `bytes` has all of them,
- * decompressed. `deleteHorizonMs` is when its tombstones or its marker may be removed.
+ * Returns the batch, uncompressed, with only the records for which `isKept` returns true. `bytes` has all records, decompressed.
+ * `deleteHorizonMs` is when its tombstones or its marker may be removed.
  */
 export function rewritten(
   header: BatchHeader,

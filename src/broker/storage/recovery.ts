@@ -30,12 +30,12 @@ export interface RecoveryOptions {
   readonly indexIntervalBytes: () => number;
   readonly nowMs: number;
   readonly logger: Logger;
-  /** Go on although records are gone that were on the disk. */
+  /** Whether to continue even if records that were on the disk are now lost. */
   readonly acceptsDataLoss: boolean;
 }
 
 export interface RecoveredLog {
-  /** At least one. The last one is active, and its index is in memory. */
+  /** The segments, of which there is at least one. The last one is active, and its index is in memory. */
   readonly segments: Segment[];
   readonly producers: ProducerStates;
   readonly epochs: LeaderEpochs;
@@ -45,7 +45,7 @@ export interface RecoveredLog {
   readonly snapshots: readonly number[];
 }
 
-/** Says what to do about acknowledged records that are gone. */
+/** Returns an error that says what to do about lost acknowledged records. */
 export function lostRecords(what: string): FatalError {
   const advice =
     'restore the folder from a backup, or start with --accept-data-loss true to go on without these records';
@@ -53,10 +53,10 @@ export function lostRecords(what: string): FatalError {
 }
 
 /**
- * Opens the files of a log. Segments that match the manifest are trusted. The rest was being written when the process
- * ended, so it is read batch by batch, and the log is cut before the first one with a wrong length, CRC or offset.
- * Rejects with a `FatalError` if that costs records that the manifest lists, since these were on the disk.
- * With `acceptsDataLoss`, it first reads all listed segments and drops their damaged batches.
+ * Opens the files of a log. Segments that match the manifest are trusted. The rest was being written when the process ended, so it is
+ * read batch by batch, and the log is cut before the first batch with a wrong length, CRC or offset. Rejects with a `FatalError` if the
+ * cut would lose records that the manifest lists, since these were on the disk. With `acceptsDataLoss`, it first reads all listed
+ * segments and drops their damaged batches.
  */
 export async function recover(options: RecoveryOptions): Promise<RecoveredLog> {
   return new Recovery(options).run();
@@ -127,7 +127,7 @@ class Recovery {
     }
   }
 
-  /** Every listed segment must be there and not be shorter than it was, unless its records were deleted. */
+  /** Checks that every segment in the manifest exists and has not shrunk, unless its records were deleted. */
   async #requireListed(manifest: Manifest | undefined): Promise<void> {
     const { folder } = this.#options;
     for (const { baseOffset, bytes, nextOffset } of manifest?.segments ?? []) {
@@ -139,14 +139,17 @@ class Recovery {
     }
   }
 
-  /** A lost first segment leaves a gap. If the start moved instead, nodes would take its records for deleted and drop the last copies. */
+  /**
+   * Replaces a lost first segment with an empty file, so that the log keeps its start. If the start moved instead, nodes would treat the
+   * lost records as deleted and drop their own copies, which are the last ones.
+   */
   async #keepStart(manifest: Manifest | undefined): Promise<void> {
     const first = manifest?.segments.find(({ nextOffset }) => nextOffset > manifest.logStartOffset);
     if (first === undefined || !this.#options.acceptsDataLoss) return;
     await appendFile(join(this.#options.folder, offsetFileName(first.baseOffset, logSuffix)), '');
   }
 
-  /** Returns the base offset of the first segment that was damaged; Infinity: none was. */
+  /** Drops damaged batches. Returns the base offset of the first damaged segment, or Infinity if there was none. */
   async #repair(manifest: Manifest | undefined): Promise<number> {
     const { folder, logger } = this.#options;
     let first = Number.POSITIVE_INFINITY;
@@ -164,7 +167,7 @@ class Recovery {
     return first;
   }
 
-  /** Readers reach the end of a log only through a batch that ends there. If that one is lost, an empty batch replaces it. */
+  /** Writes an empty batch if the log's last batch is lost, because readers reach the end of a log only through a batch that ends there. */
   async #closeLastGap(): Promise<void> {
     const endOffset = this.#segments.at(-1)!.nextOffset;
     const filled = this.#segments.findLast(({ bytes }) => bytes > 0);
@@ -177,14 +180,14 @@ class Recovery {
     segment.note(readHeader(batch), this.#options.nowMs);
   }
 
-  /** Throws unless the user has accepted the loss. */
+  /** Reports lost records: throws, or only logs an error if the user has accepted the loss. */
   #lose(what: string): void {
     const { acceptsDataLoss, logger } = this.#options;
     if (!acceptsDataLoss) throw lostRecords(what);
     logger.error(`${what}; going on without its records`);
   }
 
-  /** The first segments, as far as they match the manifest. */
+  /** Returns the first segments, as far as they match the manifest. */
   async #trusted(manifest: Manifest | undefined, bases: readonly number[]): Promise<Segment[]> {
     const { folder, indexIntervalBytes } = this.#options;
     const known = new Map(manifest?.segments.map((facts) => [facts.baseOffset, facts]));

@@ -7,7 +7,7 @@ export interface RetentionLimits {
   readonly nowMs: number;
 }
 
-/** The time that counts for the age of a segment: that of its latest record, or else of its last append. */
+/** Returns the time from which a segment's age counts: its largest record timestamp, or else the time of its last append. */
 export function lateness({
   maxTimestampMs,
   lastAppendMs,

@@ -5,9 +5,9 @@ const timeEntryBytes = 12;
 const firstRoomBytes = 256;
 
 /**
- * The two sparse indexes of a segment, in Kafka's format: `.index` (relative offset 4 | position 4) and `.timeindex`
- * (timestamp 8 | relative offset 4). An offset is the last one of its batch. A time entry has the largest timestamp so
- * far and the batch with it.
+ * The two sparse indexes of a segment, in Kafka's format: `.index` (relative offset 4 | position 4) and `.timeindex` (timestamp 8 |
+ * relative offset 4). Each entry has the last offset of a batch. A time entry has the largest timestamp so far, and points to the batch
+ * with that timestamp.
  */
 export class SegmentIndex {
   readonly #baseOffset: number;
@@ -39,7 +39,7 @@ export class SegmentIndex {
     this.#offsetsLength += offsetEntryBytes;
   }
 
-  /** Ignores timestamps that are not larger than all before; Kafka's tools expect that. */
+  /** Adds a time entry only if its timestamp is larger than all earlier ones, as Kafka's tools expect. */
   addTime(timestampMs: number, lastOffset: number): void {
     const at = this.#timesLength;
     if (timestampMs <= (at === 0 ? -1 : this.#timestampAt(at - timeEntryBytes))) return;
@@ -49,7 +49,7 @@ export class SegmentIndex {
     this.#timesLength = at + timeEntryBytes;
   }
 
-  /** The position of a batch at or before the one with this offset. */
+  /** Returns the position of a batch at or before the batch that has this offset. */
   positionBefore(offset: number): number {
     const relative = offset - this.#baseOffset;
     const found = lastIndexWhere(
@@ -59,7 +59,7 @@ export class SegmentIndex {
     return found < 0 ? 0 : this.#offsets.readInt32BE(found * offsetEntryBytes + 4);
   }
 
-  /** All timestamps before this offset are below `timestampMs`. */
+  /** Returns an offset before which all timestamps are below `timestampMs`. */
   offsetBefore(timestampMs: number): number {
     const found = lastIndexWhere(
       this.#timesLength / timeEntryBytes,
@@ -80,10 +80,7 @@ function withRoom(buffer: Buffer, length: number, bytes: number): Buffer {
   return larger;
 }
 
-/**
- * The last of `count` indexes for which `holds` is true; -1: none. It must be false for all indexes after the first
- * false one.
- */
+/** Returns the last of `count` indexes for which `holds` is true, or -1. Once `holds` is false for an index, it must be false for all later ones. */
 function lastIndexWhere(count: number, holds: (index: number) => boolean): number {
   let low = 0;
   let high = count;

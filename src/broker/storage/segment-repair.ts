@@ -7,7 +7,7 @@ import { baseOffsetAt, soundLastOffset } from './damage.ts';
 import type { SegmentFacts } from './segment.ts';
 import { writeSynced } from './whole-file.ts';
 
-/** Follows `.log` in the name of the file as it was before its repair. */
+/** The suffix after `.log` under which a repair keeps the original, damaged file. */
 export const damagedSuffix = '.damaged';
 
 interface SoundBatch {
@@ -35,8 +35,8 @@ export async function isSound(path: string, facts: SegmentFacts): Promise<boolea
 }
 
 /**
- * Replaces the file with its sound batches, and returns how many bytes it dropped. Readers take the missing offsets for
- * a gap that compaction left.
+ * Replaces the file with its undamaged batches, and returns how many bytes it dropped. To readers, the missing offsets look like a gap
+ * that compaction left.
  */
 export async function dropDamagedBatches(path: string, facts: SegmentFacts): Promise<number> {
   const bytes = await readFile(path);
@@ -62,14 +62,14 @@ function soundBatches(bytes: Buffer, facts: SegmentFacts): SoundBatch[] {
     }
     const end = at + announcedBytes(bytes, at)!;
     const batch = { at, end, baseOffset: baseOffsetAt(bytes, at), nextOffset: lastOffset + 1 };
-    // Batches behind `facts.bytes` were appended after the manifest was written.
+    // Batches after `facts.bytes` were appended after the manifest was written.
     if (at >= facts.bytes || batch.nextOffset <= facts.nextOffset) keepInOrder(kept, batch, facts.baseOffset);
     at = end;
   }
   return kept;
 }
 
-/** If two batches are out of order, the first one is taken for damaged only if there is a gap before it. */
+/** Adds the batch if it is in order. Of two batches that are out of order, the first counts as damaged only if there is a gap before it. */
 function keepInOrder(kept: SoundBatch[], batch: SoundBatch, firstOffset: number): void {
   const last = kept.at(-1);
   const beforeLast = kept.at(-2)?.nextOffset ?? firstOffset;

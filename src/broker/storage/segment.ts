@@ -40,13 +40,13 @@ export interface SegmentFacts {
   readonly bytes: number;
   /** The offset after the last batch. */
   readonly nextOffset: number;
-  /** -1: no batch has a timestamp. */
+  /** The largest timestamp, or -1 if no batch has one. */
   readonly maxTimestampMs: number;
-  /** The last offset of the batch with that timestamp. */
+  /** The last offset of the batch with `maxTimestampMs`. */
   readonly maxTimestampOffset: number;
   /** The timestamp of the first batch that has one. */
   readonly firstTimestampMs: number;
-  /** The first and last append, by the clock of this machine. */
+  /** The times of the first and last append, by the clock of this machine. */
   readonly firstAppendMs: number;
   readonly lastAppendMs: number;
 }
@@ -61,7 +61,7 @@ export interface IndexChecksums {
 /** A part of the log: a file of batches and its indexes. */
 export class Segment implements SegmentFacts {
   readonly baseOffset: number;
-  // Only the segment itself changes these.
+  // Only the segment itself changes these public fields.
   bytes = 0;
   nextOffset: number;
   maxTimestampMs = -1;
@@ -93,9 +93,7 @@ export class Segment implements SegmentFacts {
     this.#suffix = suffix;
   }
 
-  /**
-   * A segment that matches the manifest; undefined: its transaction index is damaged, which only a scan can rebuild.
-   */
+  /** Returns a segment from the facts in the manifest, or undefined if its transaction index is damaged, which only a scan can rebuild. */
   static trusted(
     folder: string,
     facts: SegmentFacts,
@@ -124,12 +122,12 @@ export class Segment implements SegmentFacts {
     return this.#aborted;
   }
 
-  /** Whether its files were removed or replaced. */
+  /** Whether the segment's files were removed or replaced. */
   get isGone(): boolean {
     return this.#isGone;
   }
 
-  /** Whether all of it is on the disk. */
+  /** Whether the whole segment has been forced to the disk. */
   get isSynced(): boolean {
     return this.#syncedBytes === this.bytes;
   }
@@ -138,12 +136,12 @@ export class Segment implements SegmentFacts {
     return factsOf(this);
   }
 
-  /** undefined: the segment has changed since its index files were written. */
+  /** The checksums of the index files, or undefined if the segment has changed since those were written. */
   get checksums(): IndexChecksums | undefined {
     return this.#checksums;
   }
 
-  /** Whether the indexes, which store 32-bit differences, can have this offset. */
+  /** Whether this offset fits into the indexes, which store 32-bit differences from the base offset. */
   canHold(lastOffset: number): boolean {
     return lastOffset - this.baseOffset <= relativeOffsetMax;
   }
@@ -201,7 +199,7 @@ export class Segment implements SegmentFacts {
     this.lastAppendMs = lastAppendMs;
   }
 
-  /** undefined: the index is not in memory. */
+  /** The index, or undefined if it is not in memory. */
   get loadedIndex(): SegmentIndex | undefined {
     return this.#index;
   }
@@ -256,7 +254,7 @@ export class Segment implements SegmentFacts {
     else this.#closeWriting();
   }
 
-  /** Cuts off what was not noted. */
+  /** Truncates the file after the last batch that was passed to `note`. */
   truncateToNoted(): void {
     ftruncateSync(this.#openWriting(), this.bytes);
   }

@@ -1,13 +1,13 @@
 const chunkBytes = 128 * 1024;
 const cacheBytesMax = 8 * chunkBytes;
-/** After this many bytes without a read, nobody is reading the tail. */
+/** After this many bytes were appended without a read, the cache assumes that it has no reader and clears itself. */
 const unreadBytesMax = 4 * cacheBytesMax;
 
 interface Chunk {
   readonly buffer: Buffer;
   length: number;
   readonly firstOffset: number;
-  /** One entry for each batch. */
+  /** The last offset of each batch in the chunk. */
   readonly lastOffsets: number[];
   readonly ends: number[];
 }
@@ -15,7 +15,7 @@ interface Chunk {
 /** The memory of all tail caches together. Beyond the limit, the least recently read ones are cleared. */
 export class TailMemory {
   readonly #bytesMax: number;
-  /** Sizes in the order of the last reads. */
+  /** The size of each cache, least recently read first. */
   readonly #tails = new Map<TailCache, number>();
   #bytes = 0;
 
@@ -50,7 +50,7 @@ export class TailMemory {
   }
 }
 
-/** Shared by all partitions, since there may be thousands. */
+/** All partitions share one limit, since there may be thousands of them. */
 export const tailMemory = new TailMemory(32 * 1024 * 1024);
 
 /**
@@ -69,7 +69,7 @@ export class TailCache {
     this.#memory = memory;
   }
 
-  /** Somebody has read up to the end. */
+  /** Notes that a reader has reached the end of the log, so that new batches are cached. */
   want(): void {
     this.#isWanted = true;
     this.#noteRead();
@@ -91,8 +91,8 @@ export class TailCache {
   }
 
   /**
-   * Whole batches from `offset` up to, but not including, `endOffset`, limited by `maxBytes`; undefined: the cache does
-   * not have all of them. With `minOneBatch` the first one may be larger.
+   * Returns whole batches from `offset` up to, but not including, `endOffset`, limited by `maxBytes`. With `minOneBatch`, the first batch
+   * may be larger. Returns undefined if the cache does not have all of these batches.
    */
   read(
     offset: number,

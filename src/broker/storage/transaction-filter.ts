@@ -7,9 +7,9 @@ interface OpenAborted {
 }
 
 export interface MarkerFate {
-  /** The transaction has no records left, so the marker may be removed after a while. */
+  /** Whether the transaction has no records left, so that its marker may be removed after a while. */
   readonly canGo: boolean;
-  /** To be added to the index of the new segment. */
+  /** The aborted transaction to add to the index of the new segment, if any. */
   readonly aborted: AbortedTransaction | undefined;
 }
 
@@ -18,7 +18,7 @@ export interface MarkerFate {
  * all batches in order.
  */
 export class TransactionFilter {
-  /** By first offset, the next one last. */
+  /** The aborted transactions that have not begun yet, sorted by descending first offset, so that the next one is last. */
   readonly #coming: AbortedTransaction[];
   readonly #openAborted = new Map<number, OpenAborted>();
   readonly #committing = new Set<number>();

@@ -7,7 +7,7 @@ export interface MaintenanceOptions {
   readonly topics: Topics;
   readonly compactionIntervalMs: number;
   readonly retentionIntervalMs: number;
-  /** Frees disk space; undefined: the disk may fill up. */
+  /** Frees disk space. If undefined, the disk may fill up. */
   readonly makeRoom: (() => Promise<void>) | undefined;
   readonly clock: Clock;
   readonly logger: Logger;
@@ -24,7 +24,7 @@ export class Maintenance {
     this.#options = options;
   }
 
-  /** Logs that could not be cleaned. The next round tries again. */
+  /** The number of failed cleanups. The next round retries each one. */
   get failures(): number {
     return this.#failures;
   }
@@ -37,7 +37,7 @@ export class Maintenance {
       }),
     );
     const retention = this.#every(retentionIntervalMs, async () => {
-      // Not only for topics that delete: this also forgets idle producers.
+      // This runs for all topics, whatever their cleanup policy, because `retain` also forgets idle producers.
       await this.#eachLog('Deleting old segments of', (log) => log.retain(clock.nowMs()));
     });
     const room = this.#every(compactionIntervalMs, async () => {
@@ -46,7 +46,7 @@ export class Maintenance {
     this.#loops = [compaction, retention, room];
   }
 
-  /** Starts nothing more. A running compaction ends when its log is closed: see `ended`. */
+  /** Stops starting new work. A running compaction ends when its log is closed, and `ended` waits for that. */
   stop(): void {
     this.#stopped.abort();
   }

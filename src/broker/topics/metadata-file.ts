@@ -9,14 +9,14 @@ import { isTopicName } from './topic-name.ts';
 
 /** Everything the broker stores besides records. */
 export interface Metadata {
-  /** 22 characters of base64url, like Kafka's. */
+  /** The cluster id: 22 characters of base64url, as in Kafka. */
   readonly clusterId: string;
   /**
    * How often a broker has started with these files. It is the leader epoch of every partition until the next start
    * (KIP-101), so that clients notice if a restart has cut off unflushed records.
    */
   readonly epoch: number;
-  /** Lower ids may be in use. */
+  /** The first producer id that is not reserved. Lower ids may be in use. */
   readonly nextProducerId: number;
   readonly topics: readonly TopicMetadata[];
   readonly quotas: readonly EntityQuotas[];
@@ -44,7 +44,7 @@ export function newMetadata(): Metadata {
 
 export const newTopicId = (): string => randomUUID();
 
-/** undefined: the file does not exist. Throws a `FatalError` if it is damaged. */
+/** Returns undefined if the file does not exist. Throws a `FatalError` if it is damaged. */
 export async function readMetadata(folder: string): Promise<Metadata | undefined> {
   const path = join(folder, fileName);
   let text: string;

@@ -6,7 +6,7 @@ import { replaceFile } from '../storage/whole-file.ts';
 
 const topicIdFile = 'partition.metadata';
 const deletedPattern = /^.+-\d+\.[\da-f]{32}-delete$/;
-/** File systems allow 255 bytes, and more follows in the name. */
+/** The most characters of a topic's name in the name of a folder that is moved aside. File systems allow 255 bytes, including the suffix. */
 const topicCharactersMax = 200;
 
 export const partitionFolder = (topic: string, partition: number): string => `${topic}-${partition}`;
@@ -29,7 +29,7 @@ export function writeTopicId(folder: string, id: string): void {
   replaceFile(join(folder, topicIdFile), text, { isSynced: true });
 }
 
-/** undefined: the folder does not exist. */
+/** Returns the topic id that a partition's folder has, or undefined if the folder does not exist. */
 export async function topicIdIn(folder: string): Promise<string | 'unreadable' | undefined> {
   try {
     const text = await readFile(join(folder, topicIdFile), 'utf8');

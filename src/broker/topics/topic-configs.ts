@@ -9,7 +9,7 @@ interface TopicConfig {
   /** The broker setting that has the default in Kafka. */
   readonly brokerName: string | undefined;
   readonly about: string;
-  /** Returns what is expected instead of an invalid value. */
+  /** Returns a description of the valid values if `value` is invalid, or else undefined. */
   readonly complain: (value: string) => string | undefined;
 }
 
@@ -118,7 +118,7 @@ const table: Readonly<Record<string, TopicConfig>> = topicConfigs;
 
 /** Throws a `KafkaError` INVALID_CONFIG if the name or value is invalid. */
 export function checkTopicConfig(name: string, value: string): TopicConfigName {
-  // Not `in`: names like `constructor` exist on every object.
+  // The `in` operator would be wrong, because names like `constructor` exist on every object.
   const config = Object.hasOwn(table, name) ? table[name] : undefined;
   if (config === undefined) throw new KafkaError('INVALID_CONFIG', `Unknown topic config name: ${name}`);
   const expected = config.complain(value);
@@ -156,7 +156,7 @@ export function logConfigOf(overrides: TopicOverrides): LogConfig {
   };
 }
 
-/** Settings from a request; null means the default. Throws a `KafkaError` INVALID_CONFIG. */
+/** Checks and returns the settings in a request, in which null means the default. Throws a `KafkaError` INVALID_CONFIG. */
 export function overridesOf(configs: ReadonlyArray<{ name: string; value: string | null }>): TopicOverrides {
   const overrides: Partial<Record<TopicConfigName, string>> = {};
   for (const { name, value } of configs) {

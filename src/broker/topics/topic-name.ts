@@ -14,12 +14,12 @@ export function isInternalTopic(name: string): boolean {
   return name === offsetsTopic || name === transactionsTopic;
 }
 
-/** The names that Kafka allows. They become folder names, so no others may pass. */
+/** Whether Kafka allows this topic name. Topic names become folder names, so no other name may pass. */
 export function isTopicName(name: string): boolean {
   return /^[A-Za-z0-9._-]{1,249}$/.test(name) && name !== '.' && name !== '..';
 }
 
-/** Like Kafka, refuses names that differ only in `.` and `_`, which are the same in names of metrics. */
+/** Returns an existing name that differs from `name` only in `.` and `_`. Kafka refuses such pairs, because their metrics would have the same name. */
 export function collisionOf(name: string, existing: Iterable<string>): string | undefined {
   const plain = name.replaceAll('.', '_');
   for (const other of existing) if (other !== name && other.replaceAll('.', '_') === plain) return other;

@@ -35,7 +35,7 @@ export interface Topic {
   /** Whether records may be deleted, by age, size or request. */
   readonly isDeletable: boolean;
   readonly overrides: TopicOverrides;
-  /** By partition number. */
+  /** The logs, by partition number. */
   readonly logs: readonly PartitionLog[];
 }
 
@@ -49,20 +49,20 @@ export interface TopicsOptions {
   /** An existing folder that no other process uses. */
   readonly folder: string;
   readonly flush: FlushPolicy;
-  /** Go on although records are gone that were on the disk. */
+  /** Whether to continue even if records that were on the disk are now lost. */
   readonly acceptsDataLoss?: boolean;
   readonly clock: Clock;
   readonly logger: Logger;
 }
 
-/** Kafka's default for a single broker. */
+/** The id of this broker, which is Kafka's default for a single broker. */
 export const brokerId = 1;
 
-/** Each partition is a folder with open files. */
+/** The most partitions of all topics together. Each partition is a folder with open files. */
 export const partitionsMax = 10_000;
 
 const internalOverrides: TopicOverrides = { 'cleanup.policy': 'compact', 'segment.bytes': String(100 * 1024 * 1024) };
-/** Logs that are opened at the same time. */
+/** The most logs that are opened at the same time. */
 const openingMax = 16;
 
 /**
@@ -142,14 +142,14 @@ export class Topics {
     return this.#byName.get(name);
   }
 
-  /** Throws a `KafkaError` UNKNOWN_TOPIC_OR_PARTITION. */
+  /** Returns the topic, or throws a `KafkaError` UNKNOWN_TOPIC_OR_PARTITION. */
   get(name: string): Topic {
     const topic = this.#byName.get(name);
     if (topic === undefined) throw unknownTopic();
     return topic;
   }
 
-  /** Throws a `KafkaError` UNKNOWN_TOPIC_ID. */
+  /** Returns the topic, or throws a `KafkaError` UNKNOWN_TOPIC_ID. */
   getById(id: string): Topic {
     const topic = this.#byId.get(id);
     if (topic === undefined) throw new KafkaError('UNKNOWN_TOPIC_ID', 'This server does not host this topic ID.');
@@ -165,7 +165,7 @@ export class Topics {
     this.#removalListeners.add(listener);
   }
 
-  /** Throws a `KafkaError` if `create` would reject with it. */
+  /** Throws the `KafkaError` with which `create` would refuse this topic, if any. */
   checkNew({ name, partitions }: NewTopic): void {
     if (this.#byName.has(name)) throw new KafkaError('TOPIC_ALREADY_EXISTS', `Topic '${name}' already exists.`);
     if (!isTopicName(name)) {
@@ -189,7 +189,7 @@ export class Topics {
   }
 
   /**
-   * Rejects with a `KafkaError` UNKNOWN_TOPIC_OR_PARTITION or KAFKA_STORAGE_ERROR. The id is needed because a new topic
+   * Deletes a topic. Rejects with a `KafkaError` UNKNOWN_TOPIC_OR_PARTITION or KAFKA_STORAGE_ERROR. The id is needed because a new topic
    * may have the same name by now.
    */
   remove({ name, id }: { readonly name: string; readonly id: string }): Promise<void> {
@@ -213,7 +213,7 @@ export class Topics {
           );
         });
       }
-      // Saved with the next change. Until then a start looks for files that do not exist.
+      // The next change saves the shorter list. A start before then only looks for files that no longer exist.
       if (isGone) {
         const deletedIds = this.#metadata.deletedIds.filter((each) => each !== id);
         this.#metadata = { ...this.#metadata, deletedIds };
@@ -221,7 +221,7 @@ export class Topics {
     });
   }
 
-  /** Throws a `KafkaError` if `addPartitions` would reject with it. */
+  /** Throws the `KafkaError` with which `addPartitions` would refuse this count, if any. */
   checkPartitionCount(name: string, partitions: number): void {
     const { logs } = this.get(name);
     if (partitions === logs.length) {
@@ -245,7 +245,7 @@ export class Topics {
     });
   }
 
-  /** `change` returns the new settings, and may throw. */
+  /** Replaces a topic's settings with the result of `change`, which may throw. */
   configure(name: string, change: (overrides: TopicOverrides) => TopicOverrides): Promise<void> {
     return this.#inTurn(async () => {
       const topic = this.get(name);
@@ -256,12 +256,12 @@ export class Topics {
     });
   }
 
-  /** Producer ids from here on are free. */
+  /** The first producer id that is not reserved. */
   get firstUnreservedProducerId(): number {
     return this.#metadata.nextProducerId;
   }
 
-  /** Resolves when the value would survive a crash. */
+  /** Reserves all producer ids below `firstUnreservedId`. Resolves when the reservation would survive a crash. */
   reserveProducerIds(firstUnreservedId: number): Promise<void> {
     return this.#inTurn(() => this.#write({ ...this.#metadata, nextProducerId: firstUnreservedId }));
   }
@@ -270,7 +270,7 @@ export class Topics {
     return this.#metadata.quotas;
   }
 
-  /** `change` returns the new quotas, and may throw. Resolves when they would survive a crash. */
+  /** Replaces the quotas with the result of `change`, which may throw. Resolves when they would survive a crash. */
   changeQuotas(change: (quotas: readonly EntityQuotas[]) => readonly EntityQuotas[]): Promise<void> {
     return this.#inTurn(async () => this.#write({ ...this.#metadata, quotas: change(this.#metadata.quotas) }));
   }
@@ -432,7 +432,7 @@ export class Topics {
 export const unknownTopic = (): KafkaError =>
   new KafkaError('UNKNOWN_TOPIC_OR_PARTITION', 'This server does not host this topic-partition.');
 
-/** On a file system that ignores case. */
+/** The error for a new topic whose folder belongs to another topic, as happens on a file system that ignores case. */
 const sameFolder = ({ name }: Topic): KafkaError =>
   new KafkaError('INVALID_TOPIC_EXCEPTION', `The files of the topic would overwrite those of topic ${name}`);
 

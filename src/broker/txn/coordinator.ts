@@ -23,7 +23,7 @@ export interface TransactionTargets {
 }
 
 export interface TransactionCoordinatorOptions {
-  /** `__transaction_state` */
+  /** The log of `__transaction_state`. */
   readonly log: StateLog;
   readonly targets: TransactionTargets;
   readonly producerIds: ProducerIds;
@@ -31,23 +31,22 @@ export interface TransactionCoordinatorOptions {
   readonly logger: Logger;
 }
 
-/** `transaction.max.timeout.ms` */
+/** Kafka's `transaction.max.timeout.ms`. */
 export const transactionTimeoutMaxMs = 15 * 60_000;
-/** `transactional.id.expiration.ms` */
+/** Kafka's `transactional.id.expiration.ms`. */
 export const transactionalIdExpirationMs = 7 * 24 * 3_600_000;
-/** How late a timed-out transaction may be aborted. Kafka checks every ten seconds. */
+/** How often the coordinator looks for transactions that have timed out. Kafka checks every ten seconds. */
 const checkIntervalMs = 1_000;
 const expiredPerBatch = 500;
 /** Delays between attempts to write markers. */
 const retryFirstMs = 100;
 const retryCapMs = 10_000;
-/** Never changes, because there is one coordinator. */
+/** The coordinator's epoch never changes, because there is only one coordinator. */
 export const coordinatorEpoch = 0;
 
 /**
- * Drives the transactions of all transactional ids: logs what they decide, writes their markers, and passes the time.
- * While a decision is being logged it is pending, and other requests for the same id are refused, so they never
- * overlap.
+ * Drives the transactions of all transactional ids: logs their decisions, writes their markers, and checks their timeouts. While a
+ * decision is being logged it is pending, and other requests for the same id are refused, so that changes never overlap.
  */
 export class TransactionCoordinator implements Service {
   readonly name = 'transactions';
@@ -82,12 +81,15 @@ export class TransactionCoordinator implements Service {
     return this.#options.targets.hasPartition(topic, partition);
   }
 
-  /** For a producer without transactional id. Rejects with a `KafkaError`. */
+  /** Returns a new id for a producer without a transactional id. Rejects with a `KafkaError` if none can be reserved. */
   newProducerId(): Promise<number> {
     return this.#options.producerIds.next();
   }
 
-  /** `expected` is who the producer says it is (KIP-360). Rejects with a `KafkaError` if there is no producer id. */
+  /**
+   * Handles InitProducerId. `expected` is the identity that the producer claims (KIP-360). Rejects with a `KafkaError` if no producer id
+   * can be reserved.
+   */
   async initProducerId(id: string, timeoutMs: number, expected: ProducerIdentity | undefined): Promise<Reply> {
     this.#assertActive();
     if (id === '') return { error: 'INVALID_REQUEST' };
@@ -110,34 +112,34 @@ export class TransactionCoordinator implements Service {
     return this.#decide(id, (transaction, nowMs) => transaction.addPartitions(producer, partitions, nowMs));
   }
 
-  /** The offsets of all groups are in one partition, so the group does not matter. */
+  /** Adds the partition of committed offsets to the transaction. All groups share that partition, so no group id is needed. */
   async addOffsets(id: string, producer: ProducerIdentity): Promise<KafkaErrorName> {
     return this.addPartitions(id, producer, [offsetsPartition]);
   }
 
   /**
-   * Resolves when the decision is in the log and the markers have been tried once. Kafka replies before the markers.
-   * They are local here, and waiting for them saves the client's next transaction from CONCURRENT_TRANSACTIONS.
+   * Resolves when the decision is in the log and the markers have been tried once. Kafka replies before the markers. Here the markers are
+   * local, and waiting for them saves the client's next transaction from CONCURRENT_TRANSACTIONS.
    */
   async end(id: string, producer: ProducerIdentity, commit: boolean): Promise<KafkaErrorName> {
     return this.#decide(id, (transaction, nowMs) => transaction.end(producer, commit, nowMs));
   }
 
   /**
-   * Whether the producer may write to a partition: NONE, or the error for Produce and TxnOffsetCommit (KIP-890). Call
-   * it in the same turn as the append, so that no marker comes between. `knowsAbortable`: the client knows
-   * TRANSACTION_ABORTABLE (KIP-1050; Produce 11, TxnOffsetCommit 4).
+   * Whether the producer may write to a partition: NONE, or the error for Produce and TxnOffsetCommit (KIP-890). Call it in the same turn
+   * as the append, so that no marker comes between. `knowsAbortable` says whether the client knows TRANSACTION_ABORTABLE (KIP-1050; Produce
+   * 11, TxnOffsetCommit 4).
    */
   verify(id: string, producer: ProducerIdentity, target: TopicPartition, knowsAbortable: boolean): KafkaErrorName {
     this.#assertActive();
     const error = this.#transactions.get(id)?.verify(producer, target) ?? 'INVALID_PRODUCER_ID_MAPPING';
-    // Clients expect other errors from these requests than from a coordinator's.
+    // Clients expect different error codes from Produce and TxnOffsetCommit than from requests to the transaction coordinator.
     if (error === 'PRODUCER_FENCED') return 'INVALID_PRODUCER_EPOCH';
     if (error === 'CONCURRENT_TRANSACTIONS') return 'NOT_ENOUGH_REPLICAS';
     return error === 'TRANSACTION_ABORTABLE' && !knowsAbortable ? 'INVALID_TXN_STATE' : error;
   }
 
-  /** undefined: the transactional id is unknown. Throws a `KafkaError` while the log is being read. */
+  /** Returns undefined if the transactional id is unknown. Throws a `KafkaError` while the log is being read. */
   describe(id: string): TransactionState | undefined {
     this.#assertActive();
     return this.#transactions.get(id)?.state;
@@ -174,7 +176,7 @@ export class TransactionCoordinator implements Service {
     }
   }
 
-  /** undefined: a producer id is needed first. */
+  /** Creates the state of a new transactional id. Returns undefined if the caller must first get a producer id. */
   #begin(id: string, producerId: number | undefined, timeoutMs: number): Transaction | undefined {
     if (producerId === undefined) return undefined;
     const transaction = Transaction.create(producerId, timeoutMs, this.#options.clock.nowMs());
@@ -196,14 +198,14 @@ export class TransactionCoordinator implements Service {
     const reply = await this.#persist(id, transaction, outcome);
     if (reply === undefined) {
       if (transaction.isNew) this.#transactions.delete(id);
-      // Like Kafka: the client looks for the coordinator again and repeats the request.
+      // As in Kafka, this error makes the client look for the coordinator again and repeat the request.
       return { error: 'NOT_COORDINATOR' };
     }
     if (transaction.decided !== undefined) await this.#complete(id, transaction);
     return reply;
   }
 
-  /** undefined: the log has refused it. */
+  /** Logs the new state and returns the reply, or undefined if the append failed. */
   async #persist(id: string, transaction: Transaction, outcome: Outcome): Promise<Reply | undefined> {
     const state = outcome.kind === 'persist' ? outcome.state : undefined;
     try {
@@ -225,8 +227,8 @@ export class TransactionCoordinator implements Service {
   }
 
   /**
-   * Writes the markers of a decided transaction, then logs that it is complete. Resolves after the first attempt.
-   * Others follow in the background until the broker stops, and the next start goes on.
+   * Writes the markers of a decided transaction, then logs that it is complete. Resolves after the first attempt. Retries run in the
+   * background until the broker stops, and the next start resumes them.
    */
   async #complete(id: string, transaction: Transaction): Promise<void> {
     const { clock } = this.#options;

@@ -5,7 +5,7 @@ import { KafkaError } from '../../kafka/protocol/errors.ts';
 const searchTimeoutMs = 40;
 const idsPerSearch = 1_000;
 
-/** Runs in a context of its own, where its time can be limited. */
+/** The search runs in a VM context of its own, where its time can be limited. */
 const search = new Script(`(() => {
   new RegExp(pattern, 'u');
   const whole = new RegExp('^(?:' + pattern + ')$', 'u');
@@ -13,8 +13,8 @@ const search = new Script(`(() => {
 })()`);
 
 /**
- * The ids that match a regular expression as a whole (KIP-1152). Some expressions take JavaScript forever, unlike
- * Kafka, so each search has a time limit, and other requests get their turn in between. Rejects with a `KafkaError`
+ * Returns the ids that match a regular expression as a whole (KIP-1152). Unlike in Kafka, some expressions take almost forever in
+ * JavaScript, so each search has a time limit, and other requests get their turn in between. Rejects with a `KafkaError`
  * INVALID_REGULAR_EXPRESSION if the pattern is invalid or takes too long.
  */
 export async function matchingIds(pattern: string, ids: readonly string[]): Promise<ReadonlySet<string>> {

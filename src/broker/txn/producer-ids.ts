@@ -1,6 +1,6 @@
 import { KafkaError } from '../../kafka/protocol/errors.ts';
 
-/** Like a Kafka controller (KIP-730). */
+/** How many ids are reserved at a time. A Kafka controller reserves as many (KIP-730). */
 const blockSize = 1000;
 
 export interface ProducerIdsOptions {
@@ -10,10 +10,7 @@ export interface ProducerIdsOptions {
   reserve(firstUnreservedId: number): Promise<void>;
 }
 
-/**
- * Allocates producer ids, each only once: it reserves a block before it uses any id of it. Ids that a crash loses do
- * not matter.
- */
+/** Allocates each producer id only once, by reserving a block of ids before using any of them. A crash may skip ids, which does no harm. */
 export class ProducerIds {
   readonly #options: ProducerIdsOptions;
   #nextId: number;
@@ -26,7 +23,7 @@ export class ProducerIds {
     this.#endId = options.firstUnreservedId;
   }
 
-  /** Like Kafka, rejects with a `KafkaError` COORDINATOR_LOAD_IN_PROGRESS, so that clients retry. */
+  /** Returns a new id. If none can be reserved, rejects like Kafka with a `KafkaError` COORDINATOR_LOAD_IN_PROGRESS, so that clients retry. */
   async next(): Promise<number> {
     while (this.#nextId >= this.#endId) {
       this.#reserving ??= this.#reserve().finally(() => {

@@ -62,7 +62,7 @@ export function transactionValue(state: TransactionState): Buffer {
       producerEpoch: state.producerEpoch,
       transactionTimeoutMs: state.timeoutMs,
       transactionStatus: transactionStatuses[state.status],
-      // Like Kafka, null if no transaction has begun, and an empty list if the last one is complete.
+      // As in Kafka, the list is null if no transaction has begun, and empty if the last one is complete.
       transactionPartitions:
         state.status === 'Empty'
           ? null
@@ -74,7 +74,7 @@ export function transactionValue(state: TransactionState): Buffer {
   );
 }
 
-/** Returns the transactional id; undefined: the record is of an unknown kind. Throws a `WireError`. */
+/** Returns the transactional id, or undefined if the record is of an unknown kind. Throws a `WireError` if the key is damaged. */
 export function readTransactionKey(key: Buffer): string | undefined {
   const version = new WireReader(key).int16();
   return version === keyVersion ? logKey.decode(key.subarray(2), version).transactionalId : undefined;

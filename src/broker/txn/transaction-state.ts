@@ -1,7 +1,7 @@
 import type { ProducerIdentity } from '../storage/log-types.ts';
 import type { TopicPartition } from '../topics/topic-name.ts';
 
-/** Names as in DescribeTransactions, numbers as in `__transaction_state`. */
+/** The statuses of a transaction, with the names that DescribeTransactions uses and the numbers that `__transaction_state` stores. */
 export const transactionStatuses = {
   /** The producer has not begun a transaction. */
   Empty: 0,
@@ -16,21 +16,21 @@ export const transactionStatuses = {
 
 export type TransactionStatus = keyof typeof transactionStatuses;
 
-/** By topic, in the order in which they were added. */
+/** Partition numbers by topic, in the order in which they were added. */
 export type PartitionSet = ReadonlyMap<string, ReadonlySet<number>>;
 
 /** The state of a transactional id. It is replaced as a whole. */
 export interface TransactionState extends ProducerIdentity {
   readonly status: TransactionStatus;
   /**
-   * The producer before the last InitProducerId, to recognize a repeated request (KIP-360). Kafka's format does not
-   * save it, so a restart fences such a request. -1: none or unknown.
+   * The producer before the last InitProducerId, to recognize a repeated request (KIP-360). Kafka's format does not save it, so a restart
+   * fences such a request. The id is -1 if there was no such producer or it is unknown.
    */
   readonly previousProducerId: number;
   readonly lastProducerEpoch: number;
   readonly timeoutMs: number;
   readonly partitions: PartitionSet;
-  /** When the first partition was added; -1: the producer has not begun a transaction. */
+  /** When the first partition was added, or -1 if the producer has not begun a transaction. */
   readonly startedMs: number;
   readonly updatedMs: number;
 }

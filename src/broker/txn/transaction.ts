@@ -15,19 +15,19 @@ export interface Reply {
   readonly producer?: ProducerIdentity;
 }
 
-/** What the coordinator must do. */
+/** The action that the coordinator must take for a request. */
 export type Outcome =
   | { readonly kind: 'reply'; readonly reply: Reply }
-  /** Append the state to the log (undefined: a tombstone), then call `persisted` or `notPersisted`. */
+  /** Append the state to the log, or a tombstone if it is undefined. Then call `persisted` or `notPersisted`. */
   | { readonly kind: 'persist'; readonly state: TransactionState | undefined }
   /** Repeat the call with a new producer id; nothing has changed. */
   | { readonly kind: 'producer-id' };
 
 export interface InitRequest {
   readonly timeoutMs: number;
-  /** Who the producer says it is (KIP-360); undefined: it has just started. */
+  /** The identity that the producer claims (KIP-360), or undefined if it has just started. */
   readonly expected: ProducerIdentity | undefined;
-  /** Set when the call is repeated after `producer-id`. */
+  /** A new producer id. It is set when the call is repeated after the outcome `producer-id`. */
   readonly newProducerId: number | undefined;
 }
 
@@ -38,7 +38,7 @@ export interface Decided extends ProducerIdentity {
 }
 
 interface Pending {
-  /** undefined: the transactional id expires. */
+  /** The state that is being logged, or undefined if the transactional id expires. */
   readonly next: TransactionState | undefined;
   readonly reply: Reply;
 }
@@ -53,17 +53,17 @@ const epochHandedOutMax = epochMax - 1;
 const endedStatuses: readonly TransactionStatus[] = ['Empty', 'CompleteCommit', 'CompleteAbort'];
 
 /**
- * One transactional id, like in Kafka's coordinator for clients of `transaction.version` 1 (KIP-98, KIP-360). It
- * decides and remembers; the coordinator does the I/O.
+ * One transactional id, like in Kafka's coordinator for clients of `transaction.version` 1 (KIP-98, KIP-360). This class makes the
+ * decisions and holds the state, and the coordinator does the I/O.
  *
- * A state counts only when it is in the log. Until `persisted` it is pending, and other changes get
- * CONCURRENT_TRANSACTIONS, which clients retry. Fencing is the exception: the old producer is fenced at once, even if
- * the log refuses the record, because an epoch may be too high but never too low.
+ * A state counts only when it is in the log. Until `persisted` it is pending, and other changes get CONCURRENT_TRANSACTIONS, which
+ * clients retry. Fencing is the exception: the old producer is fenced at once, even if the log refuses the record, because an epoch may
+ * be too high but never too low.
  */
 export class Transaction {
   #state: TransactionState;
   #pending: Pending | undefined;
-  /** The epoch was raised to fence a producer, but the record was refused. It need not be raised again. */
+  /** Whether the epoch was raised to fence a producer, but is not in the log yet. A retry then need not raise it again. */
   #isFenced = false;
 
   constructor(state: TransactionState) {
@@ -94,7 +94,7 @@ export class Transaction {
     return this.#state.producerEpoch === noEpoch;
   }
 
-  /** The markers to write; undefined: nothing is decided, or all is complete. */
+  /** The decision whose markers must be written, or undefined if the transaction is undecided or complete. */
   get decided(): Decided | undefined {
     const { status, producerId, producerEpoch, partitions } = this.#state;
     if (status !== 'PrepareCommit' && status !== 'PrepareAbort') return undefined;
@@ -102,8 +102,8 @@ export class Transaction {
   }
 
   /**
-   * A producer starts, or continues after an error. An open transaction is aborted first, which fences its producer;
-   * the new one must retry meanwhile.
+   * Handles a producer that starts, or that continues after an error. An open transaction is aborted first, which fences its producer; the
+   * new producer must retry meanwhile.
    */
   initProducerId(request: InitRequest, nowMs: number): Outcome {
     const { expected } = request;
@@ -129,8 +129,8 @@ export class Transaction {
   #handOut({ timeoutMs, expected, newProducerId }: InitRequest, nowMs: number): Outcome {
     const { producerId, producerEpoch, lastProducerEpoch } = this.#state;
     const isItself = expected === undefined || this.isNew || expected.producerEpoch === producerEpoch;
-    // A repeated request, whose response was lost. The same response is correct: if another producer had come between,
-    // the last epoch would be -1.
+    // The producer repeats a request whose response was lost. It gets the same response: if another producer had started in between, the last epoch would
+    // be -1.
     const isRepeated = !isItself && expected.producerEpoch === lastProducerEpoch;
     if (!isItself && !isRepeated) return answer('PRODUCER_FENCED');
     const isExhausted = producerEpoch >= epochHandedOutMax;
@@ -182,14 +182,14 @@ export class Transaction {
     return answer(this.decided?.commit === commit ? 'CONCURRENT_TRANSACTIONS' : 'INVALID_TXN_STATE');
   }
 
-  /** Aborts a transaction that is open for too long; undefined: it is not. */
+  /** Aborts the transaction if it has been open for too long. Returns undefined otherwise. */
   timeOut(nowMs: number): Outcome | undefined {
     const { status, startedMs, timeoutMs } = this.#state;
     if (this.#pending !== undefined || status !== 'Ongoing' || startedMs + timeoutMs >= nowMs) return undefined;
     return this.#fence({ error: 'NONE' }, nowMs);
   }
 
-  /** Forgets an id that has not been used for `expirationMs`; undefined: it has. */
+  /** Forgets the transactional id if it has not been used for `expirationMs`. Returns undefined otherwise. */
   expire(nowMs: number, expirationMs: number): Outcome | undefined {
     const { status, updatedMs } = this.#state;
     if (this.#pending !== undefined || !endedStatuses.includes(status)) return undefined;
@@ -236,7 +236,7 @@ export class Transaction {
   /** Aborts the open transaction under an epoch that no producer gets, so that its producer can do nothing more. */
   #fence(reply: Reply, nowMs: number): Outcome {
     const { producerEpoch } = this.#state;
-    // The highest epoch was never given out, so a client has guessed it. Its transaction is aborted all the same.
+    // The epoch stops at `epochMax`. No producer is given that epoch, so a client that uses it has guessed it. Its transaction is still aborted.
     const raised = this.#isFenced ? producerEpoch : Math.min(producerEpoch + 1, epochMax);
     this.#isFenced = true;
     this.#state = { ...this.#state, producerEpoch: raised, lastProducerEpoch: noEpoch };

@@ -3,7 +3,7 @@ import { apiVersionsApi } from '../../../kafka/protocol/messages/api-versions.ts
 import { versionRange } from '../../../kafka/protocol/schema.ts';
 import { type Handler, handler } from '../../server/handler.ts';
 
-/** KIP-511. */
+/** The valid names and versions of client software (KIP-511). */
 const softwarePattern = /^[a-zA-Z0-9](?:[a-zA-Z0-9\-.]*[a-zA-Z0-9])?$/;
 const softwareFrom = 3;
 

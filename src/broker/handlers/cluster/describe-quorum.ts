@@ -5,7 +5,7 @@ import { brokerId, type Topics } from '../../topics/topics.ts';
 
 const metadataTopic = '__cluster_metadata';
 
-/** DescribeQuorum (key 55). There is no log of metadata: its only voter is this broker, at offset 0. */
+/** DescribeQuorum (key 55). The broker has no metadata log, so it reports itself as the only voter, at offset 0. */
 export function describeQuorum({ leaderEpoch }: Pick<Topics, 'leaderEpoch'>) {
   const quorum = { leaderId: brokerId, leaderEpoch, currentVoters: [{ replicaId: brokerId }] };
   const unknown = { errorCode: kafkaErrors.UNKNOWN_TOPIC_OR_PARTITION.code };

@@ -18,7 +18,7 @@ export function findCoordinator({ faults }: { faults: Faults }) {
           if (keyType !== group && keyType !== transaction) {
             throw new KafkaError('INVALID_REQUEST', `Unknown coordinator type ${keyType}.`);
           }
-          // In old versions, a consumer without a group sends an empty one.
+          // Only transactions need a key: in old versions, a consumer without a group sends an empty group id.
           if (wanted === '' && keyType === transaction) {
             throw new KafkaError('INVALID_REQUEST', 'The transactional id must not be empty.');
           }

@@ -1,7 +1,7 @@
 import type { Clock } from '../../../runtime/clock.ts';
 import type { PartitionLog } from '../../storage/partition-log.ts';
 
-/** State of a log before it was read, so that appends during the read count. */
+/** The state of a log before a fetch read it. It lets the fetch count the appends that happen during the read. */
 interface Mark {
   readonly appendedBytes: number;
   readonly lastStableOffset: number;
@@ -12,7 +12,7 @@ interface Mark {
 export class AppendWait {
   readonly #marks = new Map<PartitionLog, Mark>();
 
-  /** Must be called before the log is read. */
+  /** Adds a log to wait for. Call this before reading the log. */
   note(log: PartitionLog): void {
     if (this.#marks.has(log)) return;
     const { appendedBytes, lastStableOffset, endOffset } = log;

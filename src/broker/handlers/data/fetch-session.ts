@@ -30,11 +30,11 @@ interface Entry {
   wanted: Wanted;
   log: PartitionLog | undefined;
   stopListening: (() => void) | undefined;
-  /** The offsets that the client was told last; undefined: the next answer must name the partition. */
+  /** The offsets that the client was last sent, or undefined if the next response must include the partition. */
   told: Pick<AnsweredPartition, 'highWatermark' | 'lastStableOffset' | 'logStartOffset'> | undefined;
 }
 
-/** Limits the memory of a connection. A reader of more partitions gets no session. */
+/** The most partitions in a session, which limits the memory of a connection. A client that reads more gets no session. */
 const partitionsMax = 20_000;
 const int32Max = 0x7fff_ffff;
 
@@ -42,7 +42,7 @@ const int32Max = 0x7fff_ffff;
 export class FetchSessions {
   readonly #sessions = new WeakMap<AbortSignal, FetchSession | undefined>();
 
-  /** The session that the request opens or continues, if any. Throws a `KafkaError` if the client must open a new one. */
+  /** Returns the session that the request opens or continues, if any. Throws a `KafkaError` if the client must open a new one. */
   of({ signal, version }: RequestContext, request: FetchRequest): FetchSession | undefined {
     const { sessionId, sessionEpoch } = request;
     let session = this.#sessions.get(signal);
@@ -78,15 +78,15 @@ export class FetchSession {
   readonly id = randomInt(1, int32Max);
   readonly version: number;
   nextEpoch = 0;
-  /** By topic and partition. */
+  /** The session's partitions, by topic and partition number. */
   readonly #entries = new Map<string, Map<number, Entry>>();
   readonly #byWanted = new WeakMap<Wanted, Entry>();
-  /** The partitions that may have news, in the order in which they are read. */
+  /** The partitions that may have changed, in the order in which they are read. */
   readonly #active = new Set<Entry>();
   #size = 0;
   #isolationLevel = 0;
   #isClosed = false;
-  /** Since the last call of `due`. */
+  /** The bytes appended to the session's logs since the last call of `due`. */
   #appendedBytes = 0;
   #onAppend: (() => void) | undefined;
 
@@ -109,7 +109,7 @@ export class FetchSession {
     for (const name of forgottenTopicsData) for (const partition of name.partitions) this.#forget(name, partition);
   }
 
-  /** The partitions to read now. */
+  /** Returns the partitions to read now. */
   due(): WantedTopic[] {
     this.#appendedBytes = 0;
     const topics: (TopicName & { partitions: Wanted[] })[] = [];
@@ -122,7 +122,7 @@ export class FetchSession {
     return topics;
   }
 
-  /** Must be called before the log is read. */
+  /** Starts listening to the partition's log. Call this before reading the log. */
   note(log: PartitionLog, wanted: Wanted): void {
     const entry = this.#byWanted.get(wanted);
     if (entry === undefined || entry.log === log || this.#isClosed) return;
@@ -138,7 +138,7 @@ export class FetchSession {
     });
   }
 
-  /** Like `AppendWait.until`. */
+  /** Resolves when `missingBytes` were appended, a transaction has ended, a log or the session was closed, or `timeoutMs` have passed. */
   until(missingBytes: number, { timeoutMs, clock }: { timeoutMs: number; clock: Clock }): Promise<void> {
     return new Promise((resolve) => {
       const finish = (): void => {
@@ -155,7 +155,7 @@ export class FetchSession {
     });
   }
 
-  /** Remembers what the client is told, and leaves out the partitions without news. */
+  /** Returns the responses without the partitions that have not changed, and remembers which offsets the client is sent. */
   news(responses: readonly AnsweredTopic[]): AnsweredTopic[] {
     return responses
       .map((topic) => {
@@ -199,7 +199,7 @@ export class FetchSession {
       this.#entries.set(keyOf(name), entries.set(wanted.partition, entry));
       this.#size += 1;
     }
-    // Epochs are checked when the log is read.
+    // Epochs are checked only when the log is read, so the partition must not count as idle.
     if (wanted.currentLeaderEpoch !== entry.wanted.currentLeaderEpoch || wanted.lastFetchedEpoch >= 0) {
       entry.told = undefined;
     }
@@ -224,7 +224,7 @@ export class FetchSession {
   }
 }
 
-/** A request has either the name or the id, depending on its version. */
+/** Returns the topic's name or id. A request has only one of them, depending on its version. */
 function keyOf({ topic, topicId }: TopicName): string {
   return topic || topicId;
 }

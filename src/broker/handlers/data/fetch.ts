@@ -13,7 +13,7 @@ import type { AnsweredPartition, AnsweredTopic, FetchRequest, Wanted } from './f
 import { FetchSessions } from './fetch-session.ts';
 import { checkLeaderEpoch, partitionOf } from './partition-of.ts';
 
-/** Hears of each log before it is read. */
+/** Watches logs for appends. A fetch calls `note` for each log before it reads the log. */
 interface Appends {
   note(log: PartitionLog, wanted: Wanted): void;
 }
@@ -26,24 +26,24 @@ interface Parts {
 
 /** From this version on, topics have ids instead of names (KIP-516). */
 const topicIdsFrom = 13;
-/** Answers are built in memory, so larger requests are cut to this. */
+/** The most bytes of records in a response, whatever the client asks for, because responses are built in memory. */
 const answerBytesMax = 64 * 1024 * 1024;
-/** Records in all answers that are not fully sent. */
+/** The most bytes of records in all responses that are not fully sent. */
 const unsentBytesMax = 128 * 1024 * 1024;
-/** An answer may always have this much, so that every reader makes progress. */
+/** A response may have this many bytes even if memory is short, so that every reader makes progress. */
 const answerLeastBytes = 64 * 1024;
-/** Longer waits are cut to this, so that a dead connection is noticed. */
+/** The longest time that a fetch waits, so that the broker notices a dead connection. */
 const waitMaxMs = 5 * 60_000;
 /** Size of a partition in the answer, without records. */
 const partitionBytes = 256;
-/** Kept for later answers. Enough for eight readers of old records at once. */
+/** The most bytes of buffers to keep for later responses. This is enough for eight readers of old records at once. */
 const idleBufferBytesMax = 8 * 1024 * 1024;
 const noRecords = Buffer.alloc(0);
 
 interface Gathered {
   readonly response: { readonly responses: readonly AnsweredTopic[] } & Required<ResponseHints>;
   readonly recordBytes: number;
-  /** The answer cannot wait: it has an error, for example. */
+  /** Whether the response must be sent without waiting for more records, for example because it has an error. */
   readonly isUrgent: boolean;
 }
 
@@ -185,7 +185,7 @@ function wantedBytes({ maxBytes, topics }: FetchRequest): number {
   return Math.min(Math.max(maxBytes, 0), answerBytesMax, sum);
 }
 
-/** Tells a reader where its records differ from those here (KIP-595). */
+/** Returns where the reader's records diverge from this log, or undefined if they do not (KIP-595). */
 function divergence(log: PartitionLog, wanted: Wanted): { epoch: number; endOffset: number } | undefined {
   if (wanted.lastFetchedEpoch < 0) return undefined;
   const { leaderEpoch, endOffset } = log.endOffsetForEpoch(wanted.lastFetchedEpoch);

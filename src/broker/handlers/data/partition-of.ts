@@ -3,14 +3,14 @@ import { paced } from '../../../runtime/turns.ts';
 import type { PartitionLog } from '../../storage/partition-log.ts';
 import { type Topics, unknownTopic } from '../../topics/topics.ts';
 
-/** Throws a `KafkaError` UNKNOWN_TOPIC_OR_PARTITION. */
+/** Returns the partition's log, or throws a `KafkaError` UNKNOWN_TOPIC_OR_PARTITION. */
 export function partitionOf(topics: Topics, topic: string, partition: number): PartitionLog {
   const log = topics.log(topic, partition);
   if (log === undefined) throw unknownTopic();
   return log;
 }
 
-/** The leader epoch a client knows must be the current one (KIP-320). -1: it does not say. Throws a `KafkaError`. */
+/** Throws a `KafkaError` unless the client's leader epoch is the current one (KIP-320), or is -1, which means that the client sent none. */
 export function checkLeaderEpoch(topics: Topics, believed: number): void {
   if (believed < 0 || believed === topics.leaderEpoch) return;
   if (believed < topics.leaderEpoch) {
@@ -19,7 +19,7 @@ export function checkLeaderEpoch(topics: Topics, believed: number): void {
   throw new KafkaError('UNKNOWN_LEADER_EPOCH', `The leader epoch is ${topics.leaderEpoch}, and not ${believed} yet.`);
 }
 
-/** Handles the partitions of a request one after the other. There may be very many. */
+/** Handles the partitions of a request in order, with pauses for other clients, because there may be very many. */
 export async function eachPartition<T extends { readonly partitions: readonly unknown[] }, R>(
   topics: readonly T[],
   answer: (topic: T, partition: T['partitions'][number]) => Promise<R>,

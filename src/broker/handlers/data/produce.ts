@@ -58,7 +58,7 @@ export function produce({ topics, transactions, faults }: Parts) {
       if (bytes === null || bytes.length === 0) throw new KafkaError('INVALID_RECORD', 'The record batch is missing.');
       const { isTransactional, producerId, producerEpoch } = headerOf(bytes);
       await log.checkCompressedRecords(bytes);
-      // No await between here and the append, or a marker could come between.
+      // There must be no `await` between this check and the append, or a marker could end the transaction in between.
       if (isTransactional) {
         const target = { topic, partition: index };
         const verdict =
@@ -129,7 +129,7 @@ function headerOf(bytes: Buffer): ReturnType<typeof readHeader> {
   try {
     return readHeader(bytes);
   } catch (error) {
-    // Formats 0 and 1 have this byte in the same place.
+    // Record formats 0 and 1 also have their version at byte 16.
     const name: KafkaErrorName =
       bytes.length > 16 && bytes[16]! < 2 ? 'UNSUPPORTED_FOR_MESSAGE_FORMAT' : 'CORRUPT_MESSAGE';
     throw new KafkaError(name, (error as Error).message, { cause: error });

@@ -12,7 +12,7 @@ import { handler } from '../../server/handler.ts';
  *
  * - 5: static members (KIP-345).
  *
- * - 9: a leader that has only come back need not assign again (KIP-814).
+ * - 9: a static leader that has only restarted need not assign again (KIP-814).
  */
 export const joinGroup = (groups: GroupCoordinator) =>
   handler(joinGroupApi, {
@@ -25,7 +25,7 @@ export const joinGroup = (groups: GroupCoordinator) =>
         clientHost: shownHost(clientHost),
         sessionTimeoutMs,
         rebalanceTimeoutMs: rebalanceTimeoutMs > 0 ? rebalanceTimeoutMs : sessionTimeoutMs,
-        // A copy, because the group must not keep the whole request in memory.
+        // The metadata is copied, because the group must not keep the whole request in memory.
         protocols: protocols.map(({ name, metadata }) => ({ name, metadata: Buffer.from(metadata) })),
         knowsMemberIds: version >= 4,
         canSkipAssignment: version >= 9,
@@ -41,7 +41,7 @@ export const joinGroup = (groups: GroupCoordinator) =>
     failure: (errorCode, _message, { memberId }) => ({ errorCode, memberId }),
   });
 
-/** As Kafka's tools show it: an address without a host name. */
+/** Formats the client's address as Kafka's tools show an address without a host name. */
 function shownHost(address: string): string {
   return `/${address.replace(/^::ffff:/, '')}`;
 }

@@ -3,7 +3,10 @@ import { leaveGroupApi } from '../../../kafka/protocol/messages/leave-group.ts';
 import type { GroupCoordinator } from '../../groups/coordinator.ts';
 import { handler } from '../../server/handler.ts';
 
-/** LeaveGroup 0–5. Up to version 2 a single member, whose error is that of the answer. Then any number (KIP-345). */
+/**
+ * LeaveGroup 0–5. Up to version 2, a request names one member, and the response has that member's error. Later versions name any number
+ * of members (KIP-345).
+ */
 export const leaveGroup = (groups: GroupCoordinator) =>
   handler(leaveGroupApi, {
     handle: ({ version, access }, { groupId, memberId, members }) => {

@@ -2,7 +2,7 @@ import { listGroupsApi } from '../../../kafka/protocol/messages/list-groups.ts';
 import type { GroupCoordinator } from '../../groups/coordinator.ts';
 import { handler } from '../../server/handler.ts';
 
-/** KIP-848's name for groups whose members assign the partitions themselves. There are no others here. */
+/** KIP-848's name for groups whose members assign the partitions themselves. This broker has no other type. */
 const groupType = 'classic';
 
 /** ListGroups 0–5. Version 4 filters by state (KIP-518), 5 by type. Upper and lower case do not matter. */

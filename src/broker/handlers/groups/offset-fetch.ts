@@ -5,7 +5,7 @@ import { handler } from '../../server/handler.ts';
 
 interface Asked {
   readonly groupId: string;
-  /** null: all offsets of the group. */
+  /** The topics to fetch offsets for, or null for all offsets of the group. */
   readonly topics: ReadonlyArray<{ readonly name: string; readonly partitionIndexes: readonly number[] }> | null;
 }
 

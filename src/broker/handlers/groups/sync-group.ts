@@ -13,7 +13,7 @@ export const syncGroup = (groups: GroupCoordinator) =>
       }
       const { error, ...reply } = await groups.sync(groupId, {
         ...member,
-        // A copy, because the group must not keep the whole request in memory.
+        // The assignments are copied, because the group must not keep the whole request in memory.
         assignments: new Map(assignments.map(({ memberId, assignment }) => [memberId, Buffer.from(assignment)])),
       });
       return { ...reply, errorCode: kafkaErrors[error].code };

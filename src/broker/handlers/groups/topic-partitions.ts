@@ -2,7 +2,7 @@ import { type KafkaErrorName, kafkaErrors } from '../../../kafka/protocol/errors
 import type { OffsetToCommit } from '../../groups/coordinator.ts';
 import type { ClientAccess } from '../../security/client-access.ts';
 
-/** Topics as requests about offsets list them. */
+/** The list of topics and partitions in a request about offsets. */
 type Topics<P> = ReadonlyArray<{ readonly name: string; readonly partitions: readonly P[] }>;
 
 interface Indexed {
@@ -27,7 +27,7 @@ export function offsetsToCommit(topics: Topics<Commit>): OffsetToCommit[] {
   );
 }
 
-/** Calls the function with the partitions to whose topics the client has the right. Returns an outcome for each partition, in order. */
+/** Calls `act` with the partitions whose topics the client may use. Returns an outcome for each of the given partitions, in order. */
 export async function ofAllowedTopics<P extends { readonly topic: string }>(
   access: ClientAccess,
   partitions: readonly P[],
@@ -38,13 +38,13 @@ export async function ofAllowedTopics<P extends { readonly topic: string }>(
   return refusals.map((refusal) => (refusal === 'NONE' ? left.next().value! : refusal));
 }
 
-/** The topics of a request with the outcome of each partition, in the same order. */
+/** Returns the topics of a request with the outcome of each partition, in the same order. */
 export function outcomesByTopic(topics: Topics<Indexed>, outcomes: readonly KafkaErrorName[]) {
   const left = outcomes.values();
   return byTopic(topics, () => kafkaErrors[left.next().value!].code);
 }
 
-/** The topics of a request with the same error for each partition. */
+/** Returns the topics of a request with the same error for each partition. */
 export function errorByTopic(topics: Topics<Indexed>, errorCode: number) {
   return byTopic(topics, () => errorCode);
 }

@@ -54,7 +54,7 @@ export function alterClientQuotas({ quotas, faults }: { quotas: ClientQuotas; fa
   });
 }
 
-/** Throws a `KafkaError` INVALID_REQUEST. */
+/** Converts an entry of the request to a change. Throws a `KafkaError` INVALID_REQUEST if the entry is invalid. */
 function changeOf({ entity, ops }: Entry): QuotaChange {
   const parts = new Map<EntityType, string | null>();
   for (const { entityType, entityName } of entity) parts.set(...partOf(entityType, entityName));

@@ -7,9 +7,9 @@ import { handler } from '../../server/handler.ts';
 
 type Component = MessageValue<typeof describeClientQuotasApi.request>['components'][number];
 
-/** From KIP-546. `any` matches any value of the type, including the default. */
+/** The match types of a filter (KIP-546). `any` matches every name of the entity type, including the default. */
 const matchTypes = { exact: 0, default: 1, any: 2 } as const;
-/** Kafka also has quotas by address. There are none here, so such a filter finds nothing. */
+/** Kafka also has quotas by IP address. This broker has none, so a filter by address finds nothing. */
 const addressType = 'ip';
 
 /**

@@ -10,7 +10,7 @@ type FetchResponse = MessageInput<typeof fetchApi.response>;
 
 /** Kafka's name for a client that has not logged in. */
 const anonymous = 'ANONYMOUS';
-/** Roughly the bytes that Kafka counts besides records: most of them are fields of a fixed size. */
+/** The approximate sizes that Kafka counts for the parts of a response besides records, which are mostly fields of a fixed size. */
 const responseBytes = 18;
 const topicBytes = 18;
 const partitionBytes = 42;
@@ -34,7 +34,7 @@ export function produceWithinQuota(produce: Handler, quotas: ClientQuotas, clock
       const throttleTimeMs = quotas.charge('producer_byte_rate', clientOf(context), context.requestBytes);
       if (throttleTimeMs === 0) return response;
       if (response !== undefined) return { ...response, throttleTimeMs };
-      // With acks=0 there is no response to carry the delay, so it passes here: the connection handles one request at a time.
+      // With acks=0 no response can carry the delay, so the handler waits. That delays the client, since its requests are handled one at a time.
       await pause(clock, throttleTimeMs, context.signal);
       return undefined;
     },
@@ -43,14 +43,15 @@ export function produceWithinQuota(produce: Handler, quotas: ClientQuotas, clock
 
 /**
  * Fetch with quotas. A response over the quota is not sent: the client gets an empty one that says how long to wait, and is not charged
- * (KIP-219). A single response is kept within what the quota allows after a rest, or a client with a small quota would never get any.
+ * (KIP-219). A single response is kept within what the quota allows after an idle period, or a client with a small quota would never get
+ * records.
  */
 export function fetchWithinQuota(fetch: Handler, quotas: ClientQuotas): Handler {
   return {
     ...fetch,
     handle: async (context, body) => {
       const response = await fetch.handle(context, quotas.isEmpty ? body : withinBurst(context, body as FetchRequest));
-      // Checked again: a quota may have been set while the fetch waited.
+      // A quota may have been set while the fetch waited, so check again.
       if (quotas.isEmpty) return response;
       const client = clientOf(context);
       const bytes = sizeOf(response as FetchResponse);
@@ -58,7 +59,7 @@ export function fetchWithinQuota(fetch: Handler, quotas: ClientQuotas): Handler 
       if (throttleTimeMs === 0) return response;
       quotas.refund('consumer_byte_rate', client, bytes);
       (response as ResponseHints).release?.();
-      // A session goes on, but none begins with an empty response.
+      // An existing session continues, but an empty response never opens a new one.
       const { sessionId, sessionEpoch } = body as FetchRequest;
       return sessionEpoch > 0 ? { throttleTimeMs, sessionId } : { throttleTimeMs };
     },

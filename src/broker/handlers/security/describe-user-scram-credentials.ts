@@ -2,7 +2,7 @@ import { KafkaError } from '../../../kafka/protocol/errors.ts';
 import { describeUserScramCredentialsApi } from '../../../kafka/protocol/messages/describe-user-scram-credentials.ts';
 import { handler } from '../../server/handler.ts';
 
-/** DescribeUserScramCredentials (key 50). There are no such users: clients log in with tokens. */
+/** DescribeUserScramCredentials (key 50). The broker has no SCRAM users: clients log in with tokens. */
 export const describeUserScramCredentials = handler(describeUserScramCredentialsApi, {
   handle: (_context, { users }) => ({
     results: (users ?? []).map(({ name }) => {

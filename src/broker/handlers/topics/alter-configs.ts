@@ -24,16 +24,19 @@ interface Parts {
 interface Change {
   readonly name: string;
   readonly value: string | null;
-  /** AlterConfigs has none. */
+  /** One of `operations`. Only IncrementalAlterConfigs has this field. */
   readonly configOperation: number;
 }
 
 type Alter = (before: TopicOverrides, changes: readonly Change[]) => TopicOverrides;
 
-/** Numbers of the protocol (KIP-339). */
+/** The protocol's numbers for the operations on a setting (KIP-339). */
 const operations = { set: 0, delete: 1, append: 2, subtract: 3 } as const;
 
-/** Programs that move partitions limit replication first. There is none, nor any login by Kerberos. */
+/**
+ * Settings that the broker accepts and ignores, since it has neither replication nor Kerberos. Tools that move partitions set the
+ * replication limits first.
+ */
 const ignoredBrokerSettings = [
   'leader.replication.throttled.rate',
   'follower.replication.throttled.rate',
@@ -81,7 +84,7 @@ function altering(api: typeof incrementalAlterConfigsApi, { topics, faults }: Pa
   });
 }
 
-/** Throws a `KafkaError` INVALID_REQUEST for a change that would make a difference. */
+/** Throws a `KafkaError` INVALID_REQUEST unless each change is a deletion or concerns an ignored setting. */
 function checkBrokerChanges(changes: readonly Change[]): object {
   const refused = changes.filter(
     ({ name, configOperation }) => configOperation !== operations.delete && !ignoredBrokerSettings.includes(name),

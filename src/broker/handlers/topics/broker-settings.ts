@@ -7,9 +7,9 @@ import { transactionalIdExpirationMs, transactionTimeoutMaxMs } from '../../txn/
 
 const minuteMs = 60_000;
 
-/** Under Kafka's names, as far as they apply here. Programs read them for defaults and limits. */
+/** The broker's settings under Kafka's names, as far as they apply here. Programs read them for defaults and limits. */
 export interface BrokerSettings {
-  /** Those of topics, which no option changes. */
+  /** The defaults of topic settings, which no option changes. */
   readonly defaults: Readonly<Record<string, string>>;
   readonly options: Readonly<Record<string, string>>;
 }

@@ -6,12 +6,12 @@ import {
 } from '../../topics/topic-configs.ts';
 import type { BrokerSettings } from './broker-settings.ts';
 
-/** From KIP-226 and KIP-569. */
+/** The protocol's numbers for types of resources, and for sources and types of settings (KIP-226, KIP-569). */
 export const resourceTypes = { topic: 2, broker: 4, brokerLogger: 8, clientMetrics: 16, group: 32 } as const;
 const configSources = { topic: 1, staticBroker: 4, default: 5 } as const;
 const configTypes = { boolean: 1, string: 2, int: 3, long: 5, double: 6, list: 7 } as const;
 
-/** Includes defaults. */
+/** Describes all settings of a topic, including those that have their default. */
 export function describeTopicConfigs(overrides: TopicOverrides) {
   return (Object.keys(topicConfigs) as TopicConfigName[]).map((name) => {
     const value = topicConfigValue(overrides, name);
@@ -33,7 +33,7 @@ export function describeTopicConfigs(overrides: TopicOverrides) {
   });
 }
 
-/** Broker settings are fixed at its start. */
+/** Describes the broker's settings. All are read-only, because they are fixed when the broker starts. */
 export function describeBrokerConfigs({ defaults, options }: BrokerSettings) {
   return [...brokerEntries(defaults, configSources.default), ...brokerEntries(options, configSources.staticBroker)];
 }

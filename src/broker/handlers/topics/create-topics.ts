@@ -15,7 +15,7 @@ type Wanted = MessageValue<typeof createTopicsApi.request>['topics'][number];
 interface Parts {
   readonly topics: Topics;
   readonly faults: Faults;
-  /** For topics requested with -1 partitions. */
+  /** The number of partitions of a topic that is requested with -1 partitions. */
   readonly defaultPartitions: number;
 }
 
@@ -98,7 +98,7 @@ function newTopicOf(
   return { name, partitions: numPartitions === -1 ? preset : numPartitions, overrides };
 }
 
-/** Throws a `KafkaError` INVALID_REPLICA_ASSIGNMENT unless it is this broker alone. */
+/** Throws a `KafkaError` INVALID_REPLICA_ASSIGNMENT unless the list names only this broker. */
 export function checkBrokers(brokerIds: readonly number[]): void {
   if (brokerIds.length === 1 && brokerIds[0] === brokerId) return;
   throw new KafkaError(

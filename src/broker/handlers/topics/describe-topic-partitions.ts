@@ -11,7 +11,7 @@ import { describeTopic } from './metadata.ts';
 /** Kafka's `max.request.partition.size.limit`. */
 const partitionsPerPageMax = 2_000;
 
-/** DescribeTopicPartitions (key 75): like Metadata, but in pages, by name. No topics means all topics. */
+/** DescribeTopicPartitions (key 75) describes topics like Metadata, but in pages, sorted by name. An empty list asks for all topics. */
 export function describeTopicPartitions({ topics, faults }: { topics: Topics; faults: Faults }) {
   const describe = (name: string, access: ClientAccess) => {
     access.check('topic', name);

@@ -12,7 +12,7 @@ import { authorizedOperations, notAsked } from '../authorized-operations.ts';
 interface Parts {
   readonly topics: Topics;
   readonly faults: Faults;
-  /** undefined: topics are not created automatically. */
+  /** The number of partitions of an automatically created topic, or undefined if topics are not created automatically. */
   readonly autoCreatedPartitions: number | undefined;
 }
 
@@ -61,7 +61,7 @@ export function metadata({ topics, faults, autoCreatedPartitions }: Parts) {
     try {
       return await topics.create({ name, partitions, overrides: {} });
     } catch (error) {
-      // Another request has just created it.
+      // Another request may have just created the topic.
       const topic = topics.find(name);
       if (topic !== undefined) return topic;
       throw error;

@@ -10,7 +10,7 @@ import type { Topics } from '../../topics/topics.ts';
 import { eachPartition, partitionOf } from '../data/partition-of.ts';
 import { checkBrokers } from './create-topics.ts';
 
-/** Preferred and unclean. */
+/** The protocol's numbers for a preferred and an unclean election. */
 const electionTypes = [0, 1];
 
 /**

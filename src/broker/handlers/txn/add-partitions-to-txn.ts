@@ -19,7 +19,7 @@ type Request = MessageValue<typeof addPartitionsToTxnApi.request>;
  */
 export function addPartitionsToTxn(transactions: TransactionCoordinator): Handler {
   const complaintAbout = (topic: string, partition: number, access: ClientAccess): KafkaErrorName | undefined => {
-    // Same error as in Kafka, where no client may write to them.
+    // Kafka returns the same error, because no client may write to internal topics.
     if (isInternalTopic(topic)) return 'TOPIC_AUTHORIZATION_FAILED';
     const refusal = access.refusal('topic', topic);
     if (refusal !== 'NONE') return refusal;

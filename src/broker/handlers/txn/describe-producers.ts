@@ -4,7 +4,7 @@ import { type Handler, handler } from '../../server/handler.ts';
 import type { ActiveProducer } from '../../storage/log-types.ts';
 import { isTopicName } from '../../topics/topic-name.ts';
 
-/** undefined: the partition does not exist. */
+/** Returns the producers of a partition, or undefined if the partition does not exist. */
 export type ProducersOf = (topic: string, partition: number) => readonly ActiveProducer[] | undefined;
 
 /**
