@@ -1,6 +1,6 @@
 apiVersion: v2
 name: bitacora
-description: A compacted Kafka topic, served as a replicated in-memory key-value database
+description: "bitacora is a database over Kafka topics: it keeps them in memory as tables, for look-ups, queries, SQL and live results."
 type: application
 version: 0.3.0
 appVersion: 0.3.0

@@ -1,11 +1,16 @@
-# Build the image with docker/Dockerfile, and push it to a registry that your cluster can read.
+# Helm reads values as YAML 1.1: without quotes, on, off, yes, no, y and n are booleans, 0123 is 83, and long numbers are rounded. Put
+# such texts in quotes. The chart refuses what has probably been changed, and the notes of "helm install" list what may have been.
+
+# The image of the nodes. In a clone, build it with docker/Dockerfile, and push it to a registry that your cluster can read.
 image: bitacora:0.3.0
 # Secret with the login to this registry.
 imagePullSecret: ""
 
 # Every node has all data, so more nodes serve more reads and survive more failures.
 replicas: 3
-# For topics that are too large for one node: how many nodes keep each key. 0: all of them.
+# For topics that are too large for one node: how many nodes keep each key. With 0, every node keeps all keys.
+# With copies, the chart refuses to change `replicas` while nodes run, or `copies` from or to 0: install a second release instead, and
+# move the clients to it (docs/CLUSTER.md). Nothing can check this for "kubectl scale", or for "helm template", which Argo CD uses.
 copies: 0
 
 # Kafka brokers to connect to first, as host:port,host:port. Required unless strimzi.enabled is true.
@@ -33,6 +38,17 @@ tlsSecret: ""
 #   KAFKA_SASL_PASSWORD_FILE: /secrets/kafka-password
 options: {}
 
+# Secrets and ConfigMaps whose entries become variables of the nodes, as in a container. The chart cannot check them. Its own variables
+# and `options` win over those of the same name, but a name with the prefix BITACORA_ wins over the plain one. For example:
+#   - secretRef: { name: kafka-login }
+envFrom: []
+
+# More volumes for the pods, and where the nodes see them, as in a Pod. For example, for options.BITACORA_SCHEMA_PATH:
+#   extraVolumes: [{ name: schemas, configMap: { name: schemas } }]
+#   extraVolumeMounts: [{ name: schemas, mountPath: /schemas, readOnly: true }]
+extraVolumes: []
+extraVolumeMounts: []
+
 # Tables with settings of their own, in place of options.KAFKA_TOPIC (docs/CONFIGURATION.md). They need options.DEFAULT_TABLE. Nodes
 # get them from a ConfigMap, and follow a change within two minutes, without a restart. For example:
 #   products: { topic: products-2026-12-25, valueFormat: json }
@@ -44,6 +60,11 @@ tables: {}
 views: {}
 #   acme: { url: "https://login.example.com/realms/acme", audience: bitacora }
 issuers: {}
+
+# Each of `tables`, `views` and `issuers` can also be a text, which reaches the nodes as you typed it. A view needs this form if its
+# filter has true, false or a number of 16 digits or more. Prefer it for every filter.
+#   views: |
+#     norway: { table: orders, where: { country: NO, paid: true }, fields: [id, total] }
 
 # Set KAFKA_RACK to the zone of each pod, so that nodes read from a replica in their own zone. The brokers' racks must have the
 # names of the zones. Pods get the label topology.kubernetes.io/zone from Kubernetes 1.35 on; without it, nodes read from the leaders.
@@ -69,8 +90,20 @@ podAnnotations: {}
 podLabels: {}
 nodeSelector: {}
 tolerations: []
+affinity: {}
+# By default, nodes spread over zones and machines where they can. A list here replaces that. An entry without a labelSelector
+# selects the nodes of this release. For example:
+#   - { topologyKey: topology.kubernetes.io/zone, maxSkew: 1, whenUnsatisfiable: DoNotSchedule }
+topologySpreadConstraints: []
 
-# Memory of each node. Keys and values may take three quarters of it. SQL needs 4Gi, or a lower options.MEMORY_MAX (docs/SQL.md).
+# The user of the nodes, and other fields of a Pod's securityContext. Nodes read their Secrets and write to their disks through fsGroup.
+# Where the cluster assigns the ids, as OpenShift does, set all three to null.
+podSecurityContext:
+  runAsUser: 1000
+  runAsGroup: 1000
+  fsGroup: 1000
+
+# Memory of each node. Keys and values may take three quarters of it. SQL needs 4Gi, or a lower MEMORY_MAX in `envFrom` (docs/SQL.md).
 memory: 2Gi
 # Processors that each node is sure to get. It may use more.
 cpu: 500m
@@ -79,11 +112,29 @@ storage: 4Gi
 # Storage class of all disks, by default that of the cluster.
 storageClass: ""
 
+# An Ingress for the HTTP API and the console. It cannot carry the ports of Avro, Redis and PostgreSQL.
+# Name the namespace of the ingress controller in `allowFrom`.
+ingress:
+  enabled: false
+  # By default, the cluster's default class.
+  className: ""
+  # Live results need a controller that keeps connections open and does not buffer responses. With `tlsSecret`, the controller must
+  # also speak HTTPS to the nodes. Most controllers take both from annotations.
+  annotations: {}
+  # For example, [{ host: db.example.com }]. An entry may have `paths`, by default [{ path: /, pathType: Prefix }].
+  hosts: []
+  # As in an Ingress, for example [{ secretName: db-certificate, hosts: [db.example.com] }].
+  tls: []
+
+# A NetworkPolicy lets only pods of the same namespace and those of `allowFrom` connect. Turn it off if you have policies of your own.
+networkPolicy:
+  enabled: true
+
 # Who can connect to the nodes besides pods of the same namespace, as the `from` of a NetworkPolicy. Prometheus usually needs it:
 #   - namespaceSelector: { matchLabels: { kubernetes.io/metadata.name: monitoring } }
 allowFrom: []
 
-# Have the Prometheus operator collect the metrics of the nodes and raise alerts, and Grafana show a dashboard (docs/MONITORING.md).
+# Have the Prometheus operator collect the metrics of the nodes and raise alerts, and Grafana show a dashboard (docs/PRODUCTION.md).
 serviceMonitor:
   enabled: false
   # Labels by which your Prometheus selects its monitors and rules.

@@ -3,7 +3,9 @@ import { tmpdir } from 'node:os';
 import { join } from 'node:path';
 import { fileURLToPath } from 'node:url';
 import { expect } from 'chai';
+import type { Option } from '../../src/runtime/options/option-types.ts';
 import { parseConfigFile } from '../../src/server/config-file.ts';
+import { options as nodeOptions } from '../../src/server/options.ts';
 import { stepsOf } from '../support/code-blocks.ts';
 import { goProgram } from '../support/conformance/go-program.ts';
 import { type Ended, run, runWell } from '../support/conformance/program.ts';
@@ -67,10 +69,11 @@ describe('the Helm chart', function () {
 
   /** Lints and renders the chart. Fails if an object has a field that its type does not have, or a pod has privileges. */
   async function render(
-    values: object,
+    values: object | string,
     { from = chart, set = [] }: { readonly from?: string; readonly set?: readonly string[] } = {},
   ): Promise<{ notes: string; objects: KubernetesObject[] }> {
-    const { stdout } = await runWell(renderer, [from, 'db', 'data', ...set], { stdin: JSON.stringify(values) });
+    const stdin = typeof values === 'string' ? values : JSON.stringify(values);
+    const { stdout } = await runWell(renderer, [from, 'db', 'data', ...set], { stdin });
     const rendered = JSON.parse(stdout) as { notes: string; objects: KubernetesObject[] };
     const resources = rendered.objects.filter(({ apiVersion }) => apiVersion.startsWith('kafka.strimzi.io/'));
     if (resources.length > 0) {
@@ -162,6 +165,146 @@ describe('the Helm chart', function () {
     expect(read.issuers[0]).to.include({ name: 'acme', ...issuers.acme });
   });
 
+  const brokers = 'kafka:9092';
+  const find = (kind: string, objects: readonly KubernetesObject[]) => objects.find((each) => each.kind === kind);
+  const podOf = async (values: object, from = chart) =>
+    (find('StatefulSet', (await render({ brokers, ...values }, { from })).objects) as StatefulSet).spec.template.spec;
+  const failureOf = (rendering: Promise<unknown>): Promise<string> => rendering.then(() => 'none', String);
+
+  it('gives the pods their affinity, spread, volumes, variables and user', async () => {
+    const term = { topologyKey: 'kubernetes.io/hostname', labelSelector: { matchLabels: { app: 'kafka' } } };
+    const affinity = { podAntiAffinity: { requiredDuringSchedulingIgnoredDuringExecution: [term] } };
+    const spread = { topologyKey: 'rack', maxSkew: 2, whenUnsatisfiable: 'DoNotSchedule' };
+    const volume = { name: 'scratch', emptyDir: { medium: 'Memory' } };
+    const mount = { name: 'scratch', mountPath: '/tmp' };
+    const envFrom = [{ secretRef: { name: 'login' } }];
+    const pod = await podOf({
+      affinity,
+      envFrom,
+      topologySpreadConstraints: [spread, { ...spread, ...term }],
+      extraVolumes: [volume],
+      extraVolumeMounts: [mount],
+      podSecurityContext: { runAsUser: 1_000_660_000, runAsGroup: 0 },
+    });
+    const matchLabels = { 'app.kubernetes.io/name': 'bitacora', 'app.kubernetes.io/instance': 'db' };
+    expect(pod).to.deep.nested.include({
+      affinity,
+      'topologySpreadConstraints[0]': { ...spread, labelSelector: { matchLabels } },
+      'topologySpreadConstraints[1]': { ...spread, ...term },
+      'volumes[1]': volume,
+      'containers[0].envFrom': envFrom,
+      'securityContext.runAsUser': 1_000_660_000,
+      'securityContext.runAsGroup': 0,
+      'securityContext.fsGroup': 1000,
+    });
+    const atTmp = ({ containers }: typeof pod) =>
+      containers[0].volumeMounts.filter((each) => each.mountPath === '/tmp');
+    expect(atTmp(pod)).to.deep.equal([mount]);
+    expect(atTmp(await podOf({}))).to.have.length(1);
+  });
+
+  it('has an Ingress and no NetworkPolicy on request', async () => {
+    const tls = [{ secretName: 'certificate', hosts: ['db.example.com'] }];
+    const ingress = { enabled: true, className: 'traefik', hosts: [{ host: 'db.example.com' }], tls };
+    expect((await render({ brokers, ingress })).notes).to.include('allowFrom');
+    const networkPolicy = { enabled: false };
+    const { objects } = await render({ brokers, ingress, networkPolicy });
+    expect(kindsOf(objects)).to.include('Ingress').and.not.include('NetworkPolicy');
+    const backend = { service: { name: 'db', port: { name: 'http' } } };
+    const rules = [{ host: 'db.example.com', http: { paths: [{ path: '/', pathType: 'Prefix', backend }] } }];
+    expect(find('Ingress', objects)).to.deep.include({ spec: { ingressClassName: 'traefik', tls, rules } });
+    expect(await failureOf(render({ brokers, ingress: { enabled: true } }))).to.include('set ingress.hosts');
+    expect(await failureOf(render({ brokers, networkPolicy, allowFrom: [{}] }))).to.include('allowFrom needs');
+  });
+
+  it('keeps its user and its NetworkPolicy when --reuse-values leaves the newer values out', async () => {
+    const from = join(folder, 'reused');
+    await cp(chart, from, { recursive: true });
+    const { stdout } = await runWell('git', ['show', '5d5a4538:docker/helm/values.yaml'], { cwd: root });
+    await writeFile(join(from, 'values.yaml'), stdout);
+    const values = { brokers, image: 'bitacora' };
+    expect((await render(values, { from })).objects).to.deep.equal((await render(values)).objects);
+  });
+
+  describe('with values that YAML 1.1 changes', () => {
+    const renderYaml = (yaml: string) => render(`brokers: ${brokers}\n${yaml}`);
+    const withRelation = (relation: string) =>
+      `options: { DEFAULT_TABLE: a }\ntables: { a: { relations: { b: { table: a, ${relation} } } } }`;
+    const withView = (where: string) => `views: { v: { table: a, fields: [id], where: ${where} } }`;
+    const configOf = async (yaml: string) => {
+      const { data } = find('ConfigMap', (await renderYaml(yaml)).objects) as { data?: Record<string, string> };
+      const { tables, views } = parseConfigFile('bitacora.yaml', data!['bitacora.yaml']!);
+      return { tables, views };
+    };
+
+    it('takes `on` without quotes, also in a nested include', async () => {
+      const relation = (on: string) => withRelation(`${on}: { x: id }, include: { c: { table: a, ${on}: { z: id } } }`);
+      expect(await configOf(relation('on'))).to.deep.equal(await configOf(relation('"on"')));
+    });
+
+    it('passes a section that is a text on as it was typed', async () => {
+      const where = '{ country: NO, paid: true, zip: 0123, id: 1234567890123456789 }';
+      const { views, tables } = await configOf(
+        `tables: |\n  on: {}\n  007: {}\nviews: |\n  v: { table: on, fields: [id], where: ${where} }`,
+      );
+      expect(views[0]!.settings.where).to.equal('{"country":"NO","paid":true,"zip":"0123","id":1234567890123456789}');
+      expect(tables!.map(({ name }) => name)).to.deep.equal(['on', '007']);
+    });
+
+    it('refuses what has probably been changed, and says where', async () => {
+      const cases = {
+        'options.CLUSTER_NAME': 'options: { CLUSTER_NAME: NO }',
+        'options.KAFKA_SASL_USERNAME': 'options: { KAFKA_SASL_USERNAME: 1234567890123456789 }',
+        'views.v.where.country.$in[1]': withView('{ country: { $in: [SE, NO] } }'),
+        'views.v.where.id': withView('{ id: -9007199254740993 }'),
+        'views.v.where as true': withView('{ y: 1 }'),
+        'views.v.fields[0]': 'views: { v: { table: a, fields: [007] } }',
+        'issuers.i.audience': 'issuers: { i: { url: "https://example.com", audience: 0123 } }',
+        'tables as false': 'options: { DEFAULT_TABLE: a }\ntables: { a: {}, no: {} }',
+        'tables.a.relations.b.where.id': withRelation('key: id, where: { id: 1234567890123456789 }'),
+      };
+      for (const [place, yaml] of Object.entries(cases))
+        expect(await failureOf(renderYaml(yaml)))
+          .to.include(place)
+          .and.include('in quotes');
+    });
+
+    it('lists in its notes what may have been changed', async () => {
+      const { notes } = await renderYaml(withRelation('key: id, limit: 5, where: { country: NO, zip: 0123 }'));
+      expect(notes).to.include('b.where.country: false').and.include('b.where.zip: 83').and.not.include('limit');
+      expect((await renderYaml('options: { KAFKA_RACK: 010 }')).notes).to.include('options.KAFKA_RACK: 8');
+      expect((await renderYaml(withView('{ country: "NO", id: { $exists: true } }'))).notes).not.to.include('Check');
+    });
+
+    it('takes a boolean for every option that is a switch', async () => {
+      const schema = JSON.parse(await readFile(join(chart, 'values.schema.json'), 'utf8'));
+      const switches = Object.values<Option>(nodeOptions)
+        .filter(({ type }) => type.parse('yes') !== undefined && type.parse('yes') === type.parse('on'))
+        .filter(({ env }) => schema.properties.options.propertyNames.enum.includes(env));
+      const { containers } = await podOf({ options: Object.fromEntries(switches.map(({ env }) => [env, true])) });
+      expect(containers[0].env).to.deep.include({ name: 'READ_ONLY', value: 'true' });
+    });
+  });
+
+  it('refuses to change the total of SHARD while nodes run', async () => {
+    // There is no cluster here, so a copy of the chart finds the running StatefulSet in its values.
+    const from = join(folder, 'upgraded');
+    await cp(chart, from, { recursive: true });
+    const path = join(from, 'templates/_helpers.tpl');
+    await writeFile(path, (await readFile(path, 'utf8')).replace(/lookup "apps\/v1"[^}]*/, '.Values.global.running '));
+    const upgrade = async (before: object, after: object, changes = {}): Promise<string> => {
+      const { spec } = find('StatefulSet', (await render({ brokers, ...before })).objects) as StatefulSet;
+      return failureOf(podOf({ ...after, global: { running: { spec: { ...spec, ...changes } } } }, from));
+    };
+    expect(await upgrade({ copies: 2 }, { copies: 2, replicas: 6 })).to.include('from 3 parts to 6 parts');
+    expect(await upgrade({}, { copies: 2 })).to.include('from whole tables to 3 parts');
+    expect(await upgrade({ copies: 2 }, {})).to.include('from 3 parts to whole tables');
+    expect(await upgrade({ copies: 2 }, { copies: 2, memory: '4Gi' })).to.equal('none');
+    expect(await upgrade({}, { replicas: 6 })).to.equal('none');
+    expect(await upgrade({ copies: 2 }, { copies: 2, replicas: 6 }, { replicas: 0 })).to.equal('none');
+    expect(await failureOf(podOf({ copies: 4 }))).to.include('copies is more than replicas');
+  });
+
   it('is refused with a misspelled field, or a pod that runs as root', async () => {
     const mistakes = [
       ['statefulset.yaml', 'podManagementPolicy', 'podManagmentPolicy'],
@@ -191,7 +334,6 @@ describe('the Helm chart', function () {
     expect(await refusal({})).to.include('set brokers');
     expect(await refusal({ brokers: 'kafka:9092', strimzi: { enabled: true } })).to.include('not both');
     expect(await refusal({ brokers: 'kafka:9092', replica: 3 })).to.include("'replica' not allowed");
-    const brokers = 'kafka:9092';
     expect(await refusal({ brokers, serviceAccount: { annotations: { a: 'b' } } })).to.include('serviceAccount.create');
     expect(await refusal({ brokers, rackFromZone: true, options: { KAFKA_RACK: 'a' } })).to.include('not both');
     expect(await refusal({ brokers, podLabels: { 'app.kubernetes.io/name': 'a' } })).to.include('from podLabels');

@@ -53,9 +53,14 @@ function chartSchema(): string {
   const withPrefix = plain.filter((name) => !checked.includes(name)).map(prefixed);
   schema.properties.options.propertyNames.enum = [...new Set([...plain, ...withPrefix])];
   // Helm turns 007 into 7, and may drop an entry without a value.
-  schema.properties.tables = tablesSchema(['object'], ['string']);
-  schema.properties.views = viewsSchema;
-  schema.properties.issuers = issuersSchema;
+  const sections = { tables: tablesSchema(['object'], ['string']), views: viewsSchema, issuers: issuersSchema };
+  for (const [name, section] of Object.entries(structuredClone(sections))) {
+    // The chart also takes a section as a text, which Helm leaves alone.
+    schema.properties[name] = { ...section, type: [(section as { type: unknown }).type, 'string'].flat() };
+  }
+  // Helm reads the name `on` as true, and the chart changes it back.
+  const relation = schema.properties.tables.additionalProperties.properties.relations.additionalProperties.properties;
+  relation.true = relation.on;
   return `${JSON.stringify(schema, null, 2)}\n`;
 }
 

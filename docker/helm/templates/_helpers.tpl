@@ -17,3 +17,28 @@ helm.sh/chart: {{ .Chart.Name }}-{{ .Chart.Version | replace "+" "_" }}
 {{- define "serviceAccount" -}}
 {{ .Values.serviceAccount.name | default (ternary .Release.Name "" .Values.serviceAccount.create) }}
 {{- end }}
+
+{{/* "helm upgrade --reuse-values" from an earlier chart leaves newer values out, so templates must work without them. */}}
+{{- define "hasNetworkPolicy" -}}
+{{ if dig "enabled" true (.Values.networkPolicy | default dict) }}true{{ end }}
+{{- end }}
+
+{{/*
+Fails if the upgrade would change the total of SHARD while nodes run. Nodes with different totals ignore each other, so some keys would
+have no node until the last pod is replaced. `lookup` finds nothing in "helm template".
+*/}}
+{{- define "checkShards" }}
+{{- $running := lookup "apps/v1" "StatefulSet" .Release.Namespace .Release.Name }}
+{{- if and $running $running.spec.replicas }}
+  {{- $before := "whole tables" }}
+  {{- range $running.spec.template.spec.containers }}
+    {{- range .env }}
+      {{- if eq .name "SHARD" }}{{ $before = printf "%s parts" (base .value) }}{{ end }}
+    {{- end }}
+  {{- end }}
+  {{- $after := ternary "whole tables" (printf "%d parts" (int .Values.replicas)) (not .Values.copies) }}
+  {{- if ne $before $after }}
+    {{- fail (printf "replicas and copies would change the running nodes from %s to %s, and keys would be unavailable meanwhile. Install a second release with the new values, and move the clients to it. Or stop all nodes first: kubectl scale statefulset %s --namespace %s --replicas=0" $before $after .Release.Name .Release.Namespace) }}
+  {{- end }}
+{{- end }}
+{{- end }}

@@ -1,10 +1,11 @@
+{{- $_ := include "checkYaml" . }}
 {{- if .Values.tables }}
 {{- range list "KAFKA_TOPIC" "CONFIG_FILE" }}
 {{- if hasKey $.Values.options . }}
 {{- fail (printf "set either tables or options.%s, not both" .) }}
 {{- end }}
 {{- end }}
-{{- if not (hasKey .Values.tables (toString .Values.options.DEFAULT_TABLE)) }}
+{{- if and (kindIs "map" .Values.tables) (not (hasKey .Values.tables (toString .Values.options.DEFAULT_TABLE))) }}
 {{- fail "set options.DEFAULT_TABLE to one of the tables: Helm sorts them, so a new table could otherwise become the default" }}
 {{- end }}
 {{- end }}
@@ -25,7 +26,7 @@ data:
   bitacora.yaml: |
     {{- range $name := list "tables" "views" "issuers" }}
     {{- with index $.Values $name }}
-    {{ $name }}: {{- toYaml . | nindent 6 }}
+    {{ $name }}: {{- ternary . (toYaml .) (kindIs "string" .) | nindent 6 }}
     {{- end }}
     {{- end }}
 {{- end }}

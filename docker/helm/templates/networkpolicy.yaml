@@ -1,3 +1,4 @@
+{{- if include "hasNetworkPolicy" . }}
 apiVersion: networking.k8s.io/v1
 kind: NetworkPolicy
 metadata:
@@ -22,3 +23,6 @@ spec:
         {{- if .Values.sqlPort }}
         - port: sql
         {{- end }}
+{{- else if .Values.allowFrom }}
+{{- fail "allowFrom needs networkPolicy.enabled=true: without the policy, everybody can connect" }}
+{{- end }}

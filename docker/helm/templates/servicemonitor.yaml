@@ -17,7 +17,7 @@ spec:
     - port: http
       authorization:
         credentials:
-          name: {{ include "secret" . }}
+          name: {{ include "secret" . | quote }}
           key: metrics-token
       {{- with .Values.tlsSecret }}
       scheme: https
@@ -26,7 +26,7 @@ spec:
         serverName: {{ $.Release.Name }}.{{ $.Release.Namespace }}.svc
         ca:
           secret:
-            name: {{ . }}
+            name: {{ . | quote }}
             key: ca.crt
       {{- end }}
 {{- end }}

@@ -12,6 +12,23 @@
 {{- fail (printf "remove %s from podLabels: the chart finds its pods by that label" $name) }}
 {{- end }}
 {{- end }}
+{{- if gt (int .Values.copies) (int .Values.replicas) }}
+{{- fail "copies is more than replicas: a key cannot be kept by more nodes than there are" }}
+{{- end }}
+{{- if and .Values.sqlPort (eq (int .Values.sqlPort) (int .Values.redisPort)) }}
+{{- fail "give sqlPort and redisPort different numbers" }}
+{{- end }}
+{{- include "checkShards" . }}
+{{- $security := fromYaml "{ runAsNonRoot: true, fsGroupChangePolicy: OnRootMismatch, seccompProfile: { type: RuntimeDefault } }" }}
+{{- $imageUser := dict "runAsUser" 1000 "runAsGroup" 1000 "fsGroup" 1000 }}
+{{- range $name, $value := ternary .Values.podSecurityContext $imageUser (hasKey .Values "podSecurityContext") }}
+{{- $_ := set $security $name $value }}
+{{- end }}
+{{- $ownMounts := .Values.extraVolumeMounts | default list }}
+{{- $needsTmp := true }}
+{{- range $ownMounts }}
+{{- if eq (clean .mountPath) "/tmp" }}{{ $needsTmp = false }}{{ end }}
+{{- end }}
 apiVersion: apps/v1
 kind: StatefulSet
 metadata:
@@ -51,17 +68,17 @@ spec:
       {{- end }}
       {{- with .Values.imagePullSecret }}
       imagePullSecrets:
-        - name: {{ . }}
+        - name: {{ . | quote }}
       {{- end }}
-      securityContext:
-        runAsNonRoot: true
-        runAsUser: 1000
-        runAsGroup: 1000
-        fsGroup: 1000
-        fsGroupChangePolicy: OnRootMismatch
-        seccompProfile:
-          type: RuntimeDefault
+      securityContext: {{- toYaml $security | nindent 8 }}
+      {{- with .Values.affinity }}
+      affinity: {{- toYaml . | nindent 8 }}
+      {{- end }}
       topologySpreadConstraints:
+        {{- range .Values.topologySpreadConstraints }}
+        {{- $selector := .labelSelector | default (dict "matchLabels" (include "selector" $ | fromYaml)) }}
+        - {{- toYaml (set (deepCopy .) "labelSelector" $selector) | nindent 10 }}
+        {{- else }}
         {{- range list "topology.kubernetes.io/zone" "kubernetes.io/hostname" }}
         - topologyKey: {{ . }}
           maxSkew: 1
@@ -69,11 +86,15 @@ spec:
           labelSelector:
             matchLabels: {{- include "selector" $ | nindent 14 }}
         {{- end }}
+        {{- end }}
       # 5 s before the node is told to stop, 10 s for its requests, 20 s for a last snapshot, and some to spare.
       terminationGracePeriodSeconds: 60
       containers:
         - name: node
-          image: {{ .Values.image }}
+          image: {{ .Values.image | quote }}
+          {{- with .Values.envFrom }}
+          envFrom: {{- toYaml . | nindent 12 }}
+          {{- end }}
           env:
             - name: POD_NAME
               valueFrom:
@@ -122,7 +143,7 @@ spec:
               value: /kafka/user.key
             {{- else }}
             - name: BROKER_LIST
-              value: {{ .Values.brokers }}
+              value: {{ .Values.brokers | quote }}
             {{- end }}
             {{- if .Values.tlsSecret }}
             - name: API_TLS_CERT_FILE
@@ -204,10 +225,18 @@ spec:
               mountPath: /tls
               readOnly: true
             {{- end }}
+            {{- if $needsTmp }}
+            # READ_THREADS needs a temporary folder, and the root file system is read-only.
+            - name: temporary-files
+              mountPath: /tmp
+            {{- end }}
+            {{- with $ownMounts }}
+            {{- toYaml . | nindent 12 }}
+            {{- end }}
       volumes:
         - name: secrets
           secret:
-            secretName: {{ include "secret" . }}
+            secretName: {{ include "secret" . | quote }}
             defaultMode: 0440
         {{- if or .Values.tables .Values.views .Values.issuers }}
         - name: config
@@ -235,8 +264,15 @@ spec:
         {{- with .Values.tlsSecret }}
         - name: tls
           secret:
-            secretName: {{ . }}
+            secretName: {{ . | quote }}
             defaultMode: 0440
+        {{- end }}
+        {{- if $needsTmp }}
+        - name: temporary-files
+          emptyDir: {}
+        {{- end }}
+        {{- with .Values.extraVolumes }}
+        {{- toYaml . | nindent 8 }}
         {{- end }}
   volumeClaimTemplates:
     - metadata:
@@ -244,7 +280,7 @@ spec:
       spec:
         accessModes: [ReadWriteOnce]
         {{- with .Values.storageClass }}
-        storageClassName: {{ . }}
+        storageClassName: {{ . | quote }}
         {{- end }}
         resources:
           requests:

@@ -39,7 +39,7 @@ spec:
     type: persistent-claim
     size: {{ .Values.strimzi.storage }}
     {{- with .Values.storageClass }}
-    class: {{ . }}
+    class: {{ . | quote }}
     {{- end }}
     # The data stays when somebody uninstalls the release.
     deleteClaim: false
