@@ -34,7 +34,11 @@ export function overview(commands: readonly Command[], group: readonly string[])
   const name = ['bitacora', ...group].join(' ');
   return [
     ...(group.length === 0
-      ? ['bitacora serves a compacted Kafka topic as a key-value database. It also has tools for any Kafka.', '']
+      ? [
+          'bitacora is a database over Kafka topics: it keeps them in memory as tables, for look-ups, queries, SQL and live results.',
+          'It also has tools for any Kafka.',
+          '',
+        ]
       : []),
     `Usage: ${name} COMMAND [OPTIONS]`,
     '',
