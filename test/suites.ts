@@ -4,7 +4,7 @@ import type { Suite } from './support/runner/suite-run.ts';
 
 const all = readdirSync('test', { recursive: true, encoding: 'utf8' })
   .filter((name) => name.endsWith('.test.ts'))
-  .map((name) => `test/${name}`)
+  .map((name) => `test/${name.replaceAll('\\', '/')}`)
   .sort();
 
 /** Returns the test files of a folder of `test` that have these names. A `*` stands for any text. */

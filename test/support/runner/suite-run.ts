@@ -8,6 +8,10 @@ import { type Counts, type FileReport, readReports, sumOf } from './file-reports
 /** The lines of output that are shown for a suite that ended without a list of failures. */
 const lastLinesShown = 40;
 
+const isWindows = process.platform === 'win32';
+/** The commands of suites are written for a POSIX shell. Git for Windows brings one. */
+const shell = isWindows ? 'bash' : true;
+
 export interface Suite {
   /** A shell command, to which the files are appended. */
   readonly command: string;
@@ -56,7 +60,7 @@ export class SuiteRun {
     const env = { ...environment, TEST_REPORTS: this.#reportsPath };
     const command = [this.suite.command, ...(this.suite.files ?? [])].join(' ');
     // The suite gets a process group of its own, so that `stop` also ends the nodes that its tests have started.
-    this.#process = spawn(command, { shell: true, detached: true, env, stdio: ['ignore', log, log] });
+    this.#process = spawn(command, { shell, detached: !isWindows, env, stdio: ['ignore', log, log] });
     closeSync(log);
     const [code, signal] = (await once(this.#process, 'exit')) as [number | null, string | null];
     this.#process = undefined;
@@ -64,7 +68,7 @@ export class SuiteRun {
   }
 
   stop(): void {
-    if (this.#process?.pid !== undefined) process.kill(-this.#process.pid, 'SIGKILL');
+    if (this.#process?.pid !== undefined) process.kill(isWindows ? this.#process.pid : -this.#process.pid, 'SIGKILL');
   }
 
   #judge(end: number | string | null): Omit<Outcome, 'wallSeconds'> {
