@@ -7,21 +7,21 @@ import { attempt, type Codec } from './codec.ts';
 
 export const apicurioFramingBytes = 9;
 
-/** The id in Apicurio's framing. undefined: there is none. With an id of 2^32 or more, the framing would look like Confluent's. */
+/** Returns the schema id in Apicurio's framing, or undefined if there is none. Ids of 2^32 or more are not read: their framing looks like Confluent's. */
 export function apicurioIdIn(bytes: Buffer): number | undefined {
   if (bytes.length < apicurioFramingBytes || bytes[0] !== 0 || bytes.readInt32BE(1) !== 0) return undefined;
   return bytes.readUInt32BE(5) || undefined;
 }
 
-/** How a value was written. */
+/** Describes how Apicurio's serializer wrote a value. */
 export interface ApicurioManner {
-  /** The short name of the Protobuf message, if a header has it. Otherwise it precedes the message. */
+  /** The short name of the Protobuf message, if a header has it. Otherwise the name precedes the message in the bytes. */
   readonly message?: string | undefined;
   /** Avro's encoding, `BINARY` or `JSON`. */
   readonly encoding?: string | undefined;
 }
 
-/** Reads and writes what follows Apicurio's framing, with a codec for what follows Confluent's. */
+/** Adapts a codec for data in Confluent's framing, so that it reads and writes data in Apicurio's framing. */
 export function apicurioCodec(codec: Codec, type: string, { message, encoding }: ApicurioManner): Codec {
   if (type === 'PROTOBUF') return protobufCodec(codec, message);
   if (type !== 'AVRO') return codec;
@@ -73,10 +73,10 @@ function protobufCodec(codec: Codec, inHeader: string | undefined): Codec {
   };
 }
 
-/** Field 1, with a length. */
+/** The Protobuf tag of field 1 with a length-delimited value. */
 const nameTag = 0x0a;
 
-/** A message is preceded by another one, with its length, whose one field is the name. */
+/** Splits the bytes into the message's name and its data. Apicurio puts the name first, as the only field of a length-prefixed message. */
 function openNamed(bytes: Buffer): readonly [name: string, data: Buffer] {
   const found = attempt(() => {
     const [first, data] = openDelimited(bytes);
@@ -88,7 +88,7 @@ function openNamed(bytes: Buffer): readonly [name: string, data: Buffer] {
 
 function openDelimited(bytes: Buffer): readonly [content: Buffer, rest: Buffer] {
   const walk = new Walk(bytes, 0);
-  // Avro's numbers are zigzag, and these are not.
+  // `Walk.long` decodes Avro's zigzag numbers. A Protobuf length is not zigzag, so the decoding is undone here.
   const zigzag = walk.long();
   const end = walk.at + (zigzag < 0 ? -2 * zigzag - 1 : 2 * zigzag);
   if (end > bytes.length) throw new MalformedError('it ends too early');

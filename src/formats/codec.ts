@@ -7,68 +7,71 @@ import { depthMax } from './json/depth.ts';
 import { nestsTooDeep, parseNumbersAsText } from './json/text.ts';
 import { fitsFloat, shortFloat } from './numbers.ts';
 
-/** What a schema makes of bytes and of JSON. */
+/** Converts between bytes and JSON by one schema. */
 export interface Codec {
-  /** The value in `bytes`, which have no framing, as JSON text. Throws a `MalformedError` if they do not fit the schema. */
+  /** Returns the value in `bytes`, which have no framing, as JSON text. Throws a `MalformedError` if the bytes do not fit the schema. */
   read(bytes: Buffer): string;
   /**
-   * Like `read`, but values that mean the same are equal, and compare rightly, whichever version of a schema they have: every integer and
-   * decimal is a number, and a time has its `comparableText`. Absent: `read` does that.
+   * Returns JSON in which values that mean the same are equal and sort correctly, whichever version of the schema wrote them. Every integer and
+   * decimal is a number, and a time has its `comparableText`. Without this method, `read` returns such JSON.
    */
   comparable?(bytes: Buffer): string;
   /**
-   * Like `comparable`, for a value and not for a key. Times have the marks of `timeForms`, and fields that Protobuf leaves out have their
-   * default. Absent: `read` does that.
+   * Returns the JSON that queries see of a value. It differs from `comparable`, which is for keys, in two ways: times have the marks of
+   * `timeForms`, and fields that Protobuf leaves out have their default. Without this method, `read` returns such JSON.
    */
   queried?(bytes: Buffer): string;
   /**
-   * Returns a reader of what `queried` makes of values with the same head as `bytes`. The reader gets them without that head. Throws a
-   * `MalformedError`.
+   * Returns a field reader that finds the same values as `queried`. It is for values that begin with the same head as `bytes` (see `headLength`),
+   * and must be given them without that head. Throws a `MalformedError`.
    */
   fieldReader?(root: Field, bytes: Buffer): FieldReader | undefined;
-  /** Returns how many first bytes name the type of a value. Without this method, none do. Throws a `MalformedError`. */
+  /** Returns the length of the value's head: the leading bytes that name its type. Without this method, there is no head. Throws a `MalformedError`. */
   headLength?(bytes: Buffer): number;
-  /** The bytes for a value in JSON text. Throws a `MismatchError` if it does not fit the schema. */
+  /** Encodes a value that is given as JSON text. Throws a `MismatchError` if the value does not fit the schema. */
   write(json: string, as?: WriteAs): Buffer;
   /** The full names of the records or messages that `write` can make. Without a name, it makes the first. */
   readonly names?: readonly string[];
-  /** Which of `names` the value in `bytes` is. Absent: the first. Throws a `MalformedError`. */
+  /** Returns which of `names` is the type of the value. Without this method, the type is the first name. Throws a `MalformedError`. */
   nameOf?(bytes: Buffer): string;
-  /** The full name of the value's type, or undefined if that has none. Absent: `nameOf` and `names` tell it. Throws a `MalformedError`. */
+  /**
+   * Returns the full name of the value's type, or undefined if the type has no name. Without this method, use `nameOf` and `names`. Throws a
+   * `MalformedError`.
+   */
   typeOf?(bytes: Buffer): string | undefined;
-  /** Returns the types of the value's fields. With `hasEvents`, a change event has those of its row. Throws a `MalformedError`. */
+  /** Returns the types of the value's fields. With `hasEvents`, it returns the fields of the row in a change event. Throws a `MalformedError`. */
   fieldsOf?(bytes: Buffer, hasEvents: boolean): DeclaredFields | undefined;
-  /** If the first of `names` has one field, its name. */
+  /** The name of the only field, if the first type in `names` has exactly one. */
   readonly onlyField?: string | undefined;
-  /** The same schema, with the logical types that Kafka Connect and Debezium name in it. Absent: this one. */
+  /** Returns a codec that also applies the logical types of Kafka Connect and Debezium. Without this method, use this codec. */
   forConnect?(): Codec;
 }
 
-/** The JSON of a value repeats the names of its schema, so that a few bytes could become megabytes. */
+/** Returns the longest JSON that a value of this size may have. JSON repeats the schema's names, so a few bytes could otherwise become megabytes. */
 export const jsonLengthMaxOf = (bytes: number): number => 64 * 1024 + 64 * bytes;
 
 /** Which JSON to make of a value: that of `Codec.read`, `Codec.comparable` or `Codec.queried`. */
 export type View = 'shown' | 'comparable' | 'queried';
 
-/** A key's times may be written in any way. With `strict`, equal times get equal bytes. */
+/** Says how to write the times in a key, which a client may spell in any way. With `strict`, equal times get equal bytes. */
 export type KeyManner = 'loose' | 'strict';
 
-/** What JSON does not say about a value. */
+/** Options for writing a value, which supply what its JSON does not say. */
 export interface WriteAs {
-  /** Set if it is a key. */
+  /** Set if the value is a key. */
   readonly key?: KeyManner | undefined;
   /** One of `Codec.names`. */
   readonly name?: string | undefined;
-  /** The present value. Where JSON fits several types of a union, the one that it has stays. */
+  /** The stored value. Where the JSON fits several branches of a union, the stored value's branch is kept. */
   readonly like?: { readonly codec: Codec; readonly bytes: Buffer } | undefined;
   /**
-   * The JSON is a changed copy of `like`, which has this schema. So nothing that JSON does not show may get lost, and a missing field
-   * without a default is null if it may be: a merge patch has no other way to say null.
+   * Whether the JSON is a changed copy of `like`, which has this schema. An edit must not lose data that the JSON does not show. A missing nullable
+   * field without a default becomes null, because a merge patch has no other way to say null.
    */
   readonly isEdit?: boolean | undefined;
 }
 
-/** A value that does not fit its schema or format. The message names the field. */
+/** Thrown for a value that does not fit its schema or format. The message names the field. */
 export class MismatchError extends Error {
   override readonly name = 'MismatchError';
 }
@@ -76,7 +79,7 @@ export class MismatchError extends Error {
 /** ASCII that JSON takes as it is: no control character, quote or backslash. */
 export const plainText = /^[ !#-[\]-~]*$/;
 
-/** JSON text as it is in `bytes`. `levelsAbove`: it is a part of other JSON. Throws a `MalformedError`. */
+/** Checks that the bytes are JSON, and returns their text. `levelsAbove` is the depth at which other JSON will contain it. Throws a `MalformedError`. */
 export function jsonText(bytes: Buffer, levelsAbove = 0): string {
   // `JSON.parse` takes ten times as long for many small objects.
   if (isValid(documentOf(bytes), levelsAbove)) return bytes.toString('utf8');
@@ -100,7 +103,7 @@ export function parseJson(json: string): unknown {
   }
 }
 
-/** Says why a float of so many bits does not keep the number. */
+/** Returns the error for a number that a float of `bits` bits cannot hold exactly. */
 export function roundingError(number: string, bits: 32 | 64, field?: string): MismatchError {
   const nearest = bits === 32 ? shortFloat(Math.fround(Number(number))) : Number(number);
   const shown = `the number ${number.length > 80 ? `${number.slice(0, 80)}…` : number}${field ? ` in "${field}"` : ''}`;
@@ -108,7 +111,7 @@ export function roundingError(number: string, bits: 32 | 64, field?: string): Mi
   return new MismatchError(`${shown} ${fate} as a float of ${bits} bits`);
 }
 
-/** The UTF-8 of a string. Throws a `MismatchError` where `Buffer.from` would write U+FFFD. */
+/** Encodes a string as UTF-8. Throws a `MismatchError` where `Buffer.from` would write U+FFFD. */
 export function utf8Of(text: string): Buffer {
   if (/\p{Surrogate}/u.test(text)) throw new MismatchError('a text has half of a surrogate pair');
   return Buffer.from(text);
@@ -119,12 +122,12 @@ export function isUnsafeInteger(value: unknown): value is string {
   return typeof value === 'string' && /^-?\d{16,}$/.test(value) && !Number.isSafeInteger(Number(value));
 }
 
-/** An integer as JSON: a number where every program reads it exactly, else text. */
+/** Returns an integer as JSON: as a number if every program can read it exactly, and otherwise as text. */
 export function integerJson(value: bigint): string {
   return value <= Number.MAX_SAFE_INTEGER && value >= Number.MIN_SAFE_INTEGER ? String(value) : `"${value}"`;
 }
 
-/** Reads what `integerJson` writes. undefined: it is none, or it takes more than `bits`. */
+/** Reads an integer as `integerJson` writes it. Returns undefined if the value is no integer, or needs more than `bits` bits. */
 export function integerOf(value: unknown, bits: 32 | 64): bigint | undefined {
   const isInteger = typeof value === 'number' ? Number.isSafeInteger(value) : isLongInteger(value);
   if (!isInteger) return undefined;
@@ -140,7 +143,7 @@ export function isJson(text: string): boolean {
   return /^\s*[-\d"[{tfn]/.test(text) && attempt(() => JSON.parse(text) as unknown) !== undefined;
 }
 
-/** undefined: it has thrown. */
+/** Returns the result of `work`, or undefined if `work` throws. */
 export function attempt<T>(work: () => T): T | undefined {
   try {
     return work();

@@ -1,19 +1,19 @@
 // Writes the cells and lines of CSV.
 
-/** Also matches decimals and longs, which a schema shows as text. */
+/** Matches a number, including the decimals and longs that a schema shows as text. */
 export const numeric = /^-?\d+(?:\.\d+)?(?:[eE][-+]?\d+)?$/;
 
-/** An apostrophe keeps a spreadsheet from running text as a formula, and tells empty text from an empty cell. */
+/** Prefixes an apostrophe where a spreadsheet could run the text as a formula, or take empty text for an empty cell. */
 export function guarded(text: string): string {
   return /^(?:[=+\-@'\s]|$)/.test(text) ? `'${text}` : text;
 }
 
-/** A negative decimal of a schema is text, but no formula. */
+/** Returns the cell for a text. Numeric text, such as a negative decimal, is no formula and needs no apostrophe. */
 export function textCell(text: string): string {
   return numeric.test(text) ? text : guarded(text);
 }
 
-/** A spreadsheet may split at semicolons and tabs too, and take what follows for a formula. */
+/** Joins cells into a line. Cells with semicolons or tabs are quoted too, because a spreadsheet may split there and run the rest as a formula. */
 export function csvLine(cells: readonly string[]): string {
   return `${cells.map((cell) => (/[",;\t\r\n]/.test(cell) ? `"${cell.replaceAll('"', '""')}"` : cell)).join()}\n`;
 }

@@ -1,9 +1,9 @@
 import { partsOf } from './numbers.ts';
 
-/** Longer ones take long to become text, and no schema has use for 300 digits. */
+/** Longer decimals are slow to convert to text, and no schema needs more than 300 digits. */
 export const decimalBytesMax = 128;
 
-/** The number whose digits are the integer in `bytes`, with `scale` of them after the point. undefined: too long. */
+/** Returns the text of the big-endian integer in `bytes`, with `scale` digits after the point. Returns undefined if it would be too long. */
 export function decimalText(bytes: Buffer, scale: number): string | undefined {
   if (bytes.length > decimalBytesMax) return undefined;
   return scaledText(BigInt.asIntN(bytes.length * 8, BigInt(`0x${bytes.toString('hex') || '0'}`)), scale);
@@ -16,7 +16,7 @@ for (const [digit, code] of Buffer.from('ABCDEFGHIJKLMNOPQRSTUVWXYZabcdefghijklm
 
 const shortText = Buffer.alloc(8);
 
-/** Like `decimalText`, for bytes in base64. Most are up to six, and need neither a buffer nor a big integer. */
+/** Works like `decimalText`, for bytes in base64. Most decimals have up to six bytes, and need neither a new buffer nor a bigint. */
 export function base64DecimalText(base64: string, scale: number): string | undefined {
   const { length } = base64;
   for (let i = 0; i < length && i < shortText.length; i += 1) shortText[i] = Math.min(base64.charCodeAt(i), 0xff);
@@ -39,7 +39,7 @@ export function base64Integer(text: Buffer, start: number, end: number): number 
   return 2 * unsigned < range ? unsigned : unsigned - range;
 }
 
-/** Returns the number with the digits of `value`, of which `scale` stand after the point. The scale is at most 1,000. */
+/** Returns the digits of `value` with `scale` of them after the point. Returns undefined unless the scale is an integer from -1,000 to 1,000. */
 export function scaledText(value: number | bigint, scale: number): string | undefined {
   if (!Number.isInteger(scale) || Math.abs(scale) > 1_000) return undefined;
   if (scale <= 0) return String(scale === 0 ? value : BigInt(value) * 10n ** BigInt(-scale));
@@ -47,7 +47,7 @@ export function scaledText(value: number | bigint, scale: number): string | unde
   return `${value < 0 ? '-' : ''}${digits.slice(0, -scale)}.${digits.slice(-scale)}`;
 }
 
-/** The reverse of `decimalText`, also for a number with an exponent. undefined: malformed, too long, or more precise than the scale. */
+/** Reverses `decimalText`, and also accepts an exponent. Returns undefined if the text is malformed, too long, or more precise than the scale. */
 export function scaledBytes(text: string, scale: number): Buffer | undefined {
   if (!/^-?\d+(\.\d+)?(e[+-]?\d{1,4})?$/i.test(text) || !(Math.abs(scale) <= 1_000)) return undefined;
   const { isNegative, digits, exponent } = partsOf(text);
@@ -56,7 +56,7 @@ export function scaledBytes(text: string, scale: number): Buffer | undefined {
   return Decimals.of({ precision: 300 })!.bytesOf((isNegative ? '-' : '') + digits.padEnd(length, '0'));
 }
 
-/** A `decimal` of a schema. undefined: its precision or scale is invalid, so that the value counts as bytes. */
+/** Converts the values of a schema's `decimal` type. `of` returns undefined for an invalid precision or scale; such values count as bytes. */
 export class Decimals {
   readonly scale: number;
   readonly #limit: bigint;
@@ -71,12 +71,12 @@ export class Decimals {
     this.#limit = 10n ** BigInt(precision);
   }
 
-  /** undefined: too long. */
+  /** Returns the text of a decimal, or undefined if it is too long. */
   textOf(bytes: Buffer): string | undefined {
     return decimalText(bytes, this.scale);
   }
 
-  /** `size`: of a fixed; else the shortest that holds the number. undefined: malformed, or too many digits. */
+  /** Encodes a decimal in `size` bytes, or by default in as few as possible. Returns undefined if the text is malformed or has too many digits. */
   bytesOf(text: string, size?: number): Buffer | undefined {
     const [, sign = '', whole, fraction = ''] = /^(-)?(\d{1,300})(?:\.(\d{1,300}))?$/.exec(text) ?? [];
     if (whole === undefined || /[1-9]/.test(fraction.slice(this.scale))) return undefined;

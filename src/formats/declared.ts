@@ -1,4 +1,4 @@
-/** Says what a schema makes of a value, which its JSON alone does not tell. `jsonText` is a text that holds JSON. A time has its `TimeForm`. */
+/** The type that a schema gives a value, which the JSON alone does not tell. `jsonText` is a text that holds JSON. A time has its `TimeForm`. */
 export type DeclaredType =
   | ('boolean' | 'int' | 'long' | 'double' | 'number' | 'text' | 'uuid' | 'bytes' | 'nested' | 'jsonText')
   | ('date' | 'local' | 'zoned' | 'clock' | 'zonedClock')
@@ -10,7 +10,7 @@ export interface DeclaredDecimal {
   readonly scale: number;
 }
 
-/** Holds the types of a row's top-level fields. A field without a type may have values of several. */
+/** Holds the types of a row's top-level fields. A field whose type is undefined may have values of several types. */
 export type DeclaredFields = ReadonlyMap<string, DeclaredType | undefined>;
 
 export const anyDecimal: DeclaredDecimal = { precision: 0, scale: 0 };

@@ -3,17 +3,17 @@ import { jsonText } from './codec.ts';
 import { asUtf8, type Bytes, type Format, refusal } from './format.ts';
 import { mergePatch } from './merge-patch.ts';
 
-/** Makes the JSON of a new value from that of the present one. */
+/** Returns the JSON of the new value, given the JSON of the stored value. */
 export type Change = (json: string) => string;
 
-/** The bytes of a stored value after a merge patch. Throws a `BitacoraError`. */
+/** Applies a merge patch to a stored value, and returns the new bytes. Throws a `BitacoraError`. */
 export function patched(format: Format, stored: Bytes, patch: Buffer): Buffer {
   const text = patchText(patch);
   const change: Change = (json) => mergePatch(json, text);
   return format.edit === undefined ? editJson(stored, change) : format.edit(stored, change);
 }
 
-/** Throws `request_malformed`. */
+/** Returns the JSON text of a patch. Throws `request_malformed` if the patch is not valid JSON. */
 export function patchText(patch: Buffer): string {
   try {
     return jsonText(asUtf8(patch, 'json'));
@@ -22,12 +22,12 @@ export function patchText(patch: Buffer): string {
   }
 }
 
-/** `Format.edit` for a value that is stored as JSON. */
+/** Implements `Format.edit` for a value that is stored as JSON. */
 export function editJson({ latin1 }: Bytes, change: Change): Buffer {
   return editWith(() => jsonText(Buffer.from(latin1, 'latin1')), change, Buffer.from);
 }
 
-/** `Format.edit` from its two halves, which throw errors with a reason. */
+/** Implements `Format.edit` with a `read` and a `write` function. The message of an error that they throw is shown to the user. */
 export function editWith(read: () => string, change: Change, write: (json: string) => Buffer): Buffer {
   let json: string;
   try {

@@ -1,8 +1,8 @@
-/** A shorter key is parsed in little more time than it takes to look it up. */
+/** Keys below this length are not cached, because parsing them is almost as fast as a cache look-up. */
 const longBytes = 256;
 const examplesMax = 4;
 
-/** Keeps what was parsed from the last few long example keys. Otherwise each new key would cost as much as the key that it is spelled like. */
+/** Caches the parsed form of the last few long example keys. Otherwise, spelling each new key would parse its whole example again. */
 export class ExampleCache<Parsed> {
   #known: { readonly example: Buffer; readonly parsed: Parsed }[] = [];
 

@@ -1,10 +1,10 @@
-/** Why bytes cannot be decoded that begin as other serializers frame them, as text for users. undefined: they do not. */
+/** Returns a message for users if the bytes begin with the framing of a serializer that the node cannot read. Otherwise returns undefined. */
 export function foreignFraming(latin1: string, isApicurio: boolean): string | undefined {
-  // The version of the header, the compression (none or zlib), and the UUID of the schema.
+  // AWS Glue's framing has the version of the header, the compression (none or zlib), and the UUID of the schema.
   if (latin1.length >= 18 && (latin1.startsWith('\x03\x00') || latin1.startsWith('\x03\x05'))) {
     return 'It seems to have the framing of AWS Glue Schema Registry, which bitacora cannot read.';
   }
-  // An id of eight bytes.
+  // Apicurio's framing has byte 0 and an id of eight bytes.
   if (!isApicurio && latin1.length > 9 && latin1.startsWith('\0\0\0\0\0') && !latin1.startsWith('\0\0\0\0', 5)) {
     return "It seems to have Apicurio's own framing. To read it, SCHEMA_REGISTRY_URL must end in /apis/ccompat/v7.";
   }

@@ -13,82 +13,82 @@ import type { FieldType } from './query/types/field-type.ts';
 import type { Spellings } from './spelling.ts';
 import type { UsedSchemas } from './used-schemas.ts';
 
-/** What is text in a request: a key, or a value without a content type; or a value as JSON. */
+/** The form in which a request gives its data. Keys, and values without a content type, are `text`. Other values are `json`. */
 export type Form = 'text' | 'json';
 
-/** How the keys, or the values, of a table become JSON, and text becomes them. docs/FORMATS.md describes each. */
+/** Converts the keys, or the values, of a table from bytes to JSON, and from text to bytes. docs/FORMATS.md describes each format. */
 export interface Format {
   /**
-   * The bytes, as one character each, as members of a JSON object: `"value":…` and what else there is to say. `contentType` is that of the
-   * stored value.
+   * Returns the JSON members that show the bytes in a response: `"key":…` or `"value":…`, and extras such as the encoding. `latin1` has one
+   * character for each byte. `contentType` is that of the stored value.
    */
   members(latin1: string, contentType?: string): string;
-  /** Gets what `members` needs, if the node has to ask for it. Never rejects. */
+  /** Fetches the schema that `members` needs for these bytes. Returns undefined if there is nothing to wait for. Never rejects. */
   prepare?(latin1: string, contentType?: string): Promise<unknown> | undefined;
-  /** The JSON of bytes that name a schema which is here. */
+  /** Returns the JSON of bytes whose schema has been fetched, or undefined if they cannot be decoded. */
   jsonOf?(latin1: string, contentType: string | undefined): string | undefined;
-  /** The name that its schema gives the type of a value, such as an Avro record. The value must be one that `documents` can decode. */
+  /** Returns the name of the value's type in its schema, such as that of an Avro record. The value must be one that `documents` can decode. */
   typeOf?(value: Buffer, contentType: string | undefined): string | undefined;
   /** Returns the types that the value's schema gives its fields. Values of one schema get the same object. */
   fieldsOf?(value: Buffer, contentType: string | undefined): DeclaredFields | undefined;
   /** Returns the fields of the latest schema, for a table without values. Never rejects. */
   latestFields?(): Promise<DeclaredFields | undefined>;
-  /** Whether `members` may know more later, because a schema is missing that the registry did not return. */
+  /** Whether the bytes need a schema that the registry has not returned yet, so that `members` may decode them later. */
   lacksSchema?(latin1: string, contentType?: string): boolean;
-  /** The columns that hold JSON as text, by the schema of the value. */
+  /** Returns the columns that hold JSON as text, according to the value's schema. */
   jsonColumns?(value: Buffer, contentType: string | undefined): ReadonlySet<string> | undefined;
-  /** The schemas by which it has read bytes. Absent: there is no registry. */
+  /** The schemas with which this format has read bytes. It is absent if there is no registry. */
   readonly schemas?: UsedSchemas | undefined;
-  /** Identifies the schema file by which it reads bytes, so that nothing is used that was derived with another. */
+  /** Identifies the schema file of this format, so that data that was derived with another file is not reused. */
   readonly fingerprint?: string;
-  /** Throws or rejects with a `BitacoraError` if there are no bytes for `text`. */
+  /** Encodes the text of a request. Throws or rejects with a `BitacoraError` if the text cannot be encoded. */
   bytesOf(text: Buffer, form: Form): Buffer | Promise<Buffer>;
   /** Encodes a value like the stored ones, which may name their schema in headers. */
   bytesOf(text: Buffer, form: Form, likeness: Likeness | undefined): Encoded | Promise<Encoded>;
   /**
-   * The bytes of a stored value after a change to its JSON, in the same schema and framing. `prepare` has to come first. Throws a
-   * `BitacoraError`. Absent: the bytes are the JSON.
+   * Applies a change to the JSON of a stored value, and returns the new bytes in the same schema and framing. Call `prepare` first. Throws a
+   * `BitacoraError`. Without this method, the stored bytes are the JSON.
    */
   edit?(stored: Bytes, change: (json: string) => string): Buffer;
-  /** The headers that name the schema of a key without framing. undefined: the table has no such keys. */
+  /** Returns the headers that name the schema of a key without framing, or undefined if the table has no such keys. */
   keyHeaders?(likeness: () => Promise<Likeness>): Promise<IdHeaders> | undefined;
-  /** Whether `bytesOf` has use for a `Likeness`. */
+  /** Whether `bytesOf` uses a `Likeness` to write a value like the stored ones. */
   readonly followsStored?: boolean;
-  /** Absent: queries take every value for JSON as it is stored. */
+  /** Decodes values for queries. If it is absent, queries read each stored value as JSON. */
   readonly documents?: Documents | undefined;
   /** Returns the parts of a stored value that `$search` reads. Without it, a search reads the row's key and its whole value. */
   searchedParts?(bytes: Buffer, start: number, end: number, contentType: string | undefined): ShownPart[];
   /** Whether the stored bytes prove that a row lacks the text. A format with `searchedParts` needs this too. */
   surelyLacks?(sought: Sought, stored: WordBytes, start: number, end: number, type: string | undefined): boolean;
-  /** Whether a schema may make the field a time. Without this method, that is so in each format with `documents`. */
+  /** Whether a schema may make the field a time. Without this method, any field may be a time if the format has `documents`. */
   mayHaveTimes?(path: Path): boolean;
-  /** The table's setting `types`. It is absent if that is empty. */
+  /** The table's setting `types`. It is absent if the setting is empty. */
   readonly types?: ReadonlyMap<string, FieldType> | undefined;
-  /** The bytes of the record's value. Absent: they are the stored ones. */
+  /** Extracts the record's value from the stored bytes. Without this method, the stored bytes are the value. */
   rawOf?(stored: Buffer): Buffer;
-  /** Absent: keys in this format are their bytes. */
+  /** The ways in which one key can be written as bytes. If it is absent, keys are compared only as bytes. */
   readonly spellings?: Spellings | undefined;
 }
 
 /** A key, a value or the headers of a row, stored in `bytes[start, end)`. */
 export interface ShownPart extends Omit<Document, 'isTyped'> {
-  /** Whether all that reads show of it is in these bytes, as text or as JSON. */
+  /** Whether everything that reads show of this part appears literally in its bytes, as text or as JSON. */
   readonly isVerbatim: boolean;
   /** Returns the JSON that reads show, or undefined if the bytes cannot be decoded. */
   read(): Document | undefined;
 }
 
-/** How queries see values that are not stored as the JSON that they mean. */
+/** Decodes values for queries, in formats whose stored bytes may differ from the JSON that they stand for. */
 export interface Documents {
-  /** Whether the stored bytes are that JSON after all. `firstByte` of an empty value is -1 or NaN. */
+  /** Whether this value's stored bytes already are the JSON that queries see. `firstByte` is -1 or NaN for an empty value. */
   isAsStored(firstByte: number, contentType: string | undefined): boolean;
-  /** Whether reads show the stored bytes, even if queries compare other JSON. Without it, `isAsStored` tells. */
+  /** Whether reads show the stored bytes, even if queries compare other JSON. Without this method, use `isAsStored`. */
   showsStored?(firstByte: number, contentType: string | undefined): boolean;
-  /** The JSON that a read shows. undefined: the value cannot be decoded, or not yet. */
+  /** Returns the JSON that a read shows, or undefined if the value cannot be decoded, or its schema has not been fetched yet. */
   shown(latin1: string, contentType: string | undefined): string | undefined;
-  /** The same, but every integer and decimal is a number, and a time is as in `Codec.queried`. */
+  /** Returns the JSON that queries compare, or undefined as `shown` does. Integers and decimals are numbers, and times are as in `Codec.queried`. */
   comparable(latin1: string, contentType: string | undefined): string | undefined;
-  /** `comparable` of `bytes[start, end)`, in place if that is possible. It may leave out what is not among the `rowParts`. */
+  /** Returns the `comparable` JSON of `bytes[start, end)`, in place if possible. It may omit the `rowParts` whose bits are not set in `parts`. */
   comparableAt?(
     bytes: Buffer,
     start: number,
@@ -96,18 +96,18 @@ export interface Documents {
     contentType: string | undefined,
     parts: number,
   ): Document | undefined;
-  /** Returns a reader of these fields for values that are not as stored, or undefined if there is none. See docs/adr/0049-field-readers.md. */
+  /** Returns a field reader for the values of which `isAsStored` is false, or undefined if there is none. See docs/adr/0049-field-readers.md. */
   fieldReader?(root: Field): FieldReader | undefined;
 }
 
 /** The bytes of a value. They come with headers only if its record needs those to name the schema. */
 export type Encoded = Buffer | { readonly bytes: Buffer; readonly headers: IdHeaders };
 
-/** What tells the type of a value to write, where its JSON does not. */
+/** Clues for choosing the type of a value that is being written, where its JSON does not decide the type. */
 export interface Likeness {
   /** The full name of a record or message, if the client has given one. */
   readonly name?: string | undefined;
-  /** What the key has now. */
+  /** The key's current value. */
   readonly stored: Bytes | undefined;
   /** Some other values of the table. */
   readonly others: readonly Bytes[];
@@ -119,27 +119,27 @@ export interface Bytes {
   readonly contentType: string | undefined;
 }
 
-/** `other`: a heartbeat, a change of a schema, or the like. */
+/** The meaning of a record. `other` is a heartbeat, a schema change or the like. */
 export type RecordKind = 'row' | 'deletion' | 'other';
 
-/** Values that delete their key, although they are no tombstones. */
+/** Recognizes the values that delete their key, although they are not tombstones. */
 export interface Deletions {
   readonly format: Format;
-  /** What the value is; `other` deletes the key too. If it names a schema, `prepare` of the format has to come first. */
+  /** Returns the kind of a value. The kind `other` deletes the key too. If the value names a schema, call the format's `prepare` first. */
   kindOf(value: Buffer, contentType: string | undefined): RecordKind;
 }
 
-/** What a table that keeps rows stores for a record. */
+/** The data that a table with `keep: rows` stores for a record. */
 export interface KeptRow {
   /** The JSON of the row, unless the note says that the record cannot be decoded. */
   readonly value: string | Buffer;
-  /** It is stored as the content type. See kept/row-note.ts. */
+  /** The note, which is stored in place of the content type. See kept/row-note.ts. */
   readonly note: string | undefined;
 }
 
 /** The setting `keep: rows`. */
 export interface Keep {
-  /** The setting `keepFields`. undefined: rows are kept whole. */
+  /** The setting `keepFields`, or undefined if rows are kept whole. */
   readonly fields?: readonly string[] | undefined;
 }
 
@@ -147,30 +147,30 @@ export interface Keep {
 export interface Keeper extends Keep {
   /** Reads the values of records. `TableFormat.value` reads the stored rows. */
   readonly source: Format;
-  /** Equal for tables that store the same for each record. People see it too. */
+  /** A readable summary of the settings. It is equal for tables that store the same data for each record, and is also shown to users. */
   readonly settings: string;
-  /** If the value names a schema, `prepare` of the source has to come first. */
+  /** Returns the row to store for a record, or the record's kind if it is not a row. If the value names a schema, call `source.prepare` first. */
   rowOf(value: Buffer, contentType: string | undefined): KeptRow | Exclude<RecordKind, 'row'>;
 }
 
 export interface TableFormat {
-  /** As KEY_FORMAT and VALUE_FORMAT have them. */
+  /** The names of the formats, as in KEY_FORMAT and VALUE_FORMAT. */
   readonly names: { readonly key: string; readonly value: string };
   readonly key: Format;
   readonly value: Format;
-  /** Set if values are the change events of a database, which nobody else may write. */
+  /** Set if the values are a database's change events, which only its connector may write. */
   readonly deletions?: Deletions | undefined;
   /** Set if the table keeps only the rows of its records, and so takes no writes. */
   readonly keep?: Keeper | undefined;
   /** How often a key or value was shown as bytes because it could not be decoded. */
   readonly counts?: { readonly undecodable: number };
-  /** undefined: a key is its bytes. */
+  /** Finds and compares keys by their values. It is undefined if keys are compared only as bytes. */
   readonly keyValues?: KeyValues | undefined;
   /** Whether the JSON follows from the stored bytes alone, whatever this node's options and the registry say. */
   readonly isPlain: boolean;
   /** This member is set if the values are the shown fields of a named view. */
   readonly isOfView?: true;
-  /** Each record is a row, and is stored as records/record-row.ts says. */
+  /** Whether this is a table of records: each record is a row, stored as records/record-row.ts describes. */
   readonly hasRecords?: boolean;
 }
 
@@ -181,7 +181,7 @@ export function valueReading({ names, value: { fingerprint } }: TableFormat): st
 
 const encodings = { key: 'keyEncoding', value: 'encoding', after: 'afterEncoding' } as const;
 
-/** Text when the bytes are UTF-8, else base64 and a member that says so. */
+/** Returns a JSON member with the bytes as text if they are UTF-8. Otherwise the member has base64, and a second member names that encoding. */
 export function bytesMember(name: keyof typeof encodings, latin1: string): string {
   if (plainText.test(latin1)) return `"${name}":"${latin1}"`;
   // ASCII is the same in Latin-1 and UTF-8, so the two copies below are not needed.
@@ -194,7 +194,7 @@ export function base64Member(name: keyof typeof encodings, bytes: Buffer): strin
   return `"${name}":"${bytes.toString('base64')}","${encodings[name]}":"base64"`;
 }
 
-/** Bytes that do not fit the format. A key is in base64 then, so that it is not taken for one that does. */
+/** Returns the JSON members for bytes that do not fit the format. A key is shown in base64, so that it is not mistaken for a key that fits. */
 export function misfit(part: Part, latin1: string, reason: string): string {
   if (part === 'key') return base64Member(part, Buffer.from(latin1, 'latin1'));
   return `${bytesMember(part, latin1)},"decodeError":${JSON.stringify(reason)}`;
@@ -202,15 +202,15 @@ export function misfit(part: Part, latin1: string, reason: string): string {
 
 export type Misfit = typeof misfit;
 
-/** A value as the JSON that it is. A key is always text, so that it can be sent back as `?key=`. */
+/** Returns the JSON member for a decoded key or value. A key is always shown as a string, so that a client can send it back as `?key=`. */
 export function jsonMember(part: Part, json: string): string {
   return `"${part}":${part === 'value' || json.startsWith('"') ? json : JSON.stringify(json)}`;
 }
 
-/** A value that a format converts, in UTF-8 without a byte order mark. Throws a `TextError`. */
+/** Converts a value to UTF-8 without a byte order mark, before a format encodes it. Throws a `TextError`. */
 export function asUtf8(value: Buffer, form: Form): Buffer {
   const { encoding, markBytes } = encodingOf(value);
-  // Only in JSON does a zero byte prove UTF-16.
+  // A zero byte proves UTF-16 only in JSON, so text without a byte order mark stays unchanged.
   return form === 'text' && markBytes === 0 && encoding !== 'utf-8' ? value : toUtf8(value);
 }
 
@@ -221,12 +221,12 @@ export function refusal(part: Part, error: unknown): BitacoraError {
     : new BitacoraError('value_mismatch', `The value does not fit the format of the table: ${message}.`);
 }
 
-/** What was written is stored as it is. */
+/** The `bytesOf` of formats that store a request's bytes unchanged. */
 export const asItIs = (text: Buffer): Buffer => text;
 const plainKey: Format = { members: (latin1) => bytesMember('key', latin1), bytesOf: asItIs };
 const plainValue: Format = { members: (latin1) => bytesMember('value', latin1), bytesOf: asItIs };
 
-/** Bytes of any kind: as text if they are UTF-8. */
+/** The format for bytes of any kind. It shows them as text if they are UTF-8. */
 export const plain: TableFormat = {
   names: { key: 'auto', value: 'auto' },
   key: plainKey,

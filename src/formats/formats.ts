@@ -61,12 +61,12 @@ export const formatNames = [
 export const valueFormatNames = [...formatNames, 'debezium'] as const;
 export type FormatName = (typeof valueFormatNames)[number] | FileFormatName;
 
-/** What a fixed format makes of bytes, as JSON text, and of JSON text. Throws a `MalformedError` or a `MismatchError`. */
+/** Converts between bytes and JSON text for a format without a schema. Its methods throw a `MalformedError` or a `MismatchError`. */
 interface Fixed {
   read(bytes: Buffer): string;
   write(text: Buffer, form: Form): Buffer;
   readonly spellings?: Spellings;
-  /** The bytes are no text then, so only `read` gives their JSON. */
+  /** Whether the bytes are a binary integer. They are not text then, so only `read` gives their JSON. */
   readonly isInteger?: boolean;
 }
 
@@ -95,7 +95,7 @@ const fixedFormats: Readonly<Record<'string' | 'json' | 'int' | 'long', Fixed>> 
   long: integer(64),
 };
 
-/** With its quotes, a string differs from what is in it: `"42"` and `42` are two keys. */
+/** The format `json` for keys. A string keeps its quotes, so `"42"` and `42` are two different keys. */
 const jsonKey: Fixed = {
   ...fixedFormats.json,
   read: (bytes) => JSON.stringify(jsonText(bytes)),
@@ -104,13 +104,13 @@ const jsonKey: Fixed = {
 
 const noOrders = new FieldOrders();
 
-/** One text for all spellings of a key in JSON, such as `1` and `1.0`. Any other key stays as it is. */
+/** Returns one text for all spellings of a JSON key, such as `1` and `1.0`. Any other key is returned unchanged. */
 export function jsonKeyValue(json: string): string {
   if (!isJson(json)) return json;
   return attempt(() => keySortText(sortedValue(json, noOrders, false))) ?? json;
 }
 
-/** As Java's IntegerSerializer and LongSerializer write it: big-endian. */
+/** Returns the format of big-endian integers, as Java's IntegerSerializer and LongSerializer write them. */
 function integer(bits: 32 | 64): Fixed {
   const size = bits / 8;
   const fixed: Fixed = {
@@ -134,7 +134,7 @@ function integer(bits: 32 | 64): Fixed {
   return { ...fixed, spellings, isInteger: true };
 }
 
-/** How patches and queries see an integer. */
+/** Returns the methods that let patches and queries treat a binary integer as JSON. */
 function asJson({ read, write }: Fixed): Pick<Format, 'edit' | 'documents'> {
   const jsonOf = (latin1: string): string => read(Buffer.from(latin1, 'latin1'));
   const bytesOf = (json: string): Buffer => write(Buffer.from(json), 'json');
@@ -169,7 +169,7 @@ function fixedFormat(part: Part, { read, write, spellings, isInteger }: Fixed, m
   };
 }
 
-/** The text to write for a value that responses show as this JSON. Where values may be text, a string stands for its content. */
+/** Converts a value's JSON, as responses show it, to the text to write. In formats whose values may be text, a string loses its quotes. */
 export function textOfJson(json: string, format: string): string {
   const isText = json.startsWith('"') && ['auto', 'string', 'bytes', 'gzip'].includes(format);
   return isText ? (JSON.parse(json) as string) : json;
@@ -181,13 +181,13 @@ export interface TableFormatOptions {
   readonly value: FormatName;
   readonly registry: SchemaRegistry | undefined;
   readonly schemaFiles?: SchemaFiles | undefined;
-  /** Set if what the format reads as values are the topic's keys, whose schemas have their own subject. */
+  /** Set to `key` if this format's values are really the topic's keys, whose schemas have their own subject. */
   readonly valuesAre?: Part;
   readonly keep?: Keep | undefined;
   readonly types?: TypeList | undefined;
 }
 
-/** Throws a `FatalError` if a format names a type that the `schemaFiles` do not have. */
+/** Builds a table's format. Throws a `FatalError` if a format names a type that the `schemaFiles` do not have. */
 export function tableFormat(options: TableFormatOptions): TableFormat {
   const { topic, key, value, registry, schemaFiles, valuesAre, keep } = options;
   const counts = { undecodable: 0 };
@@ -208,7 +208,7 @@ export function tableFormat(options: TableFormatOptions): TableFormat {
     }
     if (name !== 'auto' && name !== 'registry')
       return fixedFormat(part, part === 'key' && name === 'json' ? jsonKey : fixedFormats[name], misfit);
-    // The configuration refuses `registry` without one.
+    // Only `auto` gets here without a registry, because the configuration refuses the format `registry` then.
     if (registry === undefined) return plain[part];
     return new RegistryFormat({ part, subject, registry, isAuto: name === 'auto', misfit });
   };

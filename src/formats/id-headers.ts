@@ -2,7 +2,8 @@ import { apicurioIdIn } from './apicurio.ts';
 import type { Part } from './codec.ts';
 
 /*
- * Apicurio's headers, and Confluent's for a key. The store keeps one text beside a value, so they travel in the content type:
+ * Handles the headers that name a schema: Apicurio's, and Confluent's for a key. The store keeps only the content type beside a value, so the
+ * headers become parameters of the content type:
  * `;apicurio-value="globalId=7,encoding=BINARY"`, `;apicurio-key="globalId=6"` and `;key-schema-id=BASE64URL`.
  */
 
@@ -10,14 +11,14 @@ export type IdHeaders = readonly (readonly [name: string, value: Buffer])[];
 
 export type ApicurioId = 'globalId' | 'contentId';
 
-/** `msgType` is a class for Java. */
+/** The headers that hold text. `msgType` names a Java class. */
 const textFields = ['encoding', 'msgType'] as const;
-/** The short name of a Protobuf message. Keys and values share this header, and the value's comes last. */
+/** The header with the short name of a Protobuf message. Keys and values share the header's name, and the value's header comes last. */
 const messageField = 'protobuf.type';
 /** Apicurio's deserializers prefer the content id. */
 const idFields = ['contentId', 'globalId'] as const;
 
-/** What Apicurio's headers say of a key or value, by the ends of their names. */
+/** The values of Apicurio's headers for a key or a value. Each is keyed by the end of the header's name. */
 export type ApicurioFields = Readonly<
   Partial<Record<ApicurioId | (typeof textFields)[number] | typeof messageField, string>>
 >;
@@ -38,7 +39,7 @@ const headerNames = {
   value: { ids: namesOf('value', idFields), texts: namesOf('value', [...textFields, messageField]) },
 };
 
-/** The parameters for a record's headers. Most records have none. */
+/** Returns the content type parameters that stand for a record's headers. The result is empty for most records. */
 export function idParameters(headers: ReadonlyMap<string, Buffer>): string {
   const key = headers.get(keyHeader);
   const confluent =
@@ -65,7 +66,7 @@ export function withoutIdParameters(contentType: string): string {
   return contentType.replace(parameters, '');
 }
 
-/** undefined: the record had no such headers. */
+/** Returns Apicurio's headers from a content type, or undefined if the record had none. */
 export function apicurioFields(contentType: string | undefined, part: Part): ApicurioFields | undefined {
   const fields = contentType === undefined ? undefined : patterns[part].exec(contentType)?.[1];
   return fields === undefined ? undefined : Object.fromEntries(fields.split(',').map((field) => field.split('=')));
@@ -75,13 +76,13 @@ export function apicurioName({ contentId, globalId }: ApicurioFields): { id: num
   return { id: Number(contentId ?? globalId), apicurio: contentId === undefined ? 'globalId' : 'contentId' };
 }
 
-/** The header `__key_schema_id`. */
+/** Returns the header `__key_schema_id` from a content type, if the record had it. */
 export function keySchemaIdIn(contentType: string | undefined): Buffer | undefined {
   const text = /;key-schema-id=([\w-]+)/.exec(contentType ?? '')?.[1];
   return text === undefined ? undefined : Buffer.from(text, 'base64url');
 }
 
-/** The headers from which `idParameters` has made the content type. */
+/** Restores the headers that `idParameters` has put into a content type. */
 export function idHeadersIn(contentType: string | undefined, part: Part): IdHeaders {
   const confluent = part === 'key' ? keySchemaIdIn(contentType) : undefined;
   const headers = Object.entries(apicurioFields(contentType, part) ?? {}).map(([field, text]) => {

@@ -8,23 +8,23 @@ import { declaring } from './schema-fields.ts';
 import { type ConvertTime, type Resolve, typeWithTimes, withTimes } from './times/in-json-schema.ts';
 import { timeTextJson, zonedKeyJson } from './times/time.ts';
 
-// JSON Schema does not define it, and the library's regular expression for it takes forever on forty characters.
+// JSON Schema does not define the format `url`, and the library's regular expression for it can hang on forty characters.
 format.url = format.uri!;
 
-/** The library compares each item with each: a value of one megabyte would block the node for many minutes. */
+/** Limits arrays for `uniqueItems`. The library compares all pairs of items, so a value of one megabyte would block the node for many minutes. */
 const uniqueItemsMax = 1_000;
 /** Decimals with a scale of three digits can make a value's JSON so long that the plain decoder refuses it. */
 const unusualScale = /"scale"\s*:(?!\s*(\{|"?-?\d\d?["\s,}]))/;
 
 export interface Reference {
-  /** What the schema calls it. */
+  /** The name by which the referring schema knows this one. */
   readonly name: string;
   readonly schema: string;
 }
 
 /**
- * JSON that a schema describes. Like Confluent's own deserializer, reading takes any JSON. Writing checks it. Throws if the schema is
- * invalid.
+ * Returns the codec for a JSON Schema. Like Confluent's own deserializer, it reads any JSON. It checks only the JSON that it writes. Throws if the
+ * schema is invalid.
  */
 export function jsonSchemaCodec(schema: string, references: readonly Reference[]): Codec {
   const parsed = JSON.parse(schema) as Schema | boolean;
@@ -63,7 +63,7 @@ export function jsonSchemaCodec(schema: string, references: readonly Reference[]
       }
       const { valid, errors } = validator.validate(value);
       if (valid) return bytes;
-      // The last one is about the innermost value.
+      // The last error is about the innermost value.
       const { instanceLocation, error } = errors.at(-1)!;
       throw new MismatchError(`${instanceLocation}: ${error}`);
     },
@@ -79,14 +79,14 @@ function readerOf(root: Field, times: JsonType | undefined, connectTypes?: JsonT
 
 type Times = (json: string, convert: ConvertTime) => string;
 
-/** A key keeps its spaces unless one of its times has to change. */
+/** Converts the times in a key. The key keeps its spaces unless one of its times changes. */
 function withKeyTimes(json: string, times: Times, convert: ConvertTime): string {
   const text = jsonText(Buffer.from(json)).trim();
   const converted = times(text, convert);
   return converted === times(text, (time) => time) ? json : converted;
 }
 
-/** Returns the schema and a way to follow its references, or undefined if none of them has a time. */
+/** Returns the parsed schema and a function that follows its references. Returns undefined if neither it nor its references have a time. */
 function schemaWithTimes(
   schema: string,
   references: readonly Reference[],
@@ -99,7 +99,7 @@ function schemaWithTimes(
   return { root, resolve: (each) => byUri[String(each.__absolute_ref__ ?? each.$ref)] };
 }
 
-/** Decimals are written as the schema says, unless the present value has them in base64. */
+/** Adds Connect's logical types to a codec. Decimals are written as the schema says, unless the stored value has them in base64. */
 function withConnectTypes(
   codec: Codec,
   converter: Converter | undefined,
@@ -128,7 +128,7 @@ function withConnectTypes(
       const text = jsonText(Buffer.from(json)).trim();
       const stored = (isNumeric: boolean): string =>
         converter(text, (type, each, path) => type.store(each, path, { isNumeric, key }), '');
-      // The schema says that a decimal is a number, even where the converter writes base64. In older versions it says text.
+      // The schema declares a decimal as a number, even where the converter writes base64. Older converters declare it as text.
       const checked = attempt(() => codec.write(stored(false), { key })) ?? codec.write(stored(true), { key });
       return like !== undefined && attempt(() => hasBase64(like.bytes)) ? Buffer.from(stored(false)) : checked;
     },

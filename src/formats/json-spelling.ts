@@ -4,7 +4,7 @@ import { itemsOf, membersOf, oneInteger, replaceTokens } from './json/text.ts';
 import { plainNumber } from './numbers.ts';
 import type { Spelling } from './spelling.ts';
 
-/** What a producer's JSON looks like. */
+/** The spacing that a producer uses in its JSON. */
 interface Style {
   readonly colon: string;
   readonly comma: string;
@@ -13,7 +13,7 @@ interface Style {
 /** A value in an example key. Its parts are parsed once, when they are first needed. */
 class Example {
   readonly json: string;
-  /** Its place among the members of its object. */
+  /** The value's position among the members of its object. */
   readonly place: number;
   #members: ReadonlyMap<string, Example> | undefined;
   #items: readonly Example[] | undefined;
@@ -42,7 +42,7 @@ class Example {
 const noExample = new Example('');
 const examples = new ExampleCache<readonly [Example, Style]>();
 
-/** JSON without a schema. */
+/** The spelling of keys that are JSON without a schema. */
 export const jsonSpelling: Spelling = {
   takesAnything: true,
   // A short text cannot be nested too deep.
@@ -58,8 +58,8 @@ export const jsonSpelling: Spelling = {
 };
 
 /**
- * Valid JSON with the order of fields and the space that `like` has. Unless `isStrict`, it stays as it is where `like` has other fields,
- * and keeps its numbers and escapes.
+ * Rewrites valid JSON with the field order and the spacing of `like`. Unless `isStrict` is set, numbers and escapes stay unchanged, and so does an
+ * object whose fields differ from those in `like`.
  */
 function respelled(json: string, like: Buffer, isStrict: boolean): string {
   const [example, style] = examples.get(like, () => {

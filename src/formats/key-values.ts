@@ -13,58 +13,58 @@ interface KeyDisplay {
   members(latin1: string): string;
 }
 
-/** What is known of the keys with one spelling. */
+/** Describes the stored keys that share one spelling. */
 interface Seen {
   readonly example: Buffer;
   hasRecords: boolean;
   hasOthers: boolean;
-  /** For records with one field: its name, and which kinds of value it has had. */
+  /** Maps the field name of each one-field key to the kinds of value that the field has had. */
   readonly onlyFields: Map<string, FieldKinds>;
 }
 
 type FieldKinds = 'strings' | 'others' | 'both';
 
-/** The values that a text may stand for, as sort texts, the closest first. The order does not depend on when a node met which schema. */
+/** The key values that a text may stand for, as sort texts, the closest match first. The order does not depend on when a node met which schema. */
 export interface Meanings {
-  /** The text as it is, then with the fields that a schema fills in. */
+  /** The values of the text as a whole key: first literally, and then with the fields that a schema fills in. */
   readonly exact: readonly string[];
-  /** Records whose one field is the text. */
+  /** The values of one-field keys whose field is the text. */
   readonly short: readonly string[];
 }
 
-/** A JSON that a text may stand for, and what the schemas of the keys make of it. */
+/** One JSON value that a text may stand for, with the key values that the known schemas make of it. */
 interface Reading {
   readonly json: string;
   readonly isShort: boolean;
   readonly values: SortedValue[];
 }
 
-/** These complete the beginning of a key in JSON, wherever it was cut. */
+/** One of these endings completes the prefix of a JSON key, wherever the key was cut. */
 const jsonEndings = ['', '}', '"}', '0}', '":0}', ':0}', '"":0}'].flatMap((ending) => [ending, `${ending}}`]);
 
 /** Matches half of a surrogate pair, and an exponent of five digits. */
 const signsOfNoValue = /\\ud|\d[eE][-+]?\d{5,}[",}\]]/;
 
-/** Each look-up tries all of them. */
+/** These lists are limited because each look-up tries all spellings, and all names of one-field keys. */
 const [spellingsMax, onlyFieldsMax] = [256, 8];
 
 /** The keys of a table as values. It learns from the stored keys how producers spell them. See docs/adr/0025-keys-by-value.md. */
 export class KeyValues {
   readonly orders = new FieldOrders();
-  /** Counts what was learned: a text may mean more than before. */
+  /** Rises whenever something new is learned from a stored key, after which a text may stand for more values. */
   lessons = 0;
-  /** See `Spellings`. */
+  /** Called when keys that were only bytes turn out to have values, or a schema has changed. */
   onChange: (() => void) | undefined;
   readonly #format: KeyDisplay;
   readonly #spellings: Spellings;
   readonly #mayBeMongo: boolean;
   readonly #seen = new Map<Spelling, Seen>();
-  /** `spell` looks only at records of one field, so a new order of fields does not make these stale. */
+  /** Caches parsed example keys. `spell` looks only at keys of one field, so a new order of fields does not make the cache stale. */
   readonly #examples = new ExampleCache<SortedValue | undefined>();
   #hasStrings = false;
   #hasOthers = false;
 
-  /** `mayBeMongo`: the keys are Debezium's. */
+  /** `mayBeMongo` says that Debezium writes the keys, so that they may be ids of MongoDB. */
   constructor(format: KeyDisplay, spellings: Spellings, mayBeMongo = false) {
     this.#mayBeMongo = mayBeMongo;
     this.#format = format;
@@ -76,12 +76,12 @@ export class KeyValues {
     };
   }
 
-  /** Whether each value has one spelling, so that bytes find it. */
+  /** Whether each value has exactly one spelling, so that a key can be found by its bytes. */
   get areUnique(): boolean {
     return this.#spellings.areUnique ?? false;
   }
 
-  /** See `Spellings`. */
+  /** See `Spellings.shapes`. */
   get shapes(): Spellings['shapes'] {
     return this.#spellings.shapes;
   }
@@ -96,17 +96,17 @@ export class KeyValues {
     return 2 * this.orders.version + Number(this.#hasOthers && this.takesText);
   }
 
-  /** A key with the schema that was met last. */
+  /** An example key for the most recently discovered spelling. */
   get example(): Buffer | undefined {
     return [...this.#seen.values()].at(-1)?.example;
   }
 
-  /** See `Spellings`. */
+  /** See `Spellings.takesText`. */
   get takesText(): boolean {
     return this.#spellings.takesText ?? false;
   }
 
-  /** Whether the key seems to name a schema or to have a value, without asking anybody. */
+  /** Whether the key seems to name a schema or to have a value. It does not ask the registry. */
   mayHaveValue(key: Buffer): boolean {
     return this.#spellings.of(key) !== undefined;
   }
@@ -116,7 +116,7 @@ export class KeyValues {
     return this.#spellings.of(key) === 'unknown' ? this.#spellings.prepare!(key) : undefined;
   }
 
-  /** The sort text of a stored key. undefined: it is only bytes. `null`: `prepare` has to come first. */
+  /** Returns the sort text of a stored key. Returns undefined if the key is only bytes, and null if `prepare` must fetch its schema first. */
   valueOf(key: Buffer, learns = true): string | undefined | null {
     const spelling = this.#spellings.of(key);
     if (spelling === undefined) return this.#plainValue(key, learns);
@@ -133,9 +133,9 @@ export class KeyValues {
     }
   }
 
-  /** As `Format.members`. Where `42` is a number, the string has its quotes. */
+  /** Shows a key as `Format.members` does. If `42` could be a number in this table, the string `"42"` is shown with its quotes. */
   members(latin1: string): string {
-    // A schema may have turned up, of which `of` tells.
+    // Calling `of` also lets the spellings notice a schema that has arrived since the last call.
     const key = latin1.charCodeAt(0) < 2 || this.isMixed ? Buffer.from(latin1, 'latin1') : undefined;
     const spelling = key && this.#spellings.of(key);
     if (key === undefined || !this.isMixed) return this.#shown(latin1);
@@ -150,7 +150,7 @@ export class KeyValues {
     return this.#spellings.of(key) === jsonSpelling && this.valueOf(key, false) === undefined;
   }
 
-  /** The key as responses show it. */
+  /** Returns the key as responses show it. */
   textOf(key: Buffer): string {
     return (JSON.parse(`{${this.members(key.toString('latin1'))}}`) as { key: string }).key;
   }
@@ -171,7 +171,7 @@ export class KeyValues {
   }
 
   /**
-   * A bound of a range, as a sort text. It may leave out the last fields of a record. undefined: no key has a value. Throws
+   * Returns the sort text for a bound of a range. The bound may omit the last fields of a key. Returns undefined if no key has a value. Throws
    * `parameter_invalid`.
    */
   bound(text: Buffer): string | undefined {
@@ -190,8 +190,8 @@ export class KeyValues {
   }
 
   /**
-   * The bytes that a producer of the key `like` would write for the text; undefined: it does not fit. `isStrict`: all texts of one value
-   * get the same bytes.
+   * Returns the bytes that the producer of the key `like` would write for the text, or undefined if the text does not fit. With `isStrict`, all
+   * texts of the same value get the same bytes.
    */
   spell(text: Buffer, like: Buffer, isStrict: boolean): Buffer | undefined {
     const spelling = this.#spellings.of(like);
@@ -202,7 +202,7 @@ export class KeyValues {
     const jsons = isShort
       ? this.#readings(text, 'field', isStringText(parts[0]!)).map((json) => recordOf(shape.names[0]!, json))
       : this.#readings(text, 'key');
-    // `{"$oid":…}` is a key also if no document has it.
+    // `{"$oid":…}` names a key even if no document has that id.
     if (this.#mayBeMongo && !isShort && text.includes('"$'))
       jsons.push(...idTextsOf(text.toString()).map((id) => recordOf('id', JSON.stringify(id))));
     for (const json of jsons) {
@@ -212,7 +212,7 @@ export class KeyValues {
     return undefined;
   }
 
-  /** Like `spell`, with the latest schema among those of the stored keys that the text fits. */
+  /** Spells the text with the most recently discovered spelling that it fits. Returns undefined if it fits none. */
   spellLikeAny(text: Buffer): Buffer | undefined {
     for (const { example } of [...this.#seen.values()].reverse()) {
       const key = this.spell(text, example, false);
@@ -221,7 +221,7 @@ export class KeyValues {
     return undefined;
   }
 
-  /** Bytes for the text that begin with the prefix, without regard to stored keys. `prepare` has to come first. undefined: there are none. */
+  /** Spells the text so that its bytes begin with the prefix, whatever the stored keys are. Returns undefined if it cannot. Call `prepare` first. */
   spellWith(text: Buffer, prefix: Buffer): Buffer | undefined {
     for (const ending of prefix[0] === 0x7b ? jsonEndings : ['']) {
       const like = Buffer.concat([prefix, Buffer.from(ending)]);
@@ -231,7 +231,7 @@ export class KeyValues {
     return undefined;
   }
 
-  /** `parameter_invalid`, with a key that fits. */
+  /** Returns a `parameter_invalid` error that also shows what a valid key looks like. */
   refusal(detail: string): BitacoraError {
     const { example } = this;
     const shown = example === undefined ? '' : ` Keys of this table look like ${blurred(this.textOf(example))}.`;
@@ -250,7 +250,7 @@ export class KeyValues {
     return this.#hasStrings && this.#hasOthers && !this.#spellings.quotesStrings;
   }
 
-  /** Shows JSON without a value as it is stored, because no other spelling finds it. */
+  /** Returns the members that show a key. JSON without a sort text is shown exactly as stored, because no other spelling finds it. */
   #shown(latin1: string): string {
     const members = this.#format.members(latin1);
     const key = signsOfNoValue.test(members) ? Buffer.from(latin1, 'latin1') : undefined;
@@ -273,7 +273,7 @@ export class KeyValues {
     if (hasRecords !== seen.hasRecords || hasOthers !== seen.hasOthers || isNewField) this.lessons += 1;
   }
 
-  /** The value of a key in plain text, beside keys that have a schema. undefined: it is only bytes. */
+  /** Returns the sort text of a plain-text key in a table whose other keys have a schema. Returns undefined if the key is only bytes. */
   #plainValue(key: Buffer, learns: boolean): string | undefined {
     if (!this.takesText || !this.hasAny || key[0]! < 2 || !isUtf8(key)) return undefined;
     const text = key.toString();
@@ -282,7 +282,10 @@ export class KeyValues {
     return keySortText(asJson ?? sortedValue(JSON.stringify(text), this.orders, false));
   }
 
-  /** The first fields of a record, or the first one's value, as a key would have them. An example supplies the other fields. */
+  /**
+   * Converts the times in a partial key, which is its first fields or the first field's value, to comparable form. An example key supplies the
+   * other fields.
+   */
   #withComparableTimes(json: string): string | undefined {
     for (const [spelling, { example }] of /\d[-:]\d|infinity/i.test(json) ? this.#seen : []) {
       const comparable = attempt(() => {
@@ -298,7 +301,7 @@ export class KeyValues {
     return undefined;
   }
 
-  /** What the text may stand for, exact meanings first. */
+  /** Returns the readings that the text may stand for, the exact ones first. */
   #readingsOf(bytes: Buffer): Reading[] {
     if (!isUtf8(bytes)) return [];
     const text = bytes.toString('utf8');
@@ -317,7 +320,7 @@ export class KeyValues {
       const kind = startsRecord(json) ? 'hasRecords' : 'hasOthers';
       for (const [spelling, seen] of this.#seen) if (seen[kind]) add(spelling, seen.example, json, false);
     }
-    // An error takes longer than a look-up, so a record is not tried as a field of itself.
+    // A record that already fits is not also tried as the value of a one-field key, because the error would cost more than the look-up.
     const isRecord = readings.length > 0 && startsRecord(text);
     if (isRecord && !(this.#mayBeMongo && text.includes('"$'))) return readings;
     const exact = readings.splice(0);
@@ -341,7 +344,7 @@ export class KeyValues {
     return exact.length === 0 ? readings : [...exact, ...readings];
   }
 
-  /** The text as JSON and as a string, the likelier first. `isString`: the field is likely to be one. */
+  /** Returns the text read as JSON and as a string, the likelier first. `isString` says that the field is likely to be a string. */
   #readings(given: Buffer | string, as: 'key' | 'field', isString = false): string[] {
     if (typeof given !== 'string' && !isUtf8(given)) return [];
     const text = given.toString();
@@ -352,7 +355,7 @@ export class KeyValues {
   }
 }
 
-/** Returns whether texts may mean more than before. Of too many names it keeps the first in their order, as every node does. */
+/** Notes a one-field key, and returns whether texts may now stand for more values. Over the limit, the names that sort first stay, so all nodes agree. */
 function learnField(fields: Seen['onlyFields'], name: string, isString: boolean): boolean {
   const [known, kind] = [fields.get(name), isString ? 'strings' : 'others'] as const;
   if (known === kind || known === 'both') return false;
@@ -361,7 +364,7 @@ function learnField(fields: Seen['onlyFields'], name: string, isString: boolean)
   return fields.has(name);
 }
 
-/** Whether a node shows a key that is no string as exactly this text. `1.1` and `1.10` in plain text must stay two keys. */
+/** Whether this text is exactly how a node shows some key that is not a string. The plain texts `1.1` and `1.10` must stay two different keys. */
 function isShownJson(text: string): boolean {
   if (text.startsWith('"') || nestsTooDeep(text) || !isJson(text) || compact(text) !== text) return false;
   return attempt(() => jsonSpelling.write(text, Buffer.from(text), true).toString()) === text;
@@ -379,7 +382,7 @@ function startsRecord(json: string): boolean {
   return /^\s*\{/.test(json);
 }
 
-/** Keeps the form of a key, but not its content, which the client may have no right to. */
+/** Hides the content of a key, which the client may have no right to see, but keeps its form. */
 function blurred(text: string): string {
   const blur = (part: string): string => part.replace(/\d/g, '1').replace(/\p{L}/gu, 'a');
   if (!startsRecord(text)) return blur(text).slice(0, 200);

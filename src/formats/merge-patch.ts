@@ -1,6 +1,6 @@
 import { JsonReader } from './json/text.ts';
 
-/** An object by its members, or the text of any value. If a name comes twice, the last one counts, as in `JSON.parse`. */
+/** Either an object, as a map of its members, or the JSON text of any value. If a name occurs twice, the last one counts, as in `JSON.parse`. */
 type Tree = Map<string, Tree> | string;
 
 /**
@@ -12,7 +12,7 @@ export function mergePatch(target: string, patch: string): string {
   return merged(treeOf(new JsonReader(target), changes), changes);
 }
 
-/** Opens the objects that `guide` has too, or all. */
+/** Parses the next value. It splits into members only the objects that `guide` has too, or all objects if `guide` is true. */
 function treeOf(reader: JsonReader, guide: Tree | true | undefined): Tree {
   if (reader.first !== '{' || guide === undefined || typeof guide === 'string') return reader.value();
   return new Map(

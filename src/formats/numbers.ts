@@ -1,4 +1,4 @@
-/** `toPrecision` writes no more. */
+/** The most digits that `toPrecision` can write. */
 const digitsMax = 100;
 
 /** Whether two decimal texts are the same number, such as `1.50` and `15e-1`. */
@@ -9,13 +9,13 @@ export function isSameNumber(a: string, b: string): boolean {
 }
 
 /**
- * Whether a float of so many bits keeps every digit of a decimal text. It keeps `0.1`, which it is the nearest to, and
- * `0.10000000000000001`, as C prints the same double. It does not keep `9007199254740993` or `1e400`.
+ * Whether a float of `bits` bits keeps every digit of a decimal text. For example, a double keeps `0.1`, and also `0.10000000000000001`, which is
+ * how C prints the same double. It does not keep `9007199254740993` or `1e400`.
  */
 export function fitsFloat(text: string, bits: 32 | 64): boolean {
   const stored = bits === 32 ? Math.fround(Number(text)) : Number(text);
   if (!Number.isFinite(stored)) return false;
-  // Most numbers are short. Of those, no two are the same double, except near zero.
+  // Most numbers have at most 15 digits. No two such numbers become the same double, except near zero.
   const isShort = text.length <= 15 && Math.abs(stored) > 1e-300;
   if (isShort && (bits === 64 || shortFloat(stored) === Number(text))) return true;
   if (isSameNumber(text, String(stored)) || (bits === 32 && isSameNumber(text, String(shortFloat(stored)))))
@@ -24,16 +24,16 @@ export function fitsFloat(text: string, bits: 32 | 64): boolean {
   return length <= digitsMax && isSameNumber(text, stored.toPrecision(length));
 }
 
-/** For the JSON of a float. Queries take `"Infinity"` for a number beyond all that a filter may have. */
+/** Converts the JSON of a float for queries. `"Infinity"` becomes a number that is larger than any that a filter may have. */
 export function queriedFloat(json: string): string {
   return json === '"Infinity"' ? '1e99999' : json === '"-Infinity"' ? '-1e99999' : json;
 }
 
-/** The shortest number that is the same with 32 bits: 0.1, not 0.10000000149011612. */
+/** Returns the shortest number that rounds to the same 32-bit float, such as 0.1 for 0.10000000149011612. */
 export function shortFloat(value: number): number {
   if (value === 0) return value;
   const size = Math.abs(value);
-  // A float times a power of ten up to 10^12 is exact, so the usual sizes need no text.
+  // A float times a power of ten up to 10^12 is exact, so numbers of usual size can be rounded without converting them to text.
   let factor = size >= 1e-4 && size < 1e6 && Math.fround(size) === size ? 1 : 0;
   while (factor > 0 && size * factor < 1e5) factor *= 10;
   for (let digits = 6; digits < 9; digits += 1, factor *= 10) {
@@ -44,7 +44,7 @@ export function shortFloat(value: number): number {
   return value;
 }
 
-/** One text for all that are the same number. */
+/** Returns the same text for all spellings of a number. */
 export function plainNumber(text: string): string {
   const { isNegative, digits, exponent } = partsOf(text);
   const sign = isNegative ? '-' : '';
@@ -53,7 +53,7 @@ export function plainNumber(text: string): string {
   return `${sign}${exponent > 0 ? digits.slice(0, exponent) : '0'}.${digits.slice(Math.max(0, exponent)).padStart(digits.length - exponent, '0')}`;
 }
 
-/** A number as 0.digits times ten to the exponent. The digits have no zero at either end, so zero has none. */
+/** Splits a number into the form 0.digits times ten to the exponent. The digits have no leading or trailing zeros, so they are empty for 0. */
 export function partsOf(text: string): {
   readonly isNegative: boolean;
   readonly digits: string;

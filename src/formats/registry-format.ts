@@ -31,31 +31,31 @@ import { UsedSchemas } from './used-schemas.ts';
 /** Larger values would hold up other requests while they are decoded. */
 export const decodedBytesMax = 1024 * 1024;
 
-/** A value names its schema and its type within so many bytes. */
+/** A value names its schema and its type within this number of leading bytes. */
 const typeBytesMax = 512;
-/** The title of a JSON Schema may have any length, and each row repeats it. */
+/** Type names are cut to this length, because the title of a JSON Schema may have any length, and each row repeats it. */
 const typeLengthMax = 1_000;
 
-/** A framing begins with a lower byte. */
+/** A framing begins with byte 0 or 1, so a value that begins with this byte or a higher one has no framing. */
 const unframedByteMin = 2;
-/** No Protobuf message begins with a lower byte, but the indexes that name a message in Confluent's framing do. */
+/** The lowest first byte of a Protobuf message. A lower byte begins the indexes that name a message in Confluent's framing. */
 const protobufTagMin = 8;
 /** The indexes that name the first message of a file. */
 const firstMessage = Buffer.of(0);
 
 export interface RegistryFormatOptions {
   readonly part: Part;
-  /** Has the schema for what is written and for what names none, and tells the registry the context of an id. */
+  /** The subject whose schema is used for writes, and for bytes that name no schema. It also tells the registry the context of an id. */
   readonly subject: string;
   readonly registry: SchemaRegistry;
-  /** Whether bytes without framing may be just that, and the subject need not exist. */
+  /** Whether bytes without framing count as plain data, and the subject need not exist. */
   readonly isAuto: boolean;
-  /** Kafka Connect has written the bytes; with `debezium`, they may be change events. */
+  /** Set if Kafka Connect has written the bytes. With `debezium`, they may be change events. */
   readonly dialect?: 'connect' | 'debezium' | undefined;
   readonly misfit: Misfit;
 }
 
-/** A way to read bytes: by the schema at `path`. */
+/** One possible way to read the bytes: decode `data` with the schema at `path`. */
 interface Candidate {
   readonly path: string;
   readonly name: SchemaName;
@@ -72,7 +72,7 @@ interface Decoded {
   readonly candidate: Candidate;
 }
 
-/** Bytes that were written with schemas of a registry. */
+/** The format for bytes that were written with the schemas of a registry. */
 export class RegistryFormat implements Format {
   readonly spellings: RegistrySpellings | undefined;
   readonly schemas: UsedSchemas;
@@ -131,13 +131,13 @@ export class RegistryFormat implements Format {
     const found = this.#isPlain(latin1, contentType) ? undefined : this.#decode(latin1, contentType);
     if (typeof found === 'object')
       return jsonMember(part, found.json) + (part === 'key' ? '' : `,"schema":${this.#described(found)}`);
-    // With `auto`, short bytes are more likely to be numbers.
+    // With `auto`, a short value is more likely a number than a foreign framing.
     const mayBeForeign = part === 'value' && (!isAuto || latin1.length > 16);
     const problem = (mayBeForeign && foreignFraming(latin1, registry.apicurioId !== undefined)) || found;
     return problem === undefined ? plain[part].members(latin1) : misfit(part, latin1, problem);
   }
 
-  /** What `members` shows. undefined: it cannot be decoded. */
+  /** Returns the JSON that `members` shows, or undefined if the bytes cannot be decoded. */
   jsonOf(latin1: string, contentType: string | undefined): string | undefined {
     const found = this.#decode(latin1, contentType);
     return typeof found === 'object' ? found.json : undefined;
@@ -173,7 +173,7 @@ export class RegistryFormat implements Format {
     return undefined;
   }
 
-  /** Only the first candidate counts here, since the others depend on what the registry lacks. */
+  /** Returns the framing of a value for a field reader. It uses only the first candidate, since the others apply only while the registry lacks a schema. */
   #framingOf(root: Field, value: Buffer, contentType: string | undefined): Framing | undefined {
     const beginning = value.toString('latin1', 0, typeBytesMax);
     const [given] = this.#candidates(beginning, contentType);
@@ -190,7 +190,7 @@ export class RegistryFormat implements Format {
     });
   }
 
-  /** Like `jsonOf`, but a change event stays whole. */
+  /** Returns the JSON of the bytes as `jsonOf` does, but leaves a change event whole. */
   eventOf(latin1: string, contentType: string | undefined): string | undefined {
     const found = this.#decode(latin1, contentType, 'shown', false);
     return typeof found === 'object' ? found.json.trim() : undefined;
@@ -200,7 +200,7 @@ export class RegistryFormat implements Format {
   bytesOf(text: Buffer, form: Form, likeness: Likeness | undefined): Encoded | Promise<Encoded>;
   bytesOf(text: Buffer, form: Form, likeness?: Likeness): Encoded | Promise<Encoded> {
     const { part, isAuto, registry } = this.#options;
-    // These bytes name their schema already. A key that does not fit it is shown as bytes, and must lead back to them.
+    // These bytes already name their schema, so they stay unchanged. A key that does not fit its schema is shown as bytes, which must find it again.
     if ((part === 'key' || (isAuto && form === 'text')) && framed(text, registry.apicurioId) !== undefined) return text;
     if (likeness !== undefined && this.#followsApicurio(likeness))
       return this.#encodeLikeApicurio(text, form, likeness);
@@ -214,7 +214,7 @@ export class RegistryFormat implements Format {
       : this.#encode(text, form, answer);
   }
 
-  /** The value keeps its own schema, even if the subject has a later one. */
+  /** Edits a value with its own schema, even if the subject has a later one. */
   edit(stored: Bytes, change: Change): Buffer {
     const { latin1, contentType } = stored;
     const found = this.#isPlain(latin1, contentType) ? undefined : this.#decode(latin1, contentType);
@@ -225,7 +225,7 @@ export class RegistryFormat implements Format {
     }
     const { json, codec, candidate } = found;
     const as = { name: codec.nameOf?.(candidate.data), like: { codec, bytes: candidate.data }, isEdit: true };
-    // Negative if the data begins with indexes of a Protobuf message that the value itself lacks.
+    // This length is negative if Protobuf message indexes were added to the data, which the stored value itself lacks.
     const framingBytes = latin1.length - candidate.data.length;
     const write = (changed: string): Buffer => {
       const data = codec.write(changed, as);
@@ -241,7 +241,7 @@ export class RegistryFormat implements Format {
     return this.spellings?.hasUnframed ? likeness().then((each) => this.#keyHeadersLike(each)) : undefined;
   }
 
-  /** A key keeps its headers. A new one is written with the subject's latest schema, and gets those of a key that has this schema. */
+  /** Returns the headers for a key. An existing key keeps its own. A new key has the subject's latest schema, and copies those of a key with that schema. */
   async #keyHeadersLike({ stored, others }: Likeness): Promise<IdHeaders> {
     const { registry, subject } = this.#options;
     if (stored !== undefined) return idHeadersIn(stored.contentType, 'key');
@@ -259,7 +259,7 @@ export class RegistryFormat implements Format {
     throw new BitacoraError('schema_unavailable', detail);
   }
 
-  /** The key's value decides, and for a new key the others do. */
+  /** Whether to write as Apicurio's serializers do. The key's current value decides; for a new key, the table's other values do. */
   #followsApicurio({ stored, others }: Likeness): boolean {
     if (this.#options.registry.apicurioId === undefined) return false;
     return (stored === undefined ? others : [stored]).some((value) => this.#isOfApicurio(value));
@@ -270,7 +270,10 @@ export class RegistryFormat implements Format {
     return first?.apicurio !== undefined && !isAbsent(this.#options.registry.known(first.path));
   }
 
-  /** Confluent's API does not tell Apicurio's ids, so only schemas that values have are used: the key's own, then the newest. */
+  /**
+   * Encodes a value with the schema of the key's current value, or else the newest that other values have. Only these schemas can be used, because
+   * Confluent's API does not tell Apicurio's ids.
+   */
   async #encodeLikeApicurio(text: Buffer, form: Form, { stored, others, name }: Likeness): Promise<Encoded> {
     const idOf = ({ latin1, contentType }: Bytes): number => this.#candidates(latin1, contentType)[0]!.name.id!;
     const newestFirst = others.filter((value) => this.#isOfApicurio(value)).sort((a, b) => idOf(b) - idOf(a));
@@ -285,7 +288,7 @@ export class RegistryFormat implements Format {
       const bytes = choices[0] === kept ? attempt(() => written(choices[0]!, text, form, 'value')) : undefined;
       return bytes ?? writtenAsOne(choices, text, form) ?? written(choices[0]!, text, form, 'value');
     }
-    // The registry has said meanwhile that the bytes only looked like the framing.
+    // The registry has answered meanwhile, and the stored bytes only resembled Apicurio's framing.
     if (!this.#followsApicurio({ stored, others })) return this.bytesOf(text, form, { stored, others, name });
     const { latin1, contentType } = stored ?? newestFirst[0]!;
     const found = this.#decode(latin1, contentType);
@@ -301,26 +304,26 @@ export class RegistryFormat implements Format {
     throw new BitacoraError('schema_unavailable', `There is no schema for "${subject}". ${answer.problem}${cure}`);
   }
 
-  /** As the type that the key has, or else that of other values, or else that of the subject. */
+  /** Encodes a value as the type of the key's current value, or else as the type of other values, or else with the subject's schema. */
   async #encodeLike(text: Buffer, form: Form, { stored, others }: Likeness): Promise<Encoded> {
     const latest = await this.#options.registry.find(this.#latest);
     const [own] = await this.#choices(stored === undefined ? [] : [stored], latest, true);
     const kept = own && attempt(() => written(own, text, form, 'value'));
     if (kept !== undefined) return kept;
-    // With `auto`, a value that names no schema stays one.
+    // With `auto`, a key whose value names no schema does not take on the type of other values.
     const isPlain = stored !== undefined && own === undefined && this.#options.isAuto;
     const hasOneType = 'codec' in latest && (latest.codec.names?.length ?? 1) === 1;
     const choices = isPlain || hasOneType ? [] : await this.#choices(others, latest, false);
     const bytes = writtenAsOne(choices, text, form);
     if (bytes !== undefined) return bytes;
-    // Nothing fits, and this says why.
+    // No stored type fits. Writing with the expected type gives an error that says why.
     const expected = hasOneType
       ? undefined
       : (own ?? (this.#options.isAuto && !('codec' in latest) ? undefined : choices[0]));
     return expected === undefined ? this.#encode(text, form, latest) : written(expected, text, form, 'value');
   }
 
-  /** With the subject that each of Confluent's strategies gives for the name. */
+  /** Encodes a value as the named type. It looks for the type under the subject that each of Confluent's naming strategies would give. */
   async #encodeAs(text: Buffer, form: Form, name: string, { stored, others }: Likeness): Promise<Encoded> {
     const { registry, subject } = this.#options;
     for (const each of [subject, subject.replace(/-value$/, () => `-${name}`), name]) {
@@ -336,7 +339,7 @@ export class RegistryFormat implements Format {
     throw new BitacoraError('value_mismatch', detail);
   }
 
-  /** For each type among the values: the latest schema if it has the type, then the value's own. */
+  /** Returns a choice for each type among the values. A choice lists the latest schema first if it has the type, and then the values' own schemas. */
   async #choices(values: readonly Bytes[], latest: Answer | undefined, keepsUnions: boolean): Promise<Choice[]> {
     await Promise.all(values.map(({ latin1, contentType }) => this.prepare(latin1, contentType)));
     const choices = new Map<string | undefined, Target[]>();
@@ -368,7 +371,7 @@ export class RegistryFormat implements Format {
     return this.#options.dialect === undefined ? codec : (codec.forConnect?.() ?? codec);
   }
 
-  /** A string says why the bytes cannot be decoded. undefined: they name no schema. */
+  /** Decodes the bytes. Returns a string with the reason if they cannot be decoded, and undefined if they name no schema. */
   #decode(
     latin1: string,
     contentType: string | undefined,
@@ -414,7 +417,7 @@ export class RegistryFormat implements Format {
     return { codec, candidate: lacksIndexes ? { ...candidate, data: Buffer.concat([firstMessage, data]) } : candidate };
   }
 
-  /** The member `schema`. It names the type where that is not the schema's first. */
+  /** Returns the JSON of a response's member `schema`. It includes `recordName` if the value's type is not the schema's first. */
   #described({ schema: { id: ownId, type }, codec, candidate: { name, data } }: Decoded): string {
     const id = name.id ?? ownId;
     const recordName = codec.nameOf?.(data);
@@ -422,7 +425,7 @@ export class RegistryFormat implements Format {
     return JSON.stringify({ ...(id === undefined ? name : { id }), type, ...(isOther && { recordName }) });
   }
 
-  /** Most values of most tables: nothing says that a schema was used. */
+  /** Whether the format is `auto` and nothing shows that a schema was used. This is true for most values of most tables. */
   #isPlain(latin1: string, contentType: string | undefined): boolean {
     return this.#beginsPlain(latin1.charCodeAt(0), contentType);
   }
@@ -431,7 +434,7 @@ export class RegistryFormat implements Format {
     return this.#options.isAuto && first !== 0 && first !== 1 && schemaIdIn(contentType) === undefined;
   }
 
-  /** In the order in which they count. A later one is for schemas that the registry does not have. */
+  /** Returns the possible ways to read the bytes, the preferred one first. A later one applies only if the registry lacks the earlier one's schema. */
   #candidates(latin1: string, contentType: string | undefined): Candidate[] {
     const bytes = Buffer.from(latin1, 'latin1');
     const { subject, registry } = this.#options;

@@ -14,7 +14,7 @@ export interface RegistrySpellingsOptions {
   readonly dialect?: string | undefined;
 }
 
-/** Binary keys may only seem to name a schema, and each another one. After so many that do not exist, `auto` asks for no others. */
+/** Binary keys may each seem to name another schema by chance. Once this many schemas have turned out not to exist, `auto` asks for no more. */
 const absentMax = 200;
 
 /** Keys that were written with the schemas of a registry: each schema is a spelling. */
@@ -23,7 +23,7 @@ export class RegistrySpellings implements Spellings {
   readonly takesText: boolean;
   readonly #options: RegistrySpellingsOptions;
   readonly #schemas: UsedSchemas;
-  /** By framing. Keys without one have the empty text. */
+  /** Maps each framing to its spelling. The empty string stands for keys without a framing. */
   readonly #found = new Map<string, Spelling>();
   readonly #absent = new Set<string>();
 
@@ -48,7 +48,7 @@ export class RegistrySpellings implements Spellings {
     if (isAuto && key[0]! > 1) return undefined;
     const framing = framingOf(key, registry.apicurioId !== undefined);
     const spelling = this.#withFraming(framing);
-    // A key without framing may begin as one does, for example with the number 0.
+    // A key without a framing may begin like one by chance, for example if its first field is the number 0.
     const isUnframed = spelling === undefined && !isAuto && isAbsent(this.#schemas.known(this.#pathOf(framing)));
     return isUnframed ? this.#withFraming('') : spelling;
   }

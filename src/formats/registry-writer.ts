@@ -8,14 +8,14 @@ import type { IdHeaders } from './id-headers.ts';
 export interface Target extends WriteAs {
   readonly codec: Codec;
   readonly framing: Buffer;
-  /** Set if they name the schema, in place of `framing`. */
+  /** Set if headers name the schema, in place of `framing`. */
   readonly headers?: IdHeaders | undefined;
 }
 
 /** The ways to write one type of record, the best first. */
 export type Choice = readonly Target[];
 
-/** Throws `value_mismatch` or `parameter_invalid`, with what the first target has against the text. */
+/** Encodes the text with the first target that it fits. If none fits, throws `value_mismatch` or `parameter_invalid` with the first target's reason. */
 export function written(choice: Choice, text: Buffer, form: Form, part: Part): Encoded {
   let failure: unknown;
   for (const target of choice) {
@@ -33,7 +33,7 @@ export function written(choice: Choice, text: Buffer, form: Form, part: Part): E
   throw refusal(part, failure);
 }
 
-/** Writes a value as the one type that it fits. undefined: it fits none. Throws `value_mismatch` if it fits several. */
+/** Encodes a value as the one type that it fits. Returns undefined if it fits none. Throws `value_mismatch` if it fits several. */
 export function writtenAsOne(choices: readonly Choice[], text: Buffer, form: Form): Encoded | undefined {
   const fitting = choices.flatMap((choice) => {
     const bytes = attempt(() => written(choice, text, form, 'value'));
@@ -46,8 +46,8 @@ export function writtenAsOne(choices: readonly Choice[], text: Buffer, form: For
 }
 
 /**
- * Text may be a string as it is, or JSON. As a key it is a string if the schema allows one, so that each key has one text. Throws what
- * the codec throws.
+ * Encodes text that may be either a bare string or JSON. A key is taken as a string if the schema allows one, so that each key has one text. Passes
+ * on the codec's errors.
  */
 function encodeText(target: Target, text: string, part: Part): Buffer {
   const string = JSON.stringify(text);
@@ -58,7 +58,7 @@ function encodeText(target: Target, text: string, part: Part): Buffer {
   }
   const { onlyField } = target.codec;
   const json = isJson(text) ? text : string;
-  // A key may be short for a record with one field.
+  // If the key's schema is a record with one field, the client may give just that field's value.
   for (const each of part === 'key' && onlyField !== undefined && !json.startsWith('{') ? [json, string] : []) {
     const bytes = attempt(() => target.codec.write(`{${JSON.stringify(onlyField)}:${each}}`, as));
     if (bytes !== undefined) return bytes;

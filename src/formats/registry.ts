@@ -15,7 +15,7 @@ import { RegistryServers } from './registry/servers.ts';
 export { faultOf, type RegistryConnection, urlsOf } from './registry/connection.ts';
 
 export interface RegistryOptions {
-  /** Keeps schemas for when the registry is down. Absent: only memory does. */
+  /** The folder that keeps schemas for when the registry is down. Without it, schemas are kept only in memory. */
   readonly folder?: string;
   readonly clock: Clock;
   readonly logger: Logger;
@@ -26,11 +26,11 @@ export interface Schema {
   readonly id: number | undefined;
   readonly type: string;
   readonly codec: Codec;
-  /** Equal for equal schemas. */
+  /** A hash of the schema with its id and all else that was fetched for it. */
   readonly digest: string;
-  /** Equal for schemas that read bytes alike, by whichever path they were fetched. */
+  /** A hash that is equal for schemas that read bytes alike, by whichever path they were fetched. */
   readonly fingerprint: string;
-  /** As it was registered, without its references. */
+  /** The schema's text as it was registered, without its references. */
   readonly text: string;
   /** The texts of the schemas that it refers to. */
   readonly references: readonly string[];
@@ -39,9 +39,9 @@ export interface Schema {
 /** Why there is no schema. */
 export interface NoSchema {
   readonly problem: string;
-  /** The registry says that it has none, or it is of no use. Otherwise it may just be down. */
+  /** Whether the registry has answered that it has no such schema, or the schema is unusable. Otherwise the registry may just be down. */
   readonly isFinal: boolean;
-  /** The registry says that it has nothing at this path. */
+  /** Whether the registry has answered that it has nothing at this path. */
   readonly isAbsent?: boolean;
 }
 
@@ -52,11 +52,11 @@ interface Known {
   readonly askAgainAtMs: number;
 }
 
-/** While the registry fails, this often one request finds out whether it still does. */
+/** While the registry is down, the node sends one request at this interval to see whether it is back. */
 const probeEveryMs = 5_000;
-/** A missing schema may still be registered. Until then, one that a producer made up costs no more than this. */
+/** How long the node waits before it asks again for a missing schema. The schema may still be registered, but a made-up id must cause few requests. */
 export const missingMs = 10 * 60_000;
-/** Somebody may register a newer schema, or grant a right, at any time. */
+/** How long a subject's latest schema, or a refusal, is cached. Somebody may register a newer schema, or grant a right, at any time. */
 export const latestMs = 30_000;
 const foreverMs = Number.POSITIVE_INFINITY;
 /** The node remembers this many answers, including those about missing schemas, besides the ones that tables use. */
@@ -69,7 +69,7 @@ const unasked: NoSchema = { problem: 'The node has not fetched the schema yet.',
  * counts only if the registry does not return the schema, because a registry that was set up again gives the same ids to other schemas.
  */
 export class SchemaRegistry {
-  /** What an id of 8 bytes is. undefined: the registry is not Apicurio. */
+  /** The kind of id that an 8-byte framing holds. It is undefined if the registry is not Apicurio. */
   readonly apicurioId: ApicurioId | undefined;
   readonly clock: Clock;
   readonly #options: RegistryOptions;
@@ -79,11 +79,11 @@ export class SchemaRegistry {
   readonly #known = new Map<string, Known>();
   readonly #used = new Set<string>();
   readonly #pending = new Map<string, Promise<Answer>>();
-  /** Paths that were answered while the registry was down. Once it is back, their next reader waits for its answer. */
+  /** The paths that got a fallback answer while the registry was down. Once it is back, the next reader of each waits for the registry's answer. */
   readonly #unconfirmed = new Set<string>();
-  /** Subjects whose 403 is in the log. */
+  /** The subjects for which a 403 has already been logged. */
   readonly #forbidden = new Set<string>();
-  /** Set while the registry fails. Nothing else is asked for meanwhile, so that no reader waits for it. */
+  /** Set while the registry is down. Only probes are sent meanwhile, so that no reader waits for the registry. */
   #down: NoSchema | undefined;
   #cancelProbe: () => void = () => {};
   #isStopped = false;
@@ -97,7 +97,7 @@ export class SchemaRegistry {
     this.#folder = folder === undefined ? undefined : new SchemaFolder(folder, urlsOf(connection), logger);
   }
 
-  /** A promise only if the node has to ask for the schema. Never rejects. */
+  /** Returns the schema at a path, or the reason why there is none. The result is a promise only if the registry must be asked. Never rejects. */
   find(path: string): Answer | Promise<Answer> {
     const known = this.#known.get(path);
     const isUp = this.#down === undefined;
@@ -110,12 +110,12 @@ export class SchemaRegistry {
     return isUp && isAbsent(known.answer) && subjectOfLatest(path) !== undefined ? pending : known.answer;
   }
 
-  /** What `find` has found before. */
+  /** Returns the cached answer for a path, without asking the registry. */
   known(path: string): Answer {
     return this.#known.get(path)?.answer ?? unasked;
   }
 
-  /** Keeps the answer for this path in memory from now on, because indexes need it to remove what they have derived from it. */
+  /** Keeps the answer for this path in memory from now on, because indexes need the schema to remove the entries that they have derived with it. */
   markUsed(path: string): void {
     this.#used.add(path);
   }
@@ -125,7 +125,7 @@ export class SchemaRegistry {
     if (this.#down === undefined && !this.#isStopped) await this.#loadOnce(path);
   }
 
-  /** Calls the listener whenever a path gets an answer, before anybody uses that, until `signal` is aborted. */
+  /** Calls the listener whenever a path gets an answer, before any reader uses the answer. It stops when `signal` is aborted. */
   listen(listener: (path: string) => void, signal: AbortSignal): void {
     this.#listeners.add(listener);
     signal.addEventListener('abort', () => this.#listeners.delete(listener));
@@ -158,13 +158,13 @@ export class SchemaRegistry {
             ...(error instanceof AbsentError && { isAbsent: true }),
           };
           if (isLatest) return this.#remember(path, none, latestMs);
-          // Values outlive a schema that was deleted for good.
+          // Stored values may still need a schema that was permanently deleted, so the last known copy is used.
           return this.#remember(path, (await this.#lastKnown(path)) ?? none, missingMs);
         }
         if (error instanceof BadResponseError) {
           const isForbidden = error instanceof ForbiddenError;
           if (isForbidden) this.#reportForbidden(path, error);
-          // A 403 for an id stands only if the registry may have several contexts.
+          // A 403 for an id is passed on only if the registry may have several contexts. A copy that was saved by its id alone could then be the wrong one.
           const last = await this.#lastKnown(path, { byIdAlone: !isForbidden });
           return this.#remember(path, last ?? failure(error), latestMs);
         }
@@ -192,7 +192,7 @@ export class SchemaRegistry {
     return this.#remember(path, answer, latestMs);
   }
 
-  /** The registry's last word on a path, from memory or from disk. */
+  /** Returns the registry's last answer for a path, from memory or from disk. */
   async #lastKnown(path: string, { byIdAlone = true } = {}): Promise<Answer | undefined> {
     const before = this.known(path);
     if ('codec' in before || (before.isFinal && subjectOfLatest(path) !== undefined)) return before;

@@ -6,7 +6,7 @@ import { avroTimes, connectTimes, isTimeText } from './times/numbered.ts';
 
 type Schema = Readonly<Record<string, unknown>>;
 
-/** Has the names of Avro, Kafka Connect and JSON Schema. */
+/** Maps the type names of Avro, Kafka Connect and JSON Schema to declared types. */
 const plainTypes: ReadonlyMap<unknown, DeclaredType> = new Map([
   ...['int', 'int8', 'int16', 'int32'].map((name) => [name, 'int'] as const),
   ...['long', 'int64', 'integer'].map((name) => [name, 'long'] as const),
@@ -26,8 +26,8 @@ const textFormats: ReadonlyMap<unknown, DeclaredType> = new Map([
 ]);
 
 /**
- * Returns a function that tells the fields of a schema of Avro or Kafka Connect, or of a JSON Schema. `others` returns the schemas that it
- * refers to. With `hasEvents`, the fields of a change event are those of its row.
+ * Returns a function that lists the field types of an Avro schema, a Kafka Connect schema or a JSON Schema. `others` returns the schemas that
+ * `schema` refers to. With `hasEvents`, the function lists the fields of a change event's row.
  */
 export function declaring(
   schema: unknown,
@@ -40,7 +40,7 @@ export function declaring(
     const fields = new Map<string, DeclaredType | undefined>();
     for (const [name, given] of columnSchemas(schema, named, hasEvents)) {
       const type = defined(given, named);
-      // Avro defines a type in the first field that has it.
+      // Avro defines a named type in the first field that has it. Later fields refer to it by name.
       if (isObject(type) && type.name !== undefined) named.push(type);
       fields.set(name, isObject(type) ? typeOf(type, isConnect) : plainTypes.get(onlyName(given)));
     }

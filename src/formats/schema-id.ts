@@ -8,7 +8,7 @@ import {
   withoutIdParameters,
 } from './id-headers.ts';
 
-/** Where a value says by which schema it was written. */
+/** Identifies the schema with which a value was written. */
 export interface SchemaName {
   readonly id?: number;
   readonly guid?: string;
@@ -18,7 +18,7 @@ export interface SchemaName {
 
 export interface Framed {
   readonly schema: SchemaName;
-  /** What follows the schema's name: a Protobuf message has its indexes here. */
+  /** The bytes after the schema's id. For Protobuf, they begin with the indexes of the message. */
   readonly data: Buffer;
 }
 
@@ -26,11 +26,11 @@ export interface Framed {
 export const schemaHeader = '__value_schema_id';
 /** Room for a GUID and for the indexes of a deeply nested Protobuf message. */
 const headerBytesMax = 96;
-/** A byte and a GUID. */
+/** The length of the longest framing, which is one byte and a GUID. */
 export const framingBytesMax = 17;
 const parameter = ';schema-id=';
 
-/** The store keeps one text beside a value, so the schema's name travels in the content type, as a parameter. */
+/** Adds the headers that name a schema to the content type, as parameters. The store keeps only the content type beside a value. */
 export function withSchemaId(
   contentType: string | undefined,
   headers: ReadonlyMap<string, Buffer>,
@@ -41,7 +41,7 @@ export function withSchemaId(
   return added === '' ? contentType : (contentType ?? 'application/octet-stream') + added;
 }
 
-/** The headers that `withSchemaId` put into the content type. */
+/** Returns the headers that `withSchemaId` put into the content type. */
 export function schemaHeadersIn(contentType: string | undefined): IdHeaders {
   if (!contentType?.includes(';')) return [];
   const own = confluentHeaderIn(contentType);
@@ -49,7 +49,7 @@ export function schemaHeadersIn(contentType: string | undefined): IdHeaders {
   return own === undefined ? others : [...others, [schemaHeader, own]];
 }
 
-/** The header, of Confluent or Apicurio, that has the id of the value's schema. */
+/** Returns the value of Confluent's or Apicurio's header with the id of the value's schema, if the content type has one. */
 export function schemaIdIn(contentType: string | undefined): Buffer | undefined {
   const isApicurio = apicurioFields(contentType, 'value') !== undefined;
   return isApicurio ? idHeadersIn(contentType, 'value')[0]![1] : confluentHeaderIn(contentType);
@@ -60,15 +60,15 @@ export function confluentHeaderIn(contentType: string | undefined): Buffer | und
   return at < 0 ? undefined : Buffer.from(contentType!.slice(at + parameter.length), 'base64url');
 }
 
-/** The content type as it was before `withSchemaId`. */
+/** Removes the parameters that `withSchemaId` added to a content type. */
 export function withoutSchemaId(contentType: string): string {
   const at = contentType.lastIndexOf(parameter);
   return withoutIdParameters(at < 0 ? contentType : contentType.slice(0, at));
 }
 
 /**
- * Reads Confluent's framing: byte 0 and an id of 4 bytes, or byte 1 and a GUID of 16 bytes. With `apicurio`, also byte 0 and such an id of
- * 8 bytes. undefined: there is none.
+ * Reads Confluent's framing: byte 0 and an id of 4 bytes, or byte 1 and a GUID of 16 bytes. With `apicurio`, it also reads byte 0 and an Apicurio
+ * id of 8 bytes. Returns undefined if the bytes have no framing.
  */
 export function framed(bytes: Buffer, apicurio?: ApicurioId): Framed | undefined {
   const longId = apicurio && apicurioIdIn(bytes);
@@ -83,7 +83,7 @@ export function framed(bytes: Buffer, apicurio?: ApicurioId): Framed | undefined
   return { schema: { guid }, data: bytes.subarray(17) };
 }
 
-/** What `framed` reads. */
+/** Returns Confluent's framing for a schema's id or GUID. */
 export function framingOf({ id, guid }: { readonly id: number | undefined; readonly guid?: string }): Buffer {
   if (id === undefined) return Buffer.from(`01${guid!.replaceAll('-', '')}`, 'hex');
   const head = Buffer.alloc(5);

@@ -19,21 +19,21 @@ export const tags = {
 const words: Readonly<Record<string, string>> = { null: tags.null, false: '\x08', true: '\x09' };
 const end = '\x00';
 const exponentMax = 0x7fff;
-/** The sort text of such a number is no longer either. */
+/** The longest number that `writePlainNumber` accepts. Its sort text also fits in this many bytes. */
 export const plainNumberBytesMax = 64;
 const zeroByte = tags.zero.charCodeAt(0);
 const aboveByte = tags.above.charCodeAt(0);
 const belowByte = tags.below.charCodeAt(0);
 const numberBytes = Buffer.alloc(plainNumberBytesMax);
 const asciiWithoutEscapes = /^[ -[\]-~]*$/;
-/** Keys may be maps, each with names of its own. */
+/** Limits the field orders that are learned, because keys may be maps that each have different names. */
 const ordersMax = 64;
 
 /** A JSON value, with the sort texts of its parts. */
 export interface SortedValue {
-  /** Of the fields of an object, in their order; of anything else, its own. */
+  /** The sort texts of an object's fields, in the order of its shape. Any other value has one part, which is its own sort text. */
   readonly parts: readonly string[];
-  /** undefined: it is not an object. */
+  /** The object's shape, or undefined if the value is not an object. */
   readonly shape: Shape | undefined;
 }
 
@@ -45,21 +45,21 @@ export interface Shape {
 }
 
 /**
- * The order in which fields are compared: that of the table's keys. If keys have the same fields in different orders, it is the order
- * of their names, so that all nodes come to the same one.
+ * Learns from the table's keys the order in which to compare fields. If keys have the same fields in different orders, the fields are sorted by
+ * name, so that all nodes arrive at the same order.
  */
 export class FieldOrders {
   /** Counts the changes that make earlier sort texts invalid. */
   version = 0;
-  /** By the names as they were written. */
+  /** The learned orders, keyed by the field names in their written order. */
   readonly #learned = new Map<string, readonly string[]>();
-  /** By the sorted names. */
+  /** The shapes, keyed by their sorted field names. */
   readonly #shapes = new Map<string, Shape>();
 
-  /** The learned shape with one field that was asked for last. */
+  /** Caches the one-field shape that `shapeOfOne` found last. */
   #single: Shape | undefined;
 
-  /** For `learn` at another node. */
+  /** All learned orders, which another node can pass to its `learn`. */
   get all(): readonly (readonly string[])[] {
     return [...this.#learned.values()];
   }
@@ -72,7 +72,7 @@ export class FieldOrders {
     return this.#shapes.size;
   }
 
-  /** A key has these fields. */
+  /** Notes that a key has these fields in this order. */
   learn(names: readonly string[]): void {
     if (this.#learned.size >= ordersMax || this.#learned.has(nameOf(names))) return;
     this.#learned.set(nameOf(names), names);
@@ -88,7 +88,7 @@ export class FieldOrders {
     return this.#shapes.get(nameOf(sorted)) ?? shapeOf(sorted);
   }
 
-  /** Like `learn` and `shapeOf`, but faster. */
+  /** Does the work of `learn` and `shapeOf` faster, for a key with one field. */
   shapeOfOne(name: string, learns: boolean): Shape {
     if (this.#single?.names[0] === name) return this.#single;
     if (learns) this.learn([name]);
@@ -104,7 +104,7 @@ export class FieldOrders {
   }
 }
 
-/** The sort text of a whole key. `42` and `{"id":42}` differ, but are neighbors. No such text is the beginning of another. */
+/** Returns the sort text of a whole key. `42` and `{"id":42}` differ, but sort next to each other. No result is a prefix of another. */
 export function keySortText({ parts, shape }: SortedValue): string {
   return (
     (parts.length === 1 ? parts[0]! : parts.join('')) + (shape === undefined ? `${end}\x00` : `${end}\x01${shape.mark}`)
@@ -112,8 +112,8 @@ export function keySortText({ parts, shape }: SortedValue): string {
 }
 
 /**
- * Reads valid JSON. `learns`: the value is a stored key. Throws if a name comes twice, a string has half of a surrogate pair, a number
- * has an exponent of more than four digits, or the value is nested too deep.
+ * Converts valid JSON to sort texts. Set `learns` for a stored key, so that `orders` learns from it. Throws if a name occurs twice, a string has
+ * half of a surrogate pair, a number has an exponent of more than four digits, or the value is nested too deep.
  */
 export function sortedValue(json: string, orders: FieldOrders, learns: boolean): SortedValue {
   const only = oneInteger.exec(json);
@@ -149,12 +149,12 @@ function anyValue(json: string, orders: FieldOrders, learns: boolean): SortedVal
   return reader.first === '{' ? fields(0) : { parts: [value(0)], shape: undefined };
 }
 
-/** The sort text of a positive integer without leading zeros. */
+/** Returns the sort text of a positive integer without leading zeros. */
 export function integerText(digits: string): string {
   return digitsText(digits, digits.length, 0);
 }
 
-/** Bytes that have no value sort after all values. */
+/** The tag for keys that are only bytes. It makes them sort after all values. */
 export const bytesTag = '\xff';
 
 export function bytesSortText(bytes: Buffer): string {
@@ -174,7 +174,10 @@ export function closed(bytes: string): string {
   return `${bytes.replaceAll(end, `${end}\xff`)}${end}\x01`;
 }
 
-/** `clamps`: a number whose exponent is too large counts as 1e32000 or 1e-32000, which is beyond all that a filter may have. Otherwise it throws. */
+/**
+ * Returns the sort text of a number. It throws for a huge exponent, unless `clamps` is set. Such a number then counts as 1e32000 or 1e-32000, which
+ * is beyond any number that a filter may have.
+ */
 export function numberText(number: string, clamps = false): string {
   if (number === '0') return tags.zero;
   if (/^[1-9]\d{0,99}$/.test(number)) return integerText(number);
@@ -184,13 +187,13 @@ export function numberText(number: string, clamps = false): string {
   return digits === '' ? tags.zero : digitsText(digits, exponent, mask);
 }
 
-/** Like `numberText`, but faster. undefined: the bytes are not just digits with a sign and a point, or are many. */
+/** A faster `numberText` for bytes. Returns undefined if the number is too long, or has anything other than digits, a sign and a point. */
 export function plainNumberText(bytes: Buffer, start: number, end: number): string | undefined {
   const length = writePlainNumber(bytes, start, end, numberBytes, 0);
   return length < 0 ? undefined : shortText(numberBytes, 0, length);
 }
 
-/** Writes what `plainNumberText` returns to `to`, and returns its end, or -1. */
+/** Writes the sort text of a plain number into `to`, and returns the position after it. Returns -1 where `plainNumberText` returns undefined. */
 export function writePlainNumber(bytes: Buffer, start: number, end: number, to: Buffer, toStart: number): number {
   if (end - start > plainNumberBytesMax) return -1;
   const mask = bytes[start] === 0x2d ? 0xff : 0;
@@ -221,7 +224,7 @@ export function writePlainNumber(bytes: Buffer, start: number, end: number, to: 
   return size;
 }
 
-/** The bytes as latin1. For a few, this is faster than a call into Node.js. */
+/** Returns the bytes as a Latin-1 string. For a few bytes, this is faster than a call into Node.js. */
 export function shortText(bytes: Buffer, start: number, end: number): string {
   if (end - start > 24) return bytes.toString('latin1', start, end);
   const codes: number[] = [];
@@ -229,7 +232,7 @@ export function shortText(bytes: Buffer, start: number, end: number): string {
   return String.fromCharCode(...codes);
 }
 
-/** The power of ten, then the digits in pairs, without the zeros at their end. Below zero, `mask` inverts all bytes. */
+/** Encodes a number as its power of ten, and then its digits in pairs, without trailing zeros. For a negative number, `mask` inverts all bytes. */
 function digitsText(digits: string, exponent: number, mask: number): string {
   if (Math.abs(exponent) > exponentMax) throw new RangeError('a number is too large or too small');
   let { length } = digits;

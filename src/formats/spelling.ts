@@ -1,28 +1,31 @@
 /** The ways in which a format can write one value as a key. */
 export interface Spellings {
-  /** The same object for all keys with the same schema. undefined: the key is only bytes. `unknown`: the schema is not here yet. */
+  /**
+   * Returns the key's spelling, which all keys of one schema share. Returns undefined if the key is only bytes, and `unknown` if its schema is not
+   * fetched yet.
+   */
   of(key: Buffer): Spelling | 'unknown' | undefined;
-  /** Gets the schema of the key. Rejects with `schema_unavailable` unless `of` knows more afterwards. */
+  /** Fetches the key's schema, after which `of` no longer returns `unknown`. Rejects with `schema_unavailable` if the registry gives no answer. */
   prepare?(key: Buffer): Promise<void>;
   /** Called when keys that were only bytes turn out to have values, or a schema has changed. */
   onChange?: (() => void) | undefined;
-  /** Each value has one spelling. */
+  /** Whether each value has exactly one spelling. */
   readonly areUnique?: boolean;
-  /** Set if keys with one spelling have parts. It lists the sets of names that they can have, and is empty if they can have any. */
+  /** Lists the sets of field names that a key can have, or is empty if any names are possible. It is set only if keys have fields and one spelling. */
   readonly shapes?: readonly (readonly string[])[] | undefined;
-  /** A key that is a string is shown with its quotes. */
+  /** Whether a key that is a string is shown with its quotes. */
   readonly quotesStrings?: boolean;
-  /** Keys may also be plain text. Once any key has a schema, such a key spells the value that its text names. */
+  /** Whether keys may also be plain text. Once any key has a schema, a plain-text key counts as a spelling of the value that its text names. */
   readonly takesText?: boolean;
 }
 
 export interface Spelling {
-  /** The value of a key, as `Codec.comparable` has it. Throws if the key does not fit. */
+  /** Returns the value of a key as the JSON of `Codec.comparable`. Throws if the key does not fit. */
   read(key: Buffer): string;
-  /** The key for a value in JSON, written in the manner of the key `like`. `isStrict`: equal values get equal bytes. Throws. */
+  /** Encodes a JSON value as a key, in the manner of the key `like`. With `isStrict`, equal values get equal bytes. Throws if the value does not fit. */
   write(json: string, like: Buffer, isStrict?: boolean): Buffer;
-  /** Whether `read` would return this valid JSON as it is after `write`, so that both can be skipped. It may say no if in doubt. */
+  /** Whether `write` and then `read` would return this valid JSON unchanged, so that both can be skipped. It may return false if in doubt. */
   keeps?(json: string): boolean;
-  /** It has no schema. */
+  /** Whether the spelling has no schema, and so accepts any value. */
   readonly takesAnything?: boolean;
 }

@@ -2,7 +2,7 @@ import { pause } from '../runtime/clock.ts';
 import { subjectOfLatest } from './registry/paths.ts';
 import { type Answer, latestMs, missingMs, type SchemaRegistry } from './registry.ts';
 
-/** What the registry said about a path when bytes were read by it. */
+/** Records the registry's answer for a path at the time when bytes were read with it. */
 interface Use {
   fingerprint: string;
   /** How long to wait before the registry is asked again. */
@@ -15,9 +15,9 @@ const none = 'none';
 const formatVersion = 1;
 /** A replica of the registry may lag, so a missing schema is asked for again after this time, and then after twice as long each time. */
 const retryMs = 5_000;
-/** Bytes may only seem to name a schema, and each value another one. */
+/** Limits the missing schemas that are tracked, because binary values may each seem to name another schema by chance. */
 const missingMax = 1_000;
-/** A registry may limit the rate of requests. */
+/** The most schemas that one round of `follow` asks for, because a registry may limit the rate of requests. */
 const askedAtOnceMax = 20;
 
 /**
@@ -26,7 +26,7 @@ const askedAtOnceMax = 20;
  */
 export class UsedSchemas {
   readonly #registry: SchemaRegistry;
-  /** By path. */
+  /** The used schemas, keyed by path. */
   readonly #uses = new Map<string, Use>();
   /** The paths about which the registry had said nothing when bytes needed them. */
   readonly #unanswered = new Set<string>();
@@ -41,19 +41,19 @@ export class UsedSchemas {
     return [...this.#unanswered].some((path) => fingerprintOf(path, this.#registry.known(path)) === undefined);
   }
 
-  /** Like `SchemaRegistry.known`, and notes the answer. */
+  /** Returns the answer of `SchemaRegistry.known`, and notes the schema as used. */
   known(path: string): Answer {
     const answer = this.#registry.known(path);
     if (!this.#uses.has(path)) this.#note(path, fingerprintOf(path, answer));
     return answer;
   }
 
-  /** Calls the listener as soon as a schema that was used has another answer, while `follow` runs. */
+  /** Calls the listener as soon as the registry gives another answer for a used schema. Changes are noticed only while `follow` runs. */
   onChange(listener: () => void): void {
     this.#listeners.add(listener);
   }
 
-  /** What was derived from these schemas is out of date. */
+  /** Tells the listeners that all data derived from these schemas is out of date. */
   tellChange(): void {
     for (const listener of this.#listeners) listener();
   }
@@ -79,15 +79,15 @@ export class UsedSchemas {
     }
   }
 
-  /** For a snapshot. docs/SNAPSHOT.md has the format. */
+  /** Serializes the fingerprints of the used schemas for a snapshot. docs/SNAPSHOT.md has the format. */
   toText(): string {
     const fingerprints = Object.fromEntries([...this.#uses].map(([path, { fingerprint }]) => [path, fingerprint]));
     return JSON.stringify({ version: formatVersion, apicurioId: this.#registry.apicurioId, fingerprints });
   }
 
   /**
-   * Whether the registry still says what it said for `toText`. If so, these schemas count as used. While the registry is down, they are
-   * taken for unchanged, and `follow` finds out. With `needsAll`, a schema that is not available counts as changed.
+   * Checks that the schemas in a text from `toText` are unchanged in the registry. If so, it notes them as used and returns true. While the
+   * registry is down, they count as unchanged, and `follow` checks them later. With `needsAll`, an unavailable schema counts as changed.
    */
   async adopt(text: string, needsAll = false): Promise<boolean> {
     const registry = this.#registry;
@@ -125,7 +125,7 @@ interface Saved {
   readonly fingerprints?: Readonly<Record<string, string>>;
 }
 
-/** Equal for answers by which bytes mean the same. undefined: the registry has not answered. */
+/** Returns a text that is equal for answers that decode bytes alike, or undefined if the registry has not answered. */
 function fingerprintOf(path: string, answer: Answer): string | undefined {
   if (!('codec' in answer)) return answer.isFinal ? none : undefined;
   // Earlier releases could not read Protobuf without framing, so the rows and indexes that they saved lack these values.
@@ -133,7 +133,7 @@ function fingerprintOf(path: string, answer: Answer): string | undefined {
   return isForUnframed ? `${answer.fingerprint} unframed` : answer.fingerprint;
 }
 
-/** An id gets another schema only if the registry is set up again. */
+/** Returns the longest wait between checks of a path. Ids are checked rarely: an id gets another schema only if the registry is set up again. */
 function waitMsMax(path: string): number {
   return subjectOfLatest(path) === undefined ? missingMs : latestMs;
 }

@@ -1,19 +1,19 @@
 import { isUtf8 } from 'node:buffer';
 import type { Type } from 'avsc';
 
-/** Bytes that do not match their schema. */
+/** Thrown for bytes that do not match their schema. */
 export class MalformedError extends Error {
   override readonly name = 'MalformedError';
 }
 
-/** A schema that is invalid, or with which a few bytes could cause a lot of work or take a lot of memory. */
+/** Thrown for a schema that is invalid, or with which a few bytes could cause a lot of work or take a lot of memory. */
 export class SchemaRefusedError extends Error {
   override readonly name = 'SchemaRefusedError';
 }
 
 /**
- * Limits the nested values of one message. Each is work for the decoder, even if it takes no bytes: thirty records, each with two
- * of the next and the innermost empty, are no bytes and a billion values.
+ * Limits the nested values of one message. Each value is work for the decoder, even if it takes no bytes. For example, thirty nested records that
+ * each hold the next one twice, with an empty innermost record, are a billion values in zero bytes.
  */
 export const valuesMax = 100_000;
 /** Small messages get a lower limit, so that many of them are no more work than a large one. */
@@ -48,7 +48,7 @@ export class Walk {
     return this.#values;
   }
 
-  /** Skips `bytes`. Throws a `MalformedError` if there are not as many. */
+  /** Skips this number of bytes. Throws a `MalformedError` if fewer are left. */
   pass(bytes: number): void {
     if (bytes > this.bytes.length - this.at) throw new MalformedError('a value reaches beyond the end of its message');
     this.at += bytes;
@@ -60,7 +60,7 @@ export class Walk {
     return bytes[at]!;
   }
 
-  /** A zigzag varint of at most ten bytes. Exact up to 2^52, and rounded beyond that. */
+  /** Reads a zigzag varint of at most ten bytes. The result is exact up to 2^52, and rounded beyond that. */
   long(): number {
     const first = this.byte();
     if (first < 0x80) return (first >>> 1) ^ -(first & 1);
@@ -81,7 +81,7 @@ export class Walk {
     return value;
   }
 
-  /** Skips `bytes` or `string`: a length, and as many bytes. Returns where the bytes begin. */
+  /** Skips a value of Avro's type `bytes` or `string`. Returns the position of its content, which follows its length. */
   lengthPrefixed(): number {
     const length = this.long();
     if (length < 0) throw new MalformedError('a length is negative');
@@ -98,7 +98,7 @@ export class Walk {
     return start;
   }
 
-  /** The blocks of an array or map (Avro specification, "Binary encoding", Arrays). */
+  /** Walks the blocks of an array or map, and calls `element` for each item (Avro specification, "Binary encoding", Arrays). */
   blocks(element: Walker): void {
     for (;;) {
       const count = this.long();
@@ -135,13 +135,13 @@ interface Introspected extends Type {
 }
 
 /**
- * The walker for values that were written with `type`. Throws a `SchemaRefusedError` if an array's items may take no bytes, since
- * any number of them would be free to send.
+ * Returns the walker for values that were written with `type`. Throws a `SchemaRefusedError` if an array's items may take no bytes, since a tiny
+ * message could then hold any number of items.
  */
 export function walkerOf(type: Type, made = new Map<Type, Walker>()): Walker {
   const known = made.get(type);
   if (known !== undefined) return known;
-  // A recursive type finds this one while its own walker is being made.
+  // A recursive type refers to itself before its walker exists, so it gets a placeholder that forwards to the walker.
   let walker: Walker;
   made.set(type, (walk) => walker(walk));
   walker = makeWalker(type, (inner) => walkerOf(inner, made));
@@ -211,7 +211,7 @@ function makeWalker(type: Introspected, inner: (type: Type) => Walker): Walker {
   }
 }
 
-/** 0 if a value may take no bytes, else 1. A type within itself counts as 0. */
+/** Returns 0 if a value of the type may take no bytes, and otherwise 1. A recursive reference to a type counts as 0. */
 function minimalBytes(type: Introspected, known: Map<Type, 0 | 1>): 0 | 1 {
   switch (type.typeName) {
     case 'null':

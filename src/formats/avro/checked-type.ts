@@ -1,7 +1,7 @@
 import type { Type } from 'avsc';
 import { MalformedError, type Walk, type Walker, walkerOf } from './bounds.ts';
 
-/** Reads values that were written with one type as another, by Avro's rules of schema resolution, and checks them first. */
+/** Checks values that were written with one Avro type, and then reads them as another type, by Avro's rules of schema resolution. */
 export class CheckedType<T> {
   readonly #reader: Type;
   readonly #resolver: ReturnType<Type['createResolver']> | undefined;
@@ -15,7 +15,7 @@ export class CheckedType<T> {
     this.#walker = walkerOf(writer);
   }
 
-  /** Reads the value at `walk.at`, and moves behind it. Throws a `MalformedError`. */
+  /** Reads the value at `walk.at`, and moves past it. Throws a `MalformedError`. */
   read(walk: Walk): T {
     const start = walk.at;
     this.#walker(walk);
@@ -23,7 +23,7 @@ export class CheckedType<T> {
     try {
       decoded = this.#reader.decode(walk.bytes, start, this.#resolver);
     } catch (error) {
-      // Such as a long that JavaScript cannot represent.
+      // avsc throws, for example, for a long that JavaScript cannot represent.
       throw new MalformedError((error as Error).message);
     }
     if (decoded.offset !== walk.at) throw new MalformedError('a value does not match its schema');

@@ -7,12 +7,12 @@ import { base64Json, bytesOf, primitives } from './scalars.ts';
 import { Draft, isObject, mismatch, Names, pathTo, type Reading, type Type } from './type.ts';
 import { typeNameOf, typeOf } from './types.ts';
 
-/** Reads a value with the names of its unions' types. */
+/** Holds for each codec a reader whose JSON also names the branch that each union has taken. */
 const namedReaders = new WeakMap<Codec, (bytes: Buffer) => string>();
 
 /**
- * Avro data and JSON, by a schema. `references` are the schemas that it names types of, each after those that it needs itself. Throws
- * a `SchemaRefusedError`.
+ * Returns a codec between Avro data and JSON. `references` are the schemas whose types `schema` uses; each must come after the schemas that it
+ * needs. Throws a `SchemaRefusedError`.
  *
  * avsc is not used here. It makes JavaScript values, which cannot hold a long, and refuses schemas with invalid defaults, which
  * registries are full of.
@@ -48,7 +48,7 @@ export function avroCodec(schema: string, references: readonly string[], isConne
   const declared = [parsed].flat().map((branch) => declaring(branch, () => references.map(parse), isConnect));
   const branchOf = (bytes: Buffer): number => (Array.isArray(parsed) ? new Walk(bytes, 0).long() : 0);
   const comparable = reader('comparable');
-  /** Text may fit several types of a union. It must lead to the key that shows it, so the first of them counts. */
+  /** Encodes a key again from its JSON. That JSON may fit several branches of a union and must still find the key, so the first fitting branch counts. */
   const asWritten = (bytes: Buffer): Buffer => attempt(() => codec.write(codec.read(bytes))) ?? bytes;
   let forConnect: Codec | undefined;
   const codec: Codec = {
@@ -83,7 +83,7 @@ export function avroCodec(schema: string, references: readonly string[], isConne
   return codec;
 }
 
-/** Adds the type of each union in a value to `found`, by its path. */
+/** Adds to `found` the branch that each union in the value has taken, keyed by the union's path. */
 function branchesIn(value: unknown, path: string, found: Map<string, string>): Map<string, string> {
   if (Array.isArray(value)) for (const [i, item] of value.entries()) branchesIn(item, `${path}[${i}]`, found);
   if (!isObject(value)) return found;

@@ -28,7 +28,7 @@ import type { Layout, Type } from './type.ts';
 
 /** Tells how to read one value. Without a field, the value is only checked. */
 class Step {
-  /** `whole` writes the JSON of an array or object for the field. `unknown` declines the row. */
+  /** The kind `whole` writes the whole JSON of an array or object into the field. The kind `unknown` declines the row. */
   readonly kind: Layout['kind'] | 'whole' | 'unknown';
   readonly type: Type;
   readonly field: Field | undefined;
@@ -37,14 +37,14 @@ class Step {
   readonly time: NumberedTime | undefined;
   /** The JSON of each value that the type can have, if it has only a few. */
   readonly constants: readonly Buffer[];
-  /** The most that names, symbols and zeros add to the JSON of the value. */
+  /** The most characters that field names, enum symbols and a decimal's zeros add to the JSON of the value. */
   readonly jsonLength: number;
-  /** The steps within this one. They are made when a row needs them, since a type may contain itself. */
+  /** The steps for the nested values. They are made only when a row needs them, since a type may contain itself. */
   inner: readonly Step[] | undefined;
 
   constructor(type: Type, field: Field | undefined) {
     const { kind, names = [], size = -1, scale = 0, time, constants = [] } = type.layout ?? ({} as Partial<Layout>);
-    // A name with a dot may be a part of a path.
+    // A field name with a dot could match several parts of a path, so a record that has such a name is read whole.
     const isEntered = kind === 'record' && field?.children && !names.some((name) => /[.\p{Surrogate}]/u.test(name));
     const isNested = kind === 'record' || kind === 'array' || kind === 'map';
     this.kind = isNested && !isEntered && field !== undefined && field !== written ? 'whole' : (kind ?? 'unknown');
@@ -79,7 +79,7 @@ function innerOf(step: Step): readonly Step[] {
     if (field === written)
       return [punctuation(`${JSON.stringify(names[i])}:`), stepOf(each, written), punctuation(',')];
     const child = field?.child(names[i]!);
-    // The first of two equal names counts.
+    // If two fields have the same name, the first one counts.
     return [stepOf(each, child && names.indexOf(names[i]!) === i ? child : undefined)];
   };
   const item = (each: Type, i: number): Step[] =>
@@ -90,12 +90,12 @@ function innerOf(step: Step): readonly Step[] {
   return step.inner;
 }
 
-/** The row may have so many more values, and so much more JSON, before the plain decoder might refuse it. */
+/** The remaining budget of the current row, in values and in JSON length. Beyond it, the plain decoder might refuse the row. */
 const left = { values: 0, jsonLength: 0 };
-/** No byte of a row becomes more JSON than that of a time, apart from `Step.jsonLength`. */
+/** The most JSON that one byte of a row can become, apart from `Step.jsonLength`. A time is the worst case. */
 const jsonPerByteMax = 32;
 const jsonPerValueMax = 4;
-/** A variable scale up to this one adds no more JSON than its bytes allow. */
+/** The largest scale of a variable-scale decimal for which the JSON stays within the budget of the decimal's bytes. */
 const variableScaleMax = 50;
 
 /** Returns a reader for values of a type, which must have been made for the view `queried`. */
@@ -108,7 +108,7 @@ export function avroReader(type: Type, root: Field): FieldReader {
   };
 }
 
-/** Reads one value for each step, so many times. Returns the position after them, or -1 to decline the row. */
+/** Reads one value for each step, and does so `times` times. Returns the position after the values, or -1 to decline the row. */
 function run(steps: readonly Step[], times: number, bytes: Buffer, start: number, end: number, level: number): number {
   let at = start;
   const view = viewOf(bytes);
@@ -210,7 +210,7 @@ function readBlocks(item: readonly Step[], bytes: Buffer, start: number, end: nu
   }
 }
 
-/** Reads bytes or a fixed, and the decimals that are made of them. */
+/** Reads a value of Avro's type `bytes` or `fixed`, or a decimal that is stored as one. */
 function readBytes(step: Step, bytes: Buffer, start: number, end: number): number {
   const { kind, field, size } = step;
   let { scale } = step;
@@ -230,7 +230,7 @@ function readBytes(step: Step, bytes: Buffer, start: number, end: number): numbe
   return at;
 }
 
-/** Returns false for a value that no double holds, a time of day, or a time beyond the usual years. */
+/** Gives the field an integer or a time. Returns false for a value that no double holds, a time of day, or a time outside the years 1 to 9999. */
 function putInteger(field: Field, number: number, time: NumberedTime | undefined): boolean {
   if (!Number.isSafeInteger(number)) return false;
   if (time === undefined) {
@@ -247,7 +247,7 @@ function putInteger(field: Field, number: number, time: NumberedTime | undefined
   return true;
 }
 
-/** Lets the plain decoder read one rare value, which was checked. */
+/** Lets the plain decoder read one rare value. The caller has already checked the value's bytes. */
 function putPlain({ type, field }: Step, bytes: Buffer, start: number, end: number): void {
   putJson(field!, type.read(new Walk(bytes.subarray(start, end), 0)));
 }

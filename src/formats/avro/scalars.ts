@@ -74,7 +74,7 @@ function integer(bits: 32 | 64): Type {
   };
 }
 
-/** `Walk.long` rounds beyond 2^52. */
+/** Reads a long as exact JSON. `Walk.long` rounds beyond 2^52, so a larger value is read again as a bigint. */
 function longJson(walk: Walk): string {
   const start = walk.at;
   const value = walk.long();
@@ -108,7 +108,7 @@ function real(bits: 32 | 64): Type {
     write: (value, draft, path) => {
       if (!accepts(value)) {
         if (!isNumber(value)) mismatch(path, 'a number', value);
-        // The writer cannot correct a default.
+        // A default comes from the schema, where the client cannot correct it, so it may be rounded.
         if (!draft.isDefault) throw roundingError(String(value), bits, path);
       }
       const bytes = Buffer.alloc(size);
@@ -158,7 +158,7 @@ export function fixed(schema: Json, names: Names): Type {
   };
 }
 
-/** `size`: of a fixed. */
+/** Returns the type of a decimal. `size` is its number of bytes if it is stored as a `fixed`. */
 export function decimal(decimals: Decimals, size?: number): Type {
   const label = 'a decimal number as text, such as "12.50", with no more digits than the schema allows';
   const encoded = (value: unknown): Buffer | undefined =>
@@ -181,7 +181,7 @@ export function decimal(decimals: Decimals, size?: number): Type {
   };
 }
 
-/** Connect's decimal, for a precision or scale that Avro's own type does not allow. Writes also take its bytes in base64. */
+/** Returns the type of Connect's decimal, for a precision or scale that Avro's decimal does not allow. Writes also accept the bytes in base64. */
 export function connectDecimal(schema: Json, { reading }: Names): Type {
   const { bytes } = primitives;
   const scale = Number((schema['connect.parameters'] as Json | undefined)?.scale ?? schema.scale);
@@ -203,7 +203,7 @@ export function connectDecimal(schema: Json, { reading }: Names): Type {
   };
 }
 
-/** Debezium's record of a scale and digits. */
+/** Returns the type of Debezium's variable-scale decimal, which is a record of a scale and digits. */
 export function decimalRecord(type: Type, { reading }: Names): Type {
   const stored = (value: unknown, path: string): unknown =>
     JSON.parse(variableDecimal.store(JSON.stringify(value), path));
@@ -259,7 +259,7 @@ function isComparable({ reading }: Names): boolean {
   return reading === 'comparable' || reading === 'queried';
 }
 
-/** For numbers that JSON may show as text. */
+/** Wraps a numeric type that JSON may show as text, so that keys and queries see a number without quotes. */
 export function asNumber(type: Type, names: Names): Type {
   return isComparable(names) ? { ...type, read: (walk) => type.read(walk).replaceAll('"', '') } : type;
 }
@@ -268,7 +268,7 @@ export function base64Json(bytes: Buffer): string {
   return `"${bytes.toString('base64')}"`;
 }
 
-/** undefined: not base64 as `base64Json` writes it. */
+/** Decodes base64. Returns undefined unless the value is base64 exactly as `base64Json` writes it. */
 export function bytesOf(value: unknown): Buffer | undefined {
   if (typeof value !== 'string') return undefined;
   const bytes = Buffer.from(value, 'base64');

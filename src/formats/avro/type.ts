@@ -4,15 +4,15 @@ import { depthMax, MalformedError, SchemaRefusedError, valuesMax, type Walk } fr
 
 /** One type of a schema. JSON has one form for each value, so that what was read can be written again. docs/FORMATS.md lists them. */
 export interface Type {
-  /** What a value must be, for errors. */
+  /** Describes the valid values in error messages. */
   readonly label: string;
-  /** It is absent if only `read` can read the type. */
+  /** The layout for field readers. It is absent if only `read` can read the type. */
   readonly layout?: Layout | undefined;
-  /** The value at `walk.at` as JSON text. Throws a `MalformedError`. */
+  /** Returns the value at `walk.at` as JSON text. Throws a `MalformedError`. */
   read(walk: Walk): string;
-  /** Throws a `MismatchError`. `path` leads to the value. */
+  /** Appends the value to the draft. Throws a `MismatchError`, whose message names the value by `path`. */
   write(value: unknown, draft: Draft, path: string): void;
-  /** Whether a union takes a value for one of this type. Looks no deeper than the names of an object's members. */
+  /** Whether a union should choose this type for the value. The check looks no deeper than the names of an object's members. */
   accepts(value: unknown, isKey?: boolean): boolean;
 }
 
@@ -27,7 +27,7 @@ export interface Layout {
   readonly names?: readonly string[];
   /** The JSON of each value of a null, a boolean or an enum. */
   readonly constants?: readonly string[];
-  /** The number of bytes, if all values have the same. */
+  /** The size of a value in bytes, if all values have the same size. */
   readonly size?: number | undefined;
   readonly scale?: number;
   readonly time?: NumberedTime;
@@ -36,12 +36,12 @@ export interface Layout {
 /** How to read values: as a `View`, or with each value of a union as `{"\\0":[NAME,VALUE]}`. */
 export type Reading = View | 'named';
 
-/** Types that have a name, so that others can refer to them, and what all types of a schema have in common. */
+/** Holds the named types of a schema, so that other types can refer to them, and the settings that all its types share. */
 export class Names extends Map<string, Type> {
   reading: Reading = 'shown';
-  /** Heed the logical types of Kafka Connect and Debezium. */
+  /** Whether the logical types of Kafka Connect and Debezium apply. */
   isConnect = false;
-  /** A union has several types besides null. */
+  /** Whether any union has several types besides null. */
   hasChoices = false;
 }
 
@@ -50,11 +50,11 @@ export type Json = Readonly<Record<string, unknown>>;
 /** A value that is being written. */
 export class Draft {
   readonly parts: Buffer[] = [];
-  /** Whether the value comes from the schema, where bytes are text with one character for each. */
+  /** Whether the value is a default from the schema. A default writes bytes as text, with one character for each byte. */
   isDefault = false;
-  /** By path, the name of the type that a union should take if the value fits. */
+  /** Maps the path of a union to the name of the branch that it should take if the value fits. */
   branches: ReadonlyMap<string, string> | undefined;
-  /** See `WriteAs`. */
+  /** See `WriteAs.isEdit`. */
   isEdit = false;
   key: KeyManner | undefined;
   #values = 0;
@@ -72,7 +72,7 @@ export class Draft {
     this.parts.push(bytes);
   }
 
-  /** Has the limits of reading. They also end defaults that contain each other. */
+  /** Writes a nested value, within the same limits as reading has. The limits also stop defaults that contain each other. */
   nested(type: Type, value: unknown, path: string): void {
     this.#values += 1;
     this.#depth += 1;

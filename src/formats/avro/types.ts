@@ -16,7 +16,7 @@ import {
 } from './scalars.ts';
 import { isObject, type Json, malformed, mismatch, type Names, pathTo, refuse, shown, type Type } from './type.ts';
 
-/** A value of a few bytes may repeat the names of its schema ten thousand times. */
+/** Names are limited because the JSON of a value of a few bytes may repeat them ten thousand times. */
 const nameLengthMax = 255;
 
 export function typeOf(schema: unknown, names: Names, namespace: string): Type {
@@ -76,7 +76,7 @@ export function typeOf(schema: unknown, names: Names, namespace: string): Type {
   }
 }
 
-/** What tells the types of a union apart. */
+/** Returns the name that identifies a type among the branches of a union. */
 export function typeNameOf(schema: unknown, namespace: string): string {
   if (!isObject(schema))
     return Object.hasOwn(primitives, String(schema)) ? String(schema) : fullName(String(schema), namespace);
@@ -129,8 +129,8 @@ function map(type: Type): Type {
 }
 
 /**
- * Without the name of the branch, which would make JSON hard to read. What fits several branches is written as `Draft.branches` says, or
- * else as the first. `{"NAME":VALUE}` names one, as in Avro's own JSON.
+ * Returns the type of a union. Its JSON omits the name of the branch, which would make the JSON hard to read. A value that fits several branches
+ * takes the one in `Draft.branches`, or else the first. A client can choose a branch with `{"NAME":VALUE}`, as in Avro's own JSON.
  */
 function union(branches: readonly Type[], names: readonly string[], showsNames: boolean): Type {
   const label = branches.map((branch) => branch.label).join(' or ');
@@ -153,7 +153,7 @@ function union(branches: readonly Type[], names: readonly string[], showsNames: 
       let [index, value] = [branches[kept]?.accepts(given) ? kept : fitting(given), given];
       if (index < 0 && draft.key !== undefined) index = branches.findIndex((branch) => branch.accepts(given, true));
       if (index < 0 && namedIn(given) >= 0) [index, value] = [namedIn(given), Object.values(given as Json)[0]];
-      // An object that fits no branch goes to the first for objects, whose error names the member.
+      // An object that fits no branch goes to the first branch for objects, whose error names the wrong member.
       if (index < 0 && isObject(value)) index = objectBranch;
       if (index < 0 && draft.isDefault) index = 0;
       const branch = branches[index] ?? mismatch(path, label, value);
@@ -166,10 +166,10 @@ function union(branches: readonly Type[], names: readonly string[], showsNames: 
 
 interface Field {
   readonly name: string;
-  /** The name as the beginning of a JSON member. */
+  /** The JSON that precedes the field's value: a comma unless it is the first field, its quoted name, and a colon. */
   readonly opening: string;
   readonly type: Type;
-  /** undefined: the field is required. */
+  /** The default value, or undefined if the field is required. */
   readonly default: unknown;
 }
 
@@ -210,7 +210,7 @@ function record(schema: Json, names: Names, namespace: string): Type {
       Object.keys(value).every(isField) &&
       fields.every((field) => field.default !== undefined || Object.hasOwn(value, field.name)),
   };
-  // Known by its name before its fields are, which may be of this very type.
+  // The record is registered before its fields are compiled, because a field may be of this very type.
   named(schema, names, namespace, type);
   const inside = namespaceOf(schema, namespace);
   for (const field of listOf(schema.fields)) {

@@ -7,10 +7,10 @@ interface Sample extends Bytes {
   readonly key: Buffer;
 }
 
-/** Keys and the store's own bytes stay as they are, so a smaller gain is not worth a read-only table. */
+/** `keep: rows` makes a table read-only, and does not shrink keys or the store's overhead. So it is advised only if values shrink by this factor. */
 const envelopeRatioMin = 2;
 
-/** The settings that show these records as rows, if the table leaves them to `auto`. undefined: there are none. */
+/** Suggests settings that would show these records as rows, for the formats that the table leaves at `auto`. Returns undefined if there are none. */
 export function betterFormats({ names, value }: TableFormat, samples: readonly Sample[]): string | undefined {
   const envelopes = new Envelopes();
   const open = (bytes: Buffer) => attempt(() => envelopes.open(bytes));
@@ -29,7 +29,7 @@ export function betterFormats({ names, value }: TableFormat, samples: readonly S
   return undefined;
 }
 
-/** How many times as large as their rows these values of Connect or Debezium are. undefined: `keep: rows` would not pay. */
+/** Returns how many times larger these values of Connect or Debezium are than their rows, or undefined if `keep: rows` would not be worthwhile. */
 export function envelopeRatio(format: TableFormat, values: readonly Bytes[]): number | undefined {
   if (format.keep || format.hasRecords || !['connect', 'debezium'].includes(format.names.value)) return undefined;
   let [valueBytes, rowBytes] = [0, 0];

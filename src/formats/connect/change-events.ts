@@ -6,25 +6,25 @@ import { documentIn, queriedDocument } from './mongodb.ts';
 
 type Members = ReadonlyMap<string, string>;
 
-/** A record that says something about a row, but from which the node cannot tell the row. The message is a sentence for users. */
+/** Thrown for a change event from which the node cannot get the row. The message is a sentence for users. */
 export class NoRowError extends Error {
   override readonly name = 'NoRowError';
 }
 
-/** How Debezium ends a change event. */
+/** Matches the end of a change event as Debezium writes it, and captures its `op`. */
 const eventEnd = /"op":"([a-z])"(?:,"ts_[mun]s":(?:\d+|null)|,"transaction":null)*\}\}?$/;
 const eventEndBytesMax = 160;
-/** Every record that is no row has one of these. */
+/** Every record that is not a row matches this pattern. Some rows match it too. */
 const signsOfNoRow = /"(?:[dtm]|__deleted|ddl|event_count)"|\{\s*"ts_ms"|null[\s}]{0,28}$/;
 const eventName = /^(before|after|source|op|ts_[mun]s|transaction)$/;
 
-/** An object without any of these members is its own row. Each change event, foreign envelope and other kind of record has one. */
+/** Every change event, foreign envelope or other special record has one of these members. An object with none of them is a plain row. */
 export const signNames: readonly string[] = [
   ...['op', '__deleted', 'ts_ms', 'ddl', 'event_count'],
   ...['data', 'isDdl', 'op_ts', 'documentKey', 'iodebeziumop'],
 ];
 
-/** By the members that they always have. Their deletions would be served as rows. */
+/** Recognizes the change events of other tools by their members. The node refuses them, because it would serve their deletions as rows. */
 const foreignEnvelopes: Readonly<Record<string, (members: Members) => boolean>> = {
   Canal: (members) => hasAll(members, 'database', 'table', 'type', 'data', 'isDdl'),
   Maxwell: (members) =>
@@ -38,7 +38,7 @@ const foreignEnvelopes: Readonly<Record<string, (members: Members) => boolean>> 
   'Debezium with CloudEvents': (members) => hasAll(members, 'specversion', 'iodebeziumop'),
 };
 
-/** The row that a change event leaves, as JSON; `null` after a deletion. Anything else is the row itself. Throws a `NoRowError`. */
+/** Returns the JSON of the row after a change event, or `null` after a deletion. Other JSON is already the row. Throws a `NoRowError`. */
 export function rowOf(json: string, view: View = 'shown'): string {
   const row = rowIn(json, view);
   return view === 'queried' ? withoutPlaceholders(row) : row;
@@ -68,15 +68,15 @@ export function isChangeEvent(json: string): boolean {
   return isEvent(membersIn(json));
 }
 
-/** Tells of most rows that they are ones, without a walk through their JSON. */
+/** Returns true if the record is certainly a row. This quick check does not parse the JSON, so it returns false for a few rows too. */
 export function isSurelyRow(bytes: Buffer): boolean {
   const op = eventEnd.exec(bytes.toString('latin1', Math.max(0, bytes.length - eventEndBytesMax)))?.[1];
   return op === undefined ? !signsOfNoRow.test(bytes.toString('latin1')) : kindOfOp(op) === 'row';
 }
 
-/** By the letter in the member `op` of a change event. */
+/** Returns the kind of a change event, given the letter in its member `op`. */
 export function kindOfOp(op: string): RecordKind {
-  // A truncation, or a message that a program has put into PostgreSQL's log.
+  // `t` is a truncation, and `m` is a message that a program has put into PostgreSQL's log.
   return op === 'd' ? 'deletion' : op === 't' || op === 'm' ? 'other' : 'row';
 }
 
@@ -91,7 +91,10 @@ function kindByMembers(members: Members, isOne = isEvent(members)): RecordKind {
   return isHeartbeat || isSchemaChange || isTransaction ? 'other' : 'row';
 }
 
-/** An unwrapped row may have columns with these names, but they hold no objects. Protobuf, and converters that are set to, leave out what is null. */
+/**
+ * Whether the members are those of a change event. An unwrapped row may have columns with the same names, but they hold no objects. Null members
+ * may be missing, because Protobuf and some converter settings leave them out.
+ */
 function isEvent(members: Members): boolean {
   if (!/^"[a-z]"$/.test(members.get('op') ?? '')) return false;
   const source = members.get('source');

@@ -31,16 +31,16 @@ import { checkReadable } from './readable.ts';
 
 export interface ConnectFormatOptions {
   readonly part: Part;
-  /** Values are Debezium's change events, or its rows. */
+  /** Whether values are Debezium's change events or unwrapped rows. */
   readonly isDebezium: boolean;
-  /** For bytes that name a schema. undefined: there is no registry. */
+  /** The format for bytes that name a schema. It is undefined if there is no registry. */
   readonly framed: RegistryFormat | undefined;
   readonly misfit: Misfit;
 }
 
 const envelopeBytesMin = '{"schema":null,"payload":0}'.length;
 
-/** What the converters of Kafka Connect write: JSON with or without its schema, or a schema of the registry. */
+/** The format of Kafka Connect's converters: JSON with or without an embedded schema, or bytes that name a schema of the registry. */
 export class ConnectFormat implements Format {
   readonly spellings: Spellings | undefined;
   readonly followsStored = true;
@@ -122,7 +122,7 @@ export class ConnectFormat implements Format {
     }
   }
 
-  /** The schema of a value that names one must be here. */
+  /** Returns the kind of a record. If the value names a schema, `prepare` must have fetched it. */
   kindOf(bytes: Buffer, contentType: string | undefined): RecordKind {
     const json = isFramed(bytes[0], contentType)
       ? this.#options.framed?.eventOf(bytes.toString('latin1'), contentType)
@@ -173,7 +173,10 @@ export class ConnectFormat implements Format {
     return editWith(read, change, (json) => this.#readableLike(envelope.wrap(json, bytes), bytes));
   }
 
-  /** A value gets its schema from `example`. If the converter cannot read that one, it does not read this topic, and the value may pass. */
+  /**
+   * Checks that Connect's converter can read `bytes`, whose schema comes from `example`. If the converter cannot read the example either, it cannot
+   * be in use on this topic, so the bytes are accepted.
+   */
   #readableLike(bytes: Buffer, example: Buffer): Buffer {
     try {
       return this.#readable(bytes);
@@ -183,14 +186,14 @@ export class ConnectFormat implements Format {
     }
   }
 
-  /** Throws a `MismatchError` if Connect's converter would throw. */
+  /** Returns the bytes, or throws a `MismatchError` if Connect's converter could not read them. */
   #readable(bytes: Buffer): Buffer {
     const opened = this.#envelopeOf(bytes) && this.#envelopes.open(bytes);
     if (opened?.envelope !== undefined) checkReadable(opened.envelope.schema, JSON.parse(opened.payload));
     return bytes;
   }
 
-  /** For a key that fits none of the table. */
+  /** Encodes a key that fits the spelling of none of the table's keys. */
   #keyOf(text: Buffer): Buffer {
     if (text[0]! < 2 || this.#envelopeOf(text) !== undefined) return text;
     if (this.#keysHaveSchemas) throw new MismatchError('it does not fit their schema');
@@ -217,7 +220,7 @@ export class ConnectFormat implements Format {
     };
   }
 
-  /** The JSON of bytes that name no schema of the registry. Throws if they have none. */
+  /** Returns the JSON of bytes that name no schema of the registry. Throws if they cannot be decoded. */
   #unframed(latin1: string, view: View): string {
     const { envelope, payload } = this.#envelopes.open(Buffer.from(latin1, 'latin1'));
     const json = envelope?.type.show(payload, view) ?? payload;
@@ -231,7 +234,7 @@ export class ConnectFormat implements Format {
   }
 }
 
-/** JSON does not begin with these bytes. */
+/** Whether a header or the first byte names a schema of the registry. A framing begins with byte 0 or 1, which JSON never does. */
 export function isFramed(first: number | undefined, contentType: string | undefined): boolean {
   return first! < 2 || schemaIdIn(contentType) !== undefined;
 }

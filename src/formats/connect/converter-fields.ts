@@ -16,7 +16,7 @@ export function converterReader(root: Field, envelopes: Envelopes): FieldReader 
   };
 }
 
-/** Reads values that surely have no envelope. */
+/** Returns a reader for JSON without an envelope. The reader declines any value that might have one. */
 function bareReader(root: Field): FieldReader {
   const schema = root.child('schema') ?? new Field('schema', []);
   const value = root.alias(root.children && [...new Set([...root.children, schema])]);

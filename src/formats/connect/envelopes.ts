@@ -5,24 +5,24 @@ import { declaring } from '../schema-fields.ts';
 import type { Spelling } from '../spelling.ts';
 import { type ConnectType, connectType } from './types.ts';
 
-/** JSON as Connect's `JsonConverter` writes it. */
+/** A key or value of Connect's `JsonConverter`, split into its envelope and its payload. */
 export interface Opened {
-  /** undefined: it has no `schema` and `payload`. */
+  /** The envelope, or undefined if the JSON is not an object of `schema` and `payload`. */
   readonly envelope: Envelope | undefined;
   readonly payload: string;
 }
 
-/** Of all records with one schema. */
+/** The wrapper `{"schema":…,"payload":…}` of Connect's JSON. All records with the same schema share one instance. */
 export class Envelope implements Spelling {
   readonly schema: unknown;
   readonly type: ConnectType;
-  /** See `declaring`. */
+  /** Returns the types of the payload's fields. See `declaring`. */
   readonly fields: (hasEvents: boolean) => DeclaredFields;
-  /** What comes before the payload. */
+  /** The bytes that precede the payload. */
   readonly opening: Buffer;
   readonly #openingText: string;
   readonly #envelopes: Envelopes;
-  /** Matches payloads that need no conversion. Most keys are one such integer. */
+  /** Matches payloads that need no conversion: objects with one integer field, as most keys are. */
   readonly #plain: RegExp | undefined;
   readonly #hasDecimals: boolean;
 
@@ -42,7 +42,10 @@ export class Envelope implements Spelling {
     return this.#plain?.test(json) ?? false;
   }
 
-  /** The payload of a key with this schema, if it is one integer that every view shows as it is. The key has one character for each byte. */
+  /**
+   * Returns the payload of a key, which is given in Latin-1, if it has this schema and is one integer that needs no conversion. Otherwise returns
+   * undefined.
+   */
   plainPayloadOf(key: string): string | undefined {
     const { length } = this.#openingText;
     if (this.#plain === undefined || key.slice(0, length) !== this.#openingText || !key.endsWith('}')) return undefined;
@@ -63,7 +66,7 @@ export class Envelope implements Spelling {
     return this.wrap(json, like, isStrict ? 'strict' : 'loose');
   }
 
-  /** Decimals are numbers if they are in `like`, which has this schema. */
+  /** Puts the JSON into this envelope. Decimals are written as numbers if `like`, a record with the same schema, has them as numbers. */
   wrap(json: string, like: Buffer, key?: KeyManner): Buffer {
     const isNumeric = this.#hasDecimals && this.type.isNumeric?.(this.#envelopes.open(like).payload);
     return Buffer.concat([this.opening, Buffer.from(`${this.type.store(json.trim(), '', { isNumeric, key })}}`)]);
@@ -77,7 +80,7 @@ interface Schema {
   readonly fields?: unknown;
 }
 
-/** For a struct whose only field is an integer without a logical type: the payloads with a number that surely fits. */
+/** If the schema is a struct of one plain integer, returns a pattern for the payloads whose number certainly fits that integer's type. */
 function plainPayloads(schema: Schema | null): RegExp | undefined {
   const isStruct = schema?.type === 'struct' && Array.isArray(schema.fields) && schema.fields.length === 1;
   const only = isStruct ? (schema.fields as (Schema | null)[])[0] : undefined;
@@ -90,30 +93,30 @@ const schemasMax = 256;
 /** The rows of a table keep the schema that they were written with, so a scan meets those of several migrations in turn. */
 const recentMax = 16;
 
-/** Each record repeats its schema, which is most of its bytes. So it is recognized, and not parsed again. */
+/** A cache of envelopes. Each record repeats its schema, which is most of its bytes, so a known schema is compared as bytes and not parsed again. */
 export class Envelopes {
   readonly #bySchema = new Map<string, Envelope>();
   #recent: Envelope[] = [];
 
-  /** See `Envelope.plainPayloadOf`. undefined: `open` knows more. */
+  /** Calls `Envelope.plainPayloadOf` on the most recent envelope. Returns undefined if that shortcut fails; call `open` then. */
   plainPayloadOf(key: string): string | undefined {
     return this.#recent[0]?.plainPayloadOf(key);
   }
 
-  /** Without a look at the payload. undefined: `open` knows more. */
+  /** Returns the recent envelope with which the bytes begin, without checking the payload. Returns undefined if none matches; call `open` then. */
   recognize(bytes: Buffer, start = 0, end = bytes.length): Envelope | undefined {
     if (bytes[end - 1] !== 0x7d) return undefined;
     for (const envelope of this.#recent) {
       const { opening } = envelope;
       const payload = start + opening.length;
-      // The end of `"payload":` rules out most schemas of another length, which saves a native call.
+      // Checking two bytes at the end of `"payload":` rules out most schemas of another length, which saves a native call.
       if (payload >= end || bytes[payload - 1] !== 0x3a || bytes[payload - 3] !== 0x64) continue;
       if (opening.compare(bytes, start, payload) === 0) return envelope;
     }
     return undefined;
   }
 
-  /** Throws a `MalformedError` if the bytes are not JSON. */
+  /** Splits the bytes into envelope and payload. Throws a `MalformedError` if they are not JSON. */
   open(bytes: Buffer): Opened {
     const known = this.recognize(bytes);
     try {

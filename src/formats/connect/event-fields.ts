@@ -3,7 +3,7 @@ import { openBrace, quote } from '../json/bytes.ts';
 import { holdsPlaceholder, placeholderText } from '../query/placeholders.ts';
 import { kindOfOp, signNames } from './change-events.ts';
 
-/** Returns a reader of whole values for these fields. It must note `holds.members` for each object that it enters. */
+/** Returns a reader that fills these fields from a whole stored value. The reader must set `holds.members` on each object that it enters. */
 export type ReaderOf = (root: Field) => FieldReader | undefined;
 
 const nullJson = Buffer.from('null');
@@ -11,7 +11,7 @@ const nullJson = Buffer.from('null');
 /** Returns a reader for the row that `rowOf` finds in a value: the member `after` of a change event, or the value itself. */
 export function rowReader(root: Field, readerOf: ReaderOf): FieldReader | undefined {
   const columns = root.children;
-  // The placeholder of an hstore is an object with this member.
+  // Debezium's placeholder for an hstore is an object with a member of this name. A path to that member is left to the plain decoder.
   if (columns === undefined || columns.some((column) => column.child(placeholderText))) return undefined;
   let first = eventReader(root, readerOf);
   let second = unwrappedReader(root, readerOf);
@@ -19,7 +19,7 @@ export function rowReader(root: Field, readerOf: ReaderOf): FieldReader | undefi
     if (!first?.(bytes, start, end, contentType)) {
       root.clear();
       if (!second?.(bytes, start, end, contentType)) return false;
-      // A topic mostly has values of only one kind.
+      // A topic mostly has values of only one kind, so the reader that succeeded is tried first next time.
       [first, second] = [second, first];
     }
     for (let i = 0; i < columns.length; i += 1) {
@@ -53,12 +53,12 @@ function unwrappedReader(root: Field, readerOf: ReaderOf): FieldReader | undefin
   const row = root.alias(members);
   const read = readerOf(row);
   if (read === undefined) return undefined;
-  /** Rows have columns with some of these names too. */
+  /** Whether a member of `signNames` is just a column of the row, and no sign of an event or a deletion. */
   const isHarmless = (sign: Field): boolean => {
     if (sign.name === 'ts_ms') return members.some((member) => member !== sign && member.holds !== holds.nothing);
     if (sign.name === 'data') return !isObject(sign);
     const { bytes, start } = sign.json;
-    // This is the first letter of `false`, which may stand in quotes.
+    // 0x66 is the first letter of `false`, which may stand in quotes.
     return (
       sign.name === '__deleted' && sign.holds === holds.json && bytes[start + Number(bytes[start] === quote)] === 0x66
     );

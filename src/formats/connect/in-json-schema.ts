@@ -8,7 +8,7 @@ import { type ConnectType, connectType, decimalName, variableDecimalName } from 
 
 type Schema = Readonly<Record<string, unknown>>;
 
-/** What to put in place of a value of a logical type. */
+/** Returns the JSON that replaces a value of a logical type. */
 export type Convert = (type: ConnectType, json: string, path: string) => string;
 /** Converts each value of a logical type in valid JSON, and leaves the rest as it is. */
 export interface Converter {
@@ -19,7 +19,7 @@ export interface Converter {
   fields?: ReadonlyMap<string, Converter | undefined>;
 }
 
-/** Returns the type that shows values as the converter does. */
+/** Returns a `JsonType` that shows values by applying the converter. */
 export function typeOfConverter(converter: Converter | undefined): JsonType | undefined {
   if (converter === undefined || converter.type !== undefined) return converter?.type;
   return {
@@ -28,7 +28,7 @@ export function typeOfConverter(converter: Converter | undefined): JsonType | un
   };
 }
 
-/** undefined: the schema has no logical types. It does not follow `$ref`. */
+/** Returns the converter for a JSON Schema, or undefined if the schema has no logical types. It does not follow `$ref`. */
 export function converterOf(given: unknown, depth = 0): Converter | undefined {
   if (typeof given !== 'object' || given === null || depth > depthMax) return undefined;
   const { title, oneOf, items, properties, 'connect.parameters': parameters } = given as Schema;
@@ -39,7 +39,7 @@ export function converterOf(given: unknown, depth = 0): Converter | undefined {
     return Object.assign(whole, { type });
   }
   if (Array.isArray(oneOf)) {
-    // An optional field. JSON does not say which type of any other union it has.
+    // Only a union of null and one type is converted. In any other union, the JSON does not say which type a value has.
     const present = oneOf.filter((each) => each?.type !== 'null');
     return present.length === 1 ? converterOf(present[0], depth + 1) : undefined;
   }

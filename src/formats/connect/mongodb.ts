@@ -10,16 +10,16 @@ const numberNames: readonly string[] = ['$numberInt', '$numberLong', '$numberDou
 /** MongoDB's Java driver escapes these characters: marks, modifier letters, and all beyond U+FFFF, among others. */
 const escapedByDriver = /[\p{Lm}\p{M}\p{C}\p{Zl}\p{Zp}\u{10000}-\u{10ffff}]/gu;
 
-/** The document in the text of an event. Throws a `MalformedError`. */
+/** Returns the JSON of the document that an event holds as a quoted string. Throws a `MalformedError`. */
 export function documentIn(quoted: string): string {
   const text = JSON.parse(quoted) as string;
-  // MongoDB's driver writes these doubles as words, which JSON does not have.
+  // MongoDB's driver writes NaN and Infinity as bare words, which JSON does not allow.
   const withoutWords = (): string =>
     replaceTokens(text, (token) => (/^(NaN|-?Infinity)$/.test(token) ? `{"$numberDouble":"${token}"}` : token));
   return (attempt(() => jsonText(Buffer.from(text))) ?? jsonText(Buffer.from(withoutWords()))).trim();
 }
 
-/** A valid document as in `Codec.queried`: an ObjectId is its hex text, and dates and numbers are what they stand for. */
+/** Converts a valid document to the JSON that queries see. An ObjectId becomes its hex text, and wrapped dates and numbers become plain ones. */
 export function queriedDocument(json: string): string {
   if (!json.includes('"$')) return json;
   const reader = new JsonReader(json);
@@ -34,7 +34,7 @@ export function queriedDocument(json: string): string {
   return value();
 }
 
-/** The JSON or the time that valid JSON such as `{"$oid":"…"}` stands for. undefined: it is no such value. */
+/** Returns the JSON or the time that valid extended JSON such as `{"$oid":"…"}` stands for. Returns undefined for any other value. */
 export function extendedValue(json: string): string | Time | undefined {
   const members = /^\{\s*"\$/.test(json) && json.length < 1_000 ? membersOf(json) : [];
   return members.length === 1 ? meaningOf(members[0]![0], queriedDocument(members[0]![1])) : undefined;
@@ -52,7 +52,7 @@ function meaningOf(name: string, json: string): string | Time | undefined {
   return /^-?(0|[1-9]\d*)(\.\d+)?(e[+-]?\d{1,4})?$/i.test(text) ? text : undefined;
 }
 
-/** Debezium's key is `{"id":TEXT}`, with the JSON of `_id` in the text. These are the texts that a person may mean by this one. */
+/** Returns the JSON texts of `_id` that a user may mean by this text. Debezium's key is `{"id":TEXT}`, where TEXT holds the JSON of `_id`. */
 export function idTextsOf(text: string): string[] {
   const meaning = attempt(() => extendedValue(text));
   const bare = typeof meaning === 'string' ? meaning.replaceAll('"', '') : text;

@@ -1,7 +1,7 @@
 import { isObject } from '../avro/type.ts';
 import { MismatchError } from '../codec.ts';
 
-// Connect's `JsonConverter` throws at some payloads, and that stops a sink connector. It lets other misfits pass, and so does this check.
+// Finds the payloads that make Connect's `JsonConverter` throw, which stops a sink connector. Mismatches that the converter tolerates are allowed.
 
 type Schema = Readonly<Record<string, unknown>>;
 
@@ -10,13 +10,13 @@ interface Fields {
   readonly required: readonly string[];
 }
 
-/** A request may bring its own schema, so the work for an object must not grow with the fields that it leaves out. */
+/** Caches the fields of each struct. A request may bring its own schema, so the work for an object must not grow with the fields that it omits. */
 const knownFields = new WeakMap<Schema, Fields>();
 const logical = 'org.apache.kafka.connect.data.';
 const dayMs = 86_400_000;
 const plainTypes: readonly unknown[] = ['boolean', 'int8', 'int16', 'int32', 'int64', 'float', 'double'];
 
-/** Throws a `MismatchError` unless the converter reads the value by the schema. */
+/** Throws a `MismatchError` if Connect's converter could not read the value with this schema. */
 export function checkReadable(given: unknown, value: unknown, path = ''): void {
   if (!isObject(given)) return;
   const need = (holds: boolean, what: string): void => {

@@ -13,14 +13,14 @@ export interface JsonType {
   show(json: string, view: View): string;
   /** Gives a field that holds JSON the value that queries see, without making strings. Returns false if only `show` can do that. */
   readonly convert?: ((field: Field) => boolean) | undefined;
-  /** Returns the type of a member, or undefined if that stays as it is. It is absent if an object cannot be converted by its members. */
+  /** Returns the type of a member, or undefined if the member needs no conversion. The method is absent if objects must be converted whole. */
   readonly member?: ((name: string) => JsonType | undefined) | undefined;
 }
 
-/** The `convert` of a type whose values queries see as they are stored. */
+/** The `convert` function for types that need no conversion for queries. */
 export const unchanged = (): boolean => true;
 
-/** Returns a function that converts the fields after a JSON reader has filled them. That returns false to decline the row. */
+/** Returns a function that converts the fields after a JSON reader has filled them. The function returns false to decline the row. */
 export function conversionOf(root: Field, rootType: JsonType | undefined): () => boolean {
   const stepsOf = (field: Field, type: JsonType | undefined): { field: Field; type: JsonType }[] => {
     if (type === undefined || type.convert === unchanged) return [];
@@ -41,7 +41,7 @@ export function conversionOf(root: Field, rootType: JsonType | undefined): () =>
   };
 }
 
-/** Returns false if the plain decoder refuses the value. */
+/** Converts a field by the slower `show`. Returns false if the plain decoder refuses the value. */
 function convertPlainly(field: Field, type: JsonType): boolean {
   const { bytes, start, end } = field.json;
   const json = attempt(() => Buffer.from(type.show(bytes.toString('utf8', start, end), 'queried')));
@@ -60,10 +60,10 @@ export function convertTimeText(field: Field): boolean {
   return !isNoText(field) && putTimeText(field, bytes, start + 1, end - 1);
 }
 
-/** Debezium's infinities in nanoseconds are further from 1970. */
+/** A time in nanoseconds that is more seconds away from 1970 than this may be one of Debezium's infinities. */
 const finiteSecondsMax = 9e9;
 
-/** Reads the seconds and their fraction apart, since a double does not hold a number of nanoseconds. */
+/** Converts a numeric time for queries. It reads the seconds and their fraction separately, since a double cannot hold all the nanoseconds. */
 export function convertTime(field: Field, { form, digits }: NumberedTime): boolean {
   const { bytes, start, end } = field.json;
   const isNegative = bytes[start] === 0x2d;

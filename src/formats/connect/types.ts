@@ -15,7 +15,7 @@ import {
 } from './typed-fields.ts';
 
 export interface StoreAs {
-  /** Decimals are numbers, as with `decimal.format=NUMERIC`. */
+  /** Whether decimals are written as numbers, as with `decimal.format=NUMERIC`. */
   readonly isNumeric?: boolean | undefined;
   readonly key?: KeyManner | undefined;
 }
@@ -23,13 +23,13 @@ export interface StoreAs {
 /** One type of a schema of Kafka Connect. All values are valid JSON, as text, so that numbers keep their digits. */
 export interface ConnectType extends JsonType {
   /**
-   * How `show` treats a value. `given`: all views have it as it is. `number`: the view `shown` may put it in quotes. A form: it is a number
-   * that stands for such a time. Absent: in another way.
+   * Says how `show` treats a value. With `given`, all views leave it unchanged. With `number`, the view `shown` may put it in quotes. With a
+   * `TimeForm`, the value is a number that stands for a time of that form. The member is absent if no case applies.
    */
   readonly shownAs?: 'given' | 'number' | 'timeText' | TimeForm | 'struct' | undefined;
-  /** The reverse of `show`. Throws a `MismatchError`. */
+  /** Converts shown JSON back to the JSON of a payload. Throws a `MismatchError`. */
   store(json: string, path: string, as?: StoreAs): string;
-  /** Whether a value of a payload has its decimals as numbers. undefined: it has none. Absent: no value has any. */
+  /** Whether this value has its decimals as numbers. Returns undefined if it has no decimals. The method is absent if the type never has any. */
   isNumeric?(json: string): boolean | undefined;
 }
 
@@ -38,12 +38,12 @@ type Schema = Readonly<Record<string, unknown>>;
 export const decimalName = 'org.apache.kafka.connect.data.Decimal';
 export const variableDecimalName = 'io.debezium.data.VariableScaleDecimal';
 const integerBits: Readonly<Record<string, number>> = { int8: 8, int16: 16, int32: 32, int64: 64 };
-/** Most keys. */
+/** Matches an object with one integer field, as most keys are. */
 const oneInteger = /^\{"(\w+)":(-?\d+)\}$/;
 const isInteger = (json: string): boolean => /^-?\d{1,19}$/.test(json);
 const isString = (json: string): boolean => json.startsWith('"');
 
-/** A type that it does not know takes any JSON. */
+/** Returns the type for a schema of Kafka Connect. An unknown type accepts any JSON. */
 export function connectType(given: unknown): ConnectType {
   const schema = (typeof given === 'object' && given !== null ? given : {}) as Schema;
   const type = presentType(schema);
@@ -57,9 +57,9 @@ export function connectType(given: unknown): ConnectType {
       if (json !== 'null') return type.store(json, path, as);
       if (schema.optional === true) return json;
       const fallback = schema.default ?? mismatch(path, 'there', json);
-      // A key with the default would be another row, and as a bound it would skip the rows below the default.
+      // A key does not get the default: it would then name another row, and as the bound of a range it would skip the rows below the default.
       if (as?.key !== undefined) return json;
-      // With `replace.null.with.default=false`, Connect does not fill it in.
+      // The default is written out, because Connect does not fill it in with `replace.null.with.default=false`.
       return schema.type !== 'string' && isUnsafeInteger(fallback) ? fallback : JSON.stringify(fallback);
     },
   };
@@ -177,13 +177,13 @@ function decimal(scale: number): ConnectType {
   };
 }
 
-/** With `decimal.format=NUMERIC`, a decimal is a number. */
+/** Returns the text, without an exponent, of a decimal that is stored as a number (`decimal.format=NUMERIC`). */
 function numericText(json: string, scale: number): string | undefined {
   const bytes = /e/i.test(json) ? scaledBytes(json, scale) : undefined;
   return bytes === undefined ? /^[-\d].*/.exec(json)?.[0] : decimalText(bytes, scale);
 }
 
-/** As `BigDecimal.toString` writes it, so that the number keeps its scale, and a key has the bytes that Connect gives it. */
+/** Formats a decimal as Java's `BigDecimal.toString` does, so that the number keeps its scale, and a key has the bytes that Connect gives it. */
 function javaDecimal(bytes: Buffer, scale: number): string {
   const [, sign, first, rest] = /^(-?)(\d)(\d*)$/.exec(decimalText(bytes, 0)!)!;
   const exponent = rest!.length - scale;
@@ -191,7 +191,7 @@ function javaDecimal(bytes: Buffer, scale: number): string {
   return `${sign}${first}${rest && `.${rest}`}E${exponent < 0 ? '' : '+'}${exponent}`;
 }
 
-/** Each value has its own scale. */
+/** Debezium's decimal type in which each value has its own scale. */
 export const variableDecimal: ConnectType = {
   shownAs: 'number',
   convert: convertVariableDecimal,
@@ -251,7 +251,7 @@ function array(item: ConnectType): ConnectType {
   };
 }
 
-/** An object if its keys are strings, and else an array of pairs. */
+/** Returns the type of a map. Connect writes a map as an object if its keys are strings, and otherwise as an array of pairs. */
 function map(keys: ConnectType, values: ConnectType): ConnectType {
   const converted = (json: string, convert: (type: ConnectType, json: string) => string): string | undefined => {
     if (json.startsWith('{'))

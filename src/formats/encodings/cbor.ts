@@ -9,7 +9,7 @@ import { secondNanos, timeTextJson } from '../times/time.ts';
 import { type Encoding, Limits } from './encoding.ts';
 import { checkNotKey, encodableOf, nameJson, nestedNameError, scalarJson, timeJson } from './scalars.ts';
 
-// The package exports itself only to `import`, which cannot be waited for here.
+// The package exports itself only to `import`, which is asynchronous. This code is synchronous, so it requires the package's file directly.
 const library = onDemand(
   () => createRequire(import.meta.url)(fileURLToPath(import.meta.resolve('cborg'))) as typeof Library,
 );
@@ -34,11 +34,11 @@ const bignumBytesMax = 128;
 export const cbor: Encoding = {
   writesOnlyKeys: true,
   read: (bytes, view) => new Reader(bytes, view).whole(),
-  // Without a sorter, a map keeps the order of its fields.
+  // A sorter that treats all keys as equal keeps the fields of a map in their order.
   write: (json) => Buffer.from(library().encode(encodableOf(json), { mapSorter: () => 0, float64: true })),
 };
 
-/** Turns the library's tokens into JSON. Its own decoder has no limit on depth, and refuses unknown tags and chunked strings. */
+/** Turns the library's tokens into JSON. The library's own decoder has no limit on depth, and refuses unknown tags and chunked strings. */
 class Reader {
   readonly #view: View;
   readonly #limits = new Limits();
@@ -78,7 +78,7 @@ class Reader {
     const token = this.#next(level);
     const { type, value } = token;
     if (tag === tags.epoch && type.terminal && Number.isFinite(value)) {
-      // A double has no more than microseconds for a time of today.
+      // For a present-day time, a double is precise only to microseconds.
       const seconds = Math.floor(value);
       return timeJson(BigInt(seconds) * secondNanos + BigInt(Math.round((value - seconds) * 1e6)) * 1_000n, view);
     }
@@ -124,7 +124,7 @@ class Reader {
     return token;
   }
 
-  /** Passes the next byte if it is this one. */
+  /** Skips the next byte if it equals `byte`, and returns whether it did. */
   #skips(byte: number): boolean {
     const at = this.#tokens.pos();
     if (this.#bytes[at] !== byte) return false;

@@ -9,13 +9,13 @@ import type { Spelling, Spellings } from '../spelling.ts';
 import { type Encoding, encodedBytesMax } from './encoding.ts';
 import { type EncodingName, encodings } from './encodings.ts';
 
-/** The JSON of bytes in an encoding. Throws an error with a reason for users. */
+/** Decodes the bytes to JSON. Throws an error with a reason for users. */
 export function decode(encoding: Encoding, bytes: Buffer, view: View): string {
   if (bytes.length > encodedBytesMax) throw new MalformedError('it is larger than 1 MiB');
   return encoding.read(bytes, view);
 }
 
-/** The format for keys, or values, in one of the `encodings`. */
+/** Returns the format for keys, or values, in one of the `encodings`. */
 export function encodedFormat(part: Part, name: EncodingName, misfit: Misfit): Format {
   const encoding: Encoding = encodings[name];
   const shownView = part === 'key' ? 'comparable' : 'shown';
@@ -60,7 +60,7 @@ export function encodedFormat(part: Part, name: EncodingName, misfit: Misfit): F
   };
 }
 
-/** The JSON that the text of a request stands for. Text that is no JSON is a string. */
+/** Returns the JSON that the text of a request stands for. Text that is not JSON counts as a string. */
 function jsonOf(bytes: Buffer, form: Form, { takesText }: Encoding): string {
   if (!isUtf8(bytes)) throw new MismatchError('it is not UTF-8');
   const text = bytes.toString();
@@ -77,7 +77,7 @@ function spellingsOf(encoding: Encoding, write: (json: string) => Buffer): Spell
     takesAnything: true,
     read,
     write: (json, like, isStrict) => {
-      // A new key has its fields in the order of the example's.
+      // A new key gets its fields in the same order as the example key.
       const example = isStrict === undefined ? undefined : attempt(() => Buffer.from(read(like)));
       return write(
         jsonSpelling

@@ -4,19 +4,19 @@ import type { View } from '../codec.ts';
 /** A way to write values as bytes that needs no schema. `encodedFormat` makes a `Format` of it. */
 export interface Encoding {
   /**
-   * The JSON of the bytes. Throws if they do not fit, with a reason for users. The view `comparable` is that of keys, so it also throws
-   * for a key that `write` could not make from its JSON.
+   * Decodes the bytes to JSON. Throws an error with a reason for users if they do not fit. In the view `comparable`, which is for keys, it also
+   * throws if `write` could not make the key again from its JSON.
    */
   read(bytes: Buffer, view: View): string;
-  /** The bytes for valid JSON. Throws a `MismatchError`. */
+  /** Encodes valid JSON. Throws a `MismatchError`. */
   write(json: string): Buffer;
-  /** JSON does not say all that the bytes of a value do, so only keys are written. */
+  /** Whether only keys can be written, because the JSON of a value loses information that its bytes have. */
   readonly writesOnlyKeys?: boolean;
-  /** Each key has one spelling. */
+  /** Whether each key has exactly one spelling. */
   readonly isUnique?: boolean;
-  /** Set if keys with one spelling have parts. It lists the sets of names that they can have, and is empty if they can have any. */
+  /** Lists the sets of field names that a key can have, or is empty if any names are possible. It is set only if keys have fields and one spelling. */
   readonly shapes?: readonly (readonly string[])[];
-  /** The text of a request is a string, even if it looks like JSON. */
+  /** Whether the text of a request always counts as a string, even if it looks like JSON. */
   readonly takesText?: boolean;
 }
 
@@ -32,7 +32,7 @@ export class Limits {
   #values = 0;
   #tagged = 0;
 
-  /** Throws a `MalformedError`. `level` is the number of values around this one. */
+  /** Counts one value that is nested `level` levels deep. Throws a `MalformedError` beyond a limit. */
   count(level: number): void {
     this.#values += 1;
     if (level > levelsMax) throw new MalformedError(`it is nested deeper than ${levelsMax} levels`);

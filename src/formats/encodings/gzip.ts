@@ -4,7 +4,7 @@ import { MalformedError } from '../avro/bounds.ts';
 import { attempt, jsonText, MismatchError, utf8Of } from '../codec.ts';
 import { type Encoding, encodedBytesMax } from './encoding.ts';
 
-/** A JSON object or array, or else text, that is gzipped. Some producers compress only large values, so it reads plain ones too. */
+/** Gzipped content, which is a JSON object or array, or else text. Some producers compress only large values, so plain values are read too. */
 export const gzip: Encoding = {
   takesText: true,
   read: (bytes) => {
@@ -24,18 +24,18 @@ export function isGzipped(bytes: Buffer): boolean {
   return bytes[0] === 0x1f && bytes[1] === 0x8b;
 }
 
-/** The size of a value's content. A value that cannot be inflated may have taken as much work as the largest one. */
+/** Returns the inflated size of a value. A value that cannot be inflated counts as the largest size, since it may have cost as much work. */
 export function contentBytes(bytes: Buffer): number {
   return isGzipped(bytes) ? (attempt(() => inflated(bytes).length) ?? encodedBytesMax) : bytes.length;
 }
 
-/** Inflating so many bytes takes about a millisecond at most. */
+/** Inflating this number of bytes takes about a millisecond at most. */
 const muchBytes = 32 * 1024;
 let recentBytes = 0;
 
 /**
- * Whether much was inflated since this last returned true. A loop that measures its work in stored bytes must look at the clock then,
- * because a value may be a thousand times as large as its gzip.
+ * Whether at least `muchBytes` were inflated since this function last returned true. A loop that measures its work in stored bytes must then check
+ * the clock, because a value may be a thousand times as large as its gzip.
  */
 export function hasInflatedMuch(): boolean {
   if (recentBytes < muchBytes) return false;

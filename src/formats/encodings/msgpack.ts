@@ -9,7 +9,7 @@ import { checkNotKey, encodableOf, nameJson, nestedNameError, type Scalar, scala
 
 const library = packageOnDemand<typeof Library>('@msgpack/msgpack');
 
-/** The library's own codec would round times to milliseconds. */
+/** Leaves extensions undecoded, because the library's own codec would round times to milliseconds. */
 const extensionCodec: Library.ExtensionCodecType<undefined> = {
   tryToEncode: () => null,
   decode: (data, type) => new (library().ExtData)(type, data),
@@ -28,7 +28,7 @@ export const msgpack: Encoding = {
   write: (json) => Buffer.from(library().encode(encodableOf(json), { useBigInt64: true })),
 };
 
-/** The names of a map's members are JSON already. With their quotes, those that are numbers also keep their order. */
+/** Converts a decoded value to JSON. The keys of maps are already quoted, which keeps JavaScript from reordering numeric keys. */
 function jsonOf(value: unknown, view: View): string {
   if (typeof value !== 'object' || value === null || value instanceof Uint8Array)
     return scalarJson(value as Scalar, view);
@@ -70,7 +70,7 @@ function headOf(byte: number): Head {
 
 /**
  * Checks the value at `start`, and returns the position after it. The library has no limit on depth, allocates each array by the length
- * that it claims, and takes any bytes for UTF-8.
+ * that the array claims, and does not check that text is UTF-8.
  */
 function valueEnd(bytes: Buffer, start: number, level: number, limits: Limits): number {
   limits.count(level);

@@ -12,7 +12,7 @@ const fieldNumberMax = 2 ** 29 - 1;
 /** Deeper messages are shown as bytes, which keeps the JSON within the depth that queries read. */
 const nestingMax = 30;
 
-/** Protobuf without its schema: an object with a member for each field number. The bytes do not say which type a field has, so that is a guess. */
+/** Protobuf without its schema, shown as an object with a member for each field number. The bytes do not give the fields' types, so they are guessed. */
 export const protobufFields: Encoding = {
   writesOnlyKeys: true,
   isUnique: true,
@@ -20,7 +20,7 @@ export const protobufFields: Encoding = {
   read: (bytes, view) => {
     const json = messageJson(bytes, 0, new Limits(), view);
     if (json === undefined) throw new MalformedError('it is not Protobuf');
-    // A key that its JSON does not lead back to stays bytes.
+    // A key stays bytes unless encoding its JSON gives the same bytes again.
     if (view === 'comparable' && !protobufFields.write(json).equals(bytes))
       throw new MalformedError('its JSON does not say which bytes it has');
     return json;
@@ -28,7 +28,7 @@ export const protobufFields: Encoding = {
   write: (json) => messageBytes(encodableOf(json)),
 };
 
-/** Returns undefined if the bytes are no message. It does not throw then, because it tries each text and byte string of a value. */
+/** Returns the JSON of a message, or undefined if the bytes are not one. It does not throw then, because it is tried on every text and byte string. */
 function messageJson(bytes: Buffer, level: number, limits: Limits, view: View): string | undefined {
   const fields = new Map<number, (bigint | [wireType: number, content: Buffer])[]>();
   let at = 0;
@@ -64,7 +64,7 @@ function messageJson(bytes: Buffer, level: number, limits: Limits, view: View): 
   return `{${members}}`;
 }
 
-/** A message that begins with field 1 begins with a line break, and may be readable as text too. */
+/** Shows a length-delimited field as a message, text or bytes. The tag of field 1 is a line break, so text that begins with one may be a message. */
 function delimitedJson(bytes: Buffer, level: number, limits: Limits, view: View): string {
   const isText =
     bytes.every((byte) => byte >= 0x20 || byte === 0x09 || byte === 0x0a || byte === 0x0d) && isUtf8(bytes);
@@ -74,7 +74,7 @@ function delimitedJson(bytes: Buffer, level: number, limits: Limits, view: View)
   return message ?? (isText ? JSON.stringify(bytes.toString()) : `{"base64":"${bytes.toString('base64')}"}`);
 }
 
-/** The bytes are a float if that has an everyday size, and else an integer. */
+/** Shows a fixed-size field as a float if that float has an everyday magnitude, and otherwise as an integer. */
 function fixedJson(bytes: Buffer, view: View): string {
   const float = bytes.length === 4 ? bytes.readFloatLE() : bytes.readDoubleLE();
   if (Math.abs(float) > 1e-9 && Math.abs(float) < 1e15) return String(bytes.length === 4 ? shortFloat(float) : float);
@@ -87,7 +87,7 @@ function messageBytes(message: unknown): Buffer {
     'it must be an object with field numbers as names, and with integers, texts or such objects as values';
   if (typeof message !== 'object' || message === null || Array.isArray(message)) throw new MismatchError(refusal);
   const writer = protobuf().Writer.create();
-  // JavaScript lists names that are numbers in their order.
+  // JavaScript lists numeric property names in ascending order.
   for (const [name, values] of Object.entries(message)) {
     if (!/^[1-9]\d*$/.test(name) || Number(name) > fieldNumberMax) throw new MismatchError(refusal);
     for (const value of [values].flat()) {

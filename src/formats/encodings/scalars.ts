@@ -4,7 +4,7 @@ import { JsonReader } from '../json/text.ts';
 import { fitsFloat, plainNumber, queriedFloat } from '../numbers.ts';
 import { avroTimes } from '../times/numbered.ts';
 
-// The JSON of the values that several encodings have. It is the same as for Avro's types.
+// Converts the simple values that several encodings share to JSON. They look the same as values of Avro's types.
 
 export type Scalar = string | number | bigint | boolean | null | undefined | Uint8Array;
 
@@ -14,7 +14,7 @@ const nearNanos = 6n * 10n ** 19n;
 
 export function scalarJson(value: Scalar, view: View): string {
   if (typeof value === 'bigint') {
-    // CBOR has lower integers than `encodableOf` makes, so no request could name such a key.
+    // CBOR has integers below the lowest that `encodableOf` can make, so no request could name such a key.
     if (value < integerMin) checkNotKey(view);
     return view === 'shown' ? integerJson(value) : String(value);
   }
@@ -32,7 +32,7 @@ export function floatJson(value: number, view: View): string {
   return view === 'queried' ? queriedFloat(`"${value}"`) : `"${value}"`;
 }
 
-/** The JSON of a time in nanoseconds since 1970, with 3, 6 or 9 digits after the seconds. */
+/** Returns the JSON of a time that is given in nanoseconds since 1970. The text has 3, 6 or 9 digits after the seconds. */
 export function timeJson(nanos: bigint, view: View): string {
   const [unit, size] =
     nanos % 1_000_000n === 0n ? ['millis', 1_000_000n] : nanos % 1_000n === 0n ? ['micros', 1_000n] : ['nanos', 1n];
@@ -43,7 +43,7 @@ export function timeJson(nanos: bigint, view: View): string {
   return json;
 }
 
-/** The name of the member for a map's key, with its quotes. */
+/** Returns the quoted member name for the key of a map. */
 export function nameJson(key: Scalar, view: View): string {
   if (typeof key === 'string') return JSON.stringify(key);
   checkNotKey(view);
@@ -54,12 +54,12 @@ export function nestedNameError(): MalformedError {
   return new MalformedError('a key of one of its maps is not a simple value');
 }
 
-/** Call this for a value that JSON shows as another type. Two keys could get the same text that way, so such a key stays bytes. */
+/** Throws if a key is being read. Call it for a value that JSON shows as another type: two keys could get the same text, so such a key stays bytes. */
 export function checkNotKey(view: View): void {
   if (view === 'comparable') throw new MalformedError('it has a value that JSON has no type for');
 }
 
-/** The value of valid JSON, for a library to encode. An integer beyond 32 bits is a `bigint`. Throws a `MismatchError`. */
+/** Parses valid JSON into a value that a library can encode. An integer beyond 32 bits becomes a `bigint`. Throws a `MismatchError`. */
 export function encodableOf(json: string): unknown {
   const reader = new JsonReader(json);
   const next = (): unknown => {

@@ -18,7 +18,7 @@ export const timeWindowChangelog = windowed(12, { start: 0, sequence: 8 });
 /** The keys that SessionWindowedSerializer writes, and those in the changelog of a session store. */
 export const sessionWindow = windowed(16, { start: 8, end: 0 });
 
-/** `places` has the offset of each field within the last `suffixBytes` of a key. */
+/** Returns the encoding of windowed keys. `places` has the offset of each field within the last `suffixBytes` of a key. */
 function windowed(suffixBytes: number, places: Partial<Record<Field, number>>): Encoding {
   const fields = Object.entries(places);
   const parts = ['key', ...Object.keys(places)];
@@ -33,7 +33,7 @@ function windowed(suffixBytes: number, places: Partial<Record<Field, number>>): 
         if (name === 'sequence') return `"${name}":${suffix.readInt32BE(at)}`;
         const timeMs = suffix.readBigInt64BE(at);
         if (timeMs < 0n || timeMs >= yearTenThousandMs) throw new MalformedError(`its ${name} is not a time`);
-        // Times with three digits sort rightly as text, so a key has them as they are shown.
+        // Times in milliseconds sort correctly as text, so keys are compared in the form in which they are shown.
         return `"${name}":${timeJson(timeMs * 1_000_000n, view === 'queried' ? view : 'shown')}`;
       });
       return `{${keyMembers(bytes.subarray(0, -suffixBytes))},${members}}`;
@@ -52,7 +52,7 @@ function windowed(suffixBytes: number, places: Partial<Record<Field, number>>): 
   };
 }
 
-/** Small integers are valid UTF-8, but their control characters show that they are no text. */
+/** Shows the inner key as text or base64. The bytes of small integers are valid UTF-8, so a key with control characters does not count as text. */
 function keyMembers(key: Buffer): string {
   if (isUtf8(key) && key.every((byte) => byte >= 0x20)) return `"key":${JSON.stringify(key.toString())}`;
   return `"key":"${key.toString('base64')}","keyEncoding":"base64"`;

@@ -3,10 +3,10 @@ import { afterCharacter, scratch } from './scratch.ts';
 
 // The readers of Avro and Protobuf share these parts. A function that returns a position returns -1 to decline the row.
 
-/** A value that is given to this field is added to `scratch`, as a part of an array or object. */
+/** A marker field. A value that is given to it is appended to `scratch`, as a part of an array or object. */
 export const written = new Field('');
 
-/** The plain decoders allow at least 64 levels, and count a union or a map as one more. */
+/** The deepest nesting that a field reader accepts. The plain decoders allow at least 64 levels, but count a union or a map as an extra level. */
 export const levelsMax = 30;
 
 export const powersOfTen: readonly number[] = Array.from({ length: 23 }, (_, power) => Number(`1e${power}`));
@@ -14,7 +14,7 @@ export const powersOfTen: readonly number[] = Array.from({ length: 23 }, (_, pow
 /** The two halves of the number that `afterVarint` has read last. */
 const varint = { low: 0, high: 0 };
 
-/** Reads a number of up to 64 bits, for `varintValue`. */
+/** Reads a varint of up to 64 bits, and returns the position after it. `varintValue` then returns the number. */
 export function afterVarint(bytes: Buffer, start: number, end: number, isZigzag: boolean): number {
   let low = 0;
   let high = 0;
@@ -53,7 +53,7 @@ export function exactVarint(): bigint {
   return (BigInt(varint.high) << 32n) + BigInt(varint.low >>> 0);
 }
 
-/** `view` must be that of the bytes. */
+/** Whether `bytes[start, end)` is valid UTF-8. `view` must be a view of `bytes`. */
 export function isText(bytes: Buffer, view: DataView, start: number, end: number): boolean {
   if (end - start >= 4) {
     // Most texts are ASCII. The last word may overlap the one before it.
@@ -71,7 +71,7 @@ function isUtf8(bytes: Buffer, start: number, end: number): boolean {
   return at >= 0;
 }
 
-/** `String` would drop the sign of -0, which the plain decoders keep. */
+/** Returns the JSON of a number. `String` alone would drop the sign of -0, which the plain decoders keep. */
 export function numberJson(number: number): string {
   return Object.is(number, -0) ? '-0' : String(number);
 }
@@ -86,7 +86,7 @@ export function putConstant(field: Field, json: Buffer): void {
   else field.setJson(json, 0, json.length);
 }
 
-/** Takes the JSON that a plain decoder has made of a rare value. */
+/** Gives the field the JSON that a plain decoder has made of a rare value. */
 export function putJson(field: Field, json: string): void {
   const first = scratch.end;
   if (!scratch.hasOverflowed) scratch.bytes.write(json, first);
@@ -103,7 +103,7 @@ export function unscaledAt(bytes: Buffer, start: number, end: number): number {
   return number;
 }
 
-/** Returns false if no double stands for the decimal. */
+/** Gives the field a decimal. Returns false if the decimal cannot be passed as a double. */
 export function putDecimal(field: Field, unscaled: number, scale: number): boolean {
   const number = unscaled / (powersOfTen[scale] ?? Number.NaN);
   if (Number.isNaN(number)) return false;
@@ -112,7 +112,7 @@ export function putDecimal(field: Field, unscaled: number, scale: number): boole
   return true;
 }
 
-/** Writes all digits after the point, also zeros at the end. */
+/** Appends a decimal to `scratch`, with all `scale` digits after the point, including trailing zeros. */
 function addDecimal(unscaled: number, scale: number): void {
   const digits = String(Math.abs(unscaled));
   if (unscaled < 0) scratch.addByte(0x2d);
@@ -122,7 +122,7 @@ function addDecimal(unscaled: number, scale: number): void {
   }
 }
 
-/** Ends the array or object in `scratch`, each of whose items is followed by a comma. */
+/** Closes the array or object in `scratch`, and removes the comma after its last item. */
 export function close(bracket: ']' | '}'): void {
   if (scratch.bytes[scratch.end - 1] === 0x2c) scratch.end -= 1;
   scratch.addAscii(bracket);

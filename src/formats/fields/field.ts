@@ -2,24 +2,26 @@ import { type Document, documentOf } from '../json/bytes.ts';
 import { scratch } from './scratch.ts';
 
 /**
- * Gives the wanted fields their values from the stored value in `bytes[start, end)`. They are those of `Documents.comparable`. Returns false
- * to decline the row, which the plain decoder then reads. A reader must decline each row that the plain decoder refuses.
+ * Fills the wanted fields from the stored value in `bytes[start, end)`, with the same values as `Documents.comparable` gives. Returns false to
+ * decline the row, which the plain decoder (the format's slower, general decoder) then reads. A reader must decline each row that the plain decoder
+ * refuses.
  */
 export type FieldReader = (bytes: Buffer, start: number, end: number, contentType: string | undefined) => boolean;
 
-/** What a field has in the row that was read last. A reader may note `members` for an object whose members it has read one by one. */
+/** The kinds of content that a field can hold after a row was read. `members` means an object whose members were read one by one. */
 export const holds = { nothing: 0, number: 1, json: 2, members: 3 } as const;
 
 /**
- * The bytes of a JSON object from the end of one value to the start of the next, which rows mostly share. They are compared as doubles of
- * eight bytes, or as two integers if there are fewer. Only 0 has two spellings as a double, and JSON has no zero bytes.
+ * A label is the bytes of a JSON object from the end of one value to the start of the next, such as `,"name":`. Most rows have the same labels. A
+ * label is compared as doubles of eight bytes, or as two integers if it is shorter. That is safe because only 0 has two bit patterns as a double,
+ * and JSON has no zero bytes.
  */
 export interface Label {
   length: number;
   /** The index of the member among the field's children, or a negative number. */
   index: number;
   first: number;
-  /** It may overlap the words before it. */
+  /** The label's last word, which may overlap the words before it. */
   last: number;
   readonly middle: number[];
 }
@@ -27,8 +29,8 @@ export interface Label {
 const noBytes = Buffer.alloc(0);
 
 /**
- * A node in the tree of the wanted paths, with its value in one row. Where a row has an object and the field has `children`, a reader goes on
- * with those. In every other case it gives the field the whole value. It may also do so with any object, and must if a name in it has a dot.
+ * A node in the tree of the wanted paths, with its value in one row. If the value is an object and the field has `children`, a reader fills the
+ * children. Otherwise the reader gives the field the whole value. A reader may give any object whole, and must do so if a member's name has a dot.
  */
 export class Field {
   readonly name: string;
@@ -37,11 +39,11 @@ export class Field {
   /** The wanted members. It is undefined if the whole value is wanted. */
   readonly children: readonly Field[] | undefined;
   holds: number = holds.nothing;
-  /** The value as a double, or NaN. The JSON reader gives a short number in both forms. */
+  /** The value as a double, or NaN. For a short number, the JSON reader sets both `number` and `json`. */
   number = Number.NaN;
-  /** The value's JSON, which ends where the document does. */
+  /** The value's JSON. The document ends exactly where the value ends. */
   readonly json: Document = documentOf(noBytes);
-  /** The JSON reader notes here how the last object has spelled its names. */
+  /** The labels that the JSON reader saw in this field's last object. They let it match the next row's names quickly. */
   readonly labels: Label[] = [];
   readonly #aliases: Field[] = [];
 
@@ -56,19 +58,19 @@ export class Field {
     return this.children?.find((child) => child.name === name);
   }
 
-  /** Returns the root of a wrapper's own tree, which `release` of this field also reaches. */
+  /** Returns a field with the same name and other children, for a reader that wraps another. `release` on this field also releases the alias. */
   alias(children: readonly Field[] | undefined): Field {
     this.#aliases.push(new Field(this.name, children));
     return this.#aliases.at(-1)!;
   }
 
-  /** The number must be finite, and its shortest text must be the same number as the one in the row's JSON. */
+  /** Sets the value to a number. The number must be finite, and its shortest text must equal the number in the row's JSON. */
   setNumber(number: number): void {
     this.holds = holds.number;
     this.number = number;
   }
 
-  /** The JSON must be valid, and have no space around it. It is not copied. */
+  /** Sets the value to the JSON in `bytes[start, end)`, without copying it. The JSON must be valid, and have no space around it. */
   setJson(bytes: Buffer, start: number, end: number): void {
     const { json } = this;
     this.holds = holds.json;
@@ -78,12 +80,12 @@ export class Field {
     json.end = end;
   }
 
-  /** Takes the JSON that was added to `scratch` from `start` on. */
+  /** Sets the value to the JSON that was added to `scratch` from `start` on. */
   setWritten(start: number): void {
     this.setJson(scratch.bytes, start, scratch.end);
   }
 
-  /** Returns false if the text is not UTF-8. */
+  /** Sets the value to the text in `bytes[start, end)`. Returns false if the text is not UTF-8. */
   setText(bytes: Buffer, start: number, end: number): boolean {
     const first = scratch.end;
     const isText = scratch.addText(bytes, start, end);
@@ -111,7 +113,7 @@ export class Field {
   }
 }
 
-/** Returns the tree for paths, each of which is given by its parts. */
+/** Builds the tree of fields for these paths. Each path is an array of names. */
 export function fieldTree(paths: readonly (readonly string[])[], name = ''): Field {
   if (paths.some((parts) => parts.length === 0)) return new Field(name);
   const restsAfter = (first: string): string[][] => paths.flatMap(([own, ...rest]) => (own === first ? [rest] : []));

@@ -4,16 +4,16 @@ import type { FieldReader } from './field.ts';
 export interface Framing {
   /** The bytes before the data, which name its schema and its type. */
   readonly head: Buffer;
-  /** A value that begins with a lower byte may have another framing. */
+  /** The lowest first byte that a value with this framing may have. A lower byte may begin another framing. */
   readonly firstByteMin: number;
-  /** It is undefined if only the plain decoder reads this schema. */
+  /** The reader for the data, or undefined if only the plain decoder reads this schema. */
   readonly read: FieldReader | undefined;
 }
 
-/** Values with further framings are declined. */
+/** A reader remembers this many framings, and declines values that have any other. */
 const framingsMax = 64;
 
-/** Returns a reader for values that name their schemas. `framingOf` returns undefined for a value whose schema is not here. */
+/** Returns a reader for values that name their schemas. `framingOf` returns undefined if a value's schema has not been fetched. */
 export function framedReader(
   bytesMax: number,
   framingOf: (value: Buffer, contentType: string | undefined) => Framing | undefined,

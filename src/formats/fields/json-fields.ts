@@ -5,11 +5,11 @@ import { type Field, type FieldReader, holds, type Label } from './field.ts';
 import { afterCharacter } from './scratch.ts';
 
 /*
- * Checks JSON and finds the wanted fields in the same pass. Each function returns the position after what it has read, or -1 if that is not
- * JSON. The loops have numbers in place of names, as those of json/bytes.ts do.
+ * Checks JSON and finds the wanted fields in the same pass. Each function returns the position after what it has read, or -1 if that is not JSON.
+ * The loops use numeric literals in place of named constants for speed, as json/bytes.ts explains.
  */
 
-/** Wrappers put a value some levels deep into a row. The plain decoder judges values that come near the limit. */
+/** A value may end up some levels deep inside a row, so values that come near the depth limit are left to the plain decoder. */
 const levelsMax = depthMax - 8;
 
 const labelBytesMax = 56;
@@ -17,17 +17,17 @@ const labelsMax = 128;
 /** Deeper objects get no labels, which bounds the memory for many long paths. */
 const labelLevelsMax = 4;
 const noLabels: readonly Label[] = [];
-/** The result of `childNamed` if only `Path` can tell, because of an escape or a dot in the name. */
+/** `childNamed` returns this if a name has an escape or a dot, so that only `Path` can tell whether it matches. */
 const unclear = -2;
 
 const noBytes = Buffer.alloc(0);
 const noView = new DataView(new ArrayBuffer(0));
 let viewed: Buffer = noBytes;
 let view: DataView = noView;
-/** Whether a string has had an escape since this was last reset. */
+/** Set when a string with an escape is read. `readObject` resets it before each name. */
 let hasEscape = false;
 
-/** Returns a view with the same positions as the bytes. Rows that follow each other mostly share one. */
+/** Returns a `DataView` of the bytes. The last view is cached, because consecutive rows mostly lie in the same buffer. */
 export function viewOf(bytes: Buffer): DataView {
   if (bytes !== viewed) {
     viewed = bytes;
@@ -109,7 +109,7 @@ function readObject(
       if (children !== undefined && depth <= labelLevelsMax) noteLabel(field!.labels, member, index, words, first, at);
     }
     let child = index < 0 ? undefined : children?.[index];
-    // Decoders differ in which of two members with one name counts.
+    // Decoders disagree on which of two members with the same name counts, so such an object is given to the field whole.
     if (index === unclear || (child !== undefined && child.holds !== holds.nothing)) child = children = undefined;
     let byte = bytes[at]!;
     if (byte <= 0x20) {
@@ -144,7 +144,7 @@ function hasLabel(words: DataView, at: number, end: number, label: Label): boole
   return true;
 }
 
-/** Notes the label in `[start, end)` for the member at this place. */
+/** Remembers the bytes in `[start, end)` as the label of the object's member with the number `member`. */
 function noteLabel(labels: Label[], member: number, index: number, words: DataView, start: number, end: number): void {
   if (member >= labelsMax) return;
   // A new label matches nothing, since NaN equals no number.
@@ -176,7 +176,7 @@ function childNamed(children: readonly Field[], bytes: Buffer, start: number, en
   return found;
 }
 
-/** Passes over the digits of an unwanted integer four at a time. */
+/** Reads a number. If the number is an unwanted integer, its digits are skipped four at a time. */
 function readNumber(field: Field | undefined, bytes: Buffer, words: DataView, start: number, end: number): number {
   if (field === undefined && bytes[start]! > 0x30) {
     // Most unwanted numbers are positive integers, and those of change events are long.
@@ -192,7 +192,7 @@ function readNumber(field: Field | undefined, bytes: Buffer, words: DataView, st
   return readAnyNumber(field, bytes, start, end);
 }
 
-/** A wanted number of up to 15 digits becomes a double here, as in `shortNumberAt`. */
+/** Reads any number. A wanted number of up to 15 digits also becomes a double here, as in `shortNumberAt`. */
 function readAnyNumber(field: Field | undefined, bytes: Buffer, start: number, end: number): number {
   const first = bytes[start] === 0x2d ? start + 1 : start;
   let whole = 0;
@@ -248,7 +248,7 @@ function afterString(bytes: Buffer, words: DataView, start: number, end: number)
   return at < end && bytes[at] === 0x22 ? at + 1 : afterRestOfString(bytes, words, at, end);
 }
 
-/** Sets the high bit of the first byte that is a quote, a backslash, a control character or beyond ASCII, and of none before it. */
+/** Finds the first byte of the word that is a quote, a backslash, a control character or not ASCII. That byte's high bit is the result's lowest set bit. */
 function stopsIn(word: number): number {
   return (word | ((word ^ 0x02020202) - 0x21212121) | ((word ^ 0x5c5c5c5c) - 0x01010101)) & 0x80808080;
 }
@@ -265,7 +265,7 @@ function afterRestOfString(bytes: Buffer, words: DataView, start: number, end: n
   return -1;
 }
 
-/** The caller notices if the escape goes beyond the end. */
+/** Returns the position after an escape, or -1 if it is invalid. The caller checks whether the position is beyond the end. */
 function afterEscape(bytes: Buffer, start: number): number {
   hasEscape = true;
   const letter = bytes[start + 1]!;

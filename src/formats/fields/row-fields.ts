@@ -9,9 +9,9 @@ import { scratch } from './scratch.ts';
 /** Tests turn the readers off to compare them with the plain decoders, and count the rows that readers have taken and declined. */
 export const fieldReading = { isOn: true, taken: 0, declined: 0 };
 
-/** Gets the values of some paths from stored rows, in one pass over each. It is out of date once a schema of the format changes. */
+/** Gets the values of some paths from stored rows, in one pass over each row. An instance is out of date once a schema of the format changes. */
 export class RowFields {
-  /** See `Document`. It tells of the row that was read last. */
+  /** The value of `Document.isTyped` for the row that was read last. */
   isTyped = false;
   readonly paths: readonly Path[];
   readonly #documents: Format['documents'];
@@ -19,15 +19,15 @@ export class RowFields {
   readonly #root: Field;
   /** For each path, the fields from the root to the one that has its value. */
   readonly #chains: readonly (readonly Field[])[];
-  /** For each path, the field that has its very value if it holds one. It is undefined if `Path` always has to go on. */
+  /** For each path, the field at its very end. The entry is undefined if `Path` must always search further or convert the value. */
   readonly #leaves: readonly (Field | undefined)[];
   readonly #asStored: FieldReader;
   readonly #decoding: FieldReader | undefined;
   readonly #reached: Reached;
-  /** The readers of some formats write no whole rows, so `decoded` stops trying once this is negative. */
+  /** Rises when `decoded` succeeds, and falls when it fails. The readers of some formats write no whole rows, so `decoded` gives up below 0. */
   #credit = 2;
 
-  /** With a `root` that has no children, it reads whole rows for `decoded`. */
+  /** If `root` has no children, the instance reads whole rows for `decoded`. */
   constructor(format: Format, paths: readonly Path[], root = fieldTree(paths.map(({ parts }) => parts))) {
     this.paths = paths;
     this.#documents = format.documents;
@@ -42,7 +42,7 @@ export class RowFields {
     this.#reached = { document: root.json, at: missing, depth: 0 };
   }
 
-  /** Returns false if only `DocumentReader` can read the row. The values are valid until any `RowFields` reads another. */
+  /** Reads the paths' values from a row. Returns false if only `DocumentReader` can read it. The values are valid until any `RowFields` reads again. */
   read(bytes: Buffer, start: number, end: number, contentType: string | undefined): boolean {
     const documents = this.#documents;
     this.isTyped = documents !== undefined && !documents.isAsStored(start < end ? bytes[start]! : -1, contentType);
@@ -75,7 +75,7 @@ export class RowFields {
     return leaf === undefined || leaf.holds === holds.nothing ? Number.NaN : leaf.number;
   }
 
-  /** Returns what `Path.reach` does for the path at this index. The result is valid until the next call. */
+  /** Returns the same result as `Path.reach` for the path at this index. The result is valid until the next call. */
   reach(index: number): Reached {
     const leaf = this.#leaves[index];
     if (leaf === undefined || leaf.holds !== holds.json) return this.#reachFromField(index);
@@ -92,7 +92,7 @@ export class RowFields {
     releaseView();
   }
 
-  /** Lets the path go on from the deepest of its fields that holds something. */
+  /** Follows the rest of the path, starting from the deepest of its fields that holds a value. */
   #reachFromField(index: number): Reached {
     const chain = this.#chains[index]!;
     const path = this.paths[index]!;

@@ -3,11 +3,11 @@ const escapes: readonly string[] = Array.from({ length: 0x5d }, (_, code) =>
   JSON.stringify(String.fromCharCode(code)).slice(1, -1),
 );
 
-/** Holds the JSON of values that a row does not have as JSON. Bytes beyond its end are dropped, and `RowFields` then declines the row. */
+/** A shared buffer for the JSON of values that are not stored as JSON. Bytes that do not fit are dropped, and `RowFields` then declines the row. */
 class Scratch {
   readonly bytes = Buffer.alloc(64 * 1024);
   end = 0;
-  /** How many bytes of JSON a plain decoder has made or a `Path` has searched for the row, which is much slower than a reader. */
+  /** Counts the bytes of this row's JSON that took a slow way: a plain decoder made them, or a `Path` searched them. */
   plainBytes = 0;
 
   get hasOverflowed(): boolean {

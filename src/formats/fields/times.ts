@@ -18,7 +18,7 @@ export function addTime(form: 'date' | 'local' | 'zoned', seconds: number, nanos
 
 const timeBytes = Buffer.alloc(40);
 
-/** Gives the field the time that the text in `bytes[start, end)` spells. Returns false if that is no usual spelling. */
+/** Gives the field the time whose text is in `bytes[start, end)`. Returns false if the text is not in a common ISO 8601 form. */
 export function putTimeText(field: Field, bytes: Buffer, start: number, end: number): boolean {
   const length = writeIsoTime(bytes, start, end, timeBytes);
   if (length === 0) return false;

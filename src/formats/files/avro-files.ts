@@ -28,7 +28,7 @@ export function avroDeclarations(files: readonly SchemaFile[], onBroken: OnBroke
       onBroken(file, error);
     }
   }
-  /** Adds the sources that a source needs, each after those that it needs itself. */
+  /** Appends to `texts` the sources that `source` needs, and then `source` itself. Each source comes after its own dependencies. */
   const addNeeded = (source: Source, seen: Set<Source>, texts: string[]): string[] => {
     seen.add(source);
     for (const name of source.used) {

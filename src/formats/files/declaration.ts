@@ -19,5 +19,5 @@ export interface SchemaFile {
   readonly bytes: Buffer;
 }
 
-/** Is called for each file that cannot be parsed. */
+/** A callback for each file that cannot be parsed. */
 export type OnBroken = (file: SchemaFile, error: unknown) => void;

@@ -18,7 +18,7 @@ export function readAs({ codec }: FileType, bytes: Buffer, view: 'shown' | 'quer
   return json;
 }
 
-/** The format for keys, or values, that are one type of a schema file, without any framing. */
+/** Returns the format for keys, or values, that have one type of a schema file and no framing. */
 export function fileFormat(part: Part, type: FileType, misfit: Misfit): Format {
   const { codec, fingerprint } = type;
   const bytesIn = (latin1: string): Buffer => Buffer.from(latin1, 'latin1');
@@ -29,7 +29,7 @@ export function fileFormat(part: Part, type: FileType, misfit: Misfit): Format {
     followsStored: part === 'value' && type.name.startsWith('avro/'),
     members: (latin1) => {
       try {
-        // A key that has no value to compare must not be shown with the text of another key.
+        // This throws for a key that cannot be compared by value. Such a key must not be shown with the same text as another key.
         if (part === 'key') spelling.read(bytesIn(latin1));
         return jsonMember(part, readAs(type, bytesIn(latin1)));
       } catch (error) {
@@ -38,9 +38,9 @@ export function fileFormat(part: Part, type: FileType, misfit: Misfit): Format {
     },
     typeOf: (bytes) => attempt(() => (codec.typeOf ? codec.typeOf(bytes) : codec.names?.[0])),
     fieldsOf: (bytes) => attempt(() => codec.fieldsOf?.(bytes, false)),
-    // The byte names the first type of a union.
+    // If the schema is a union, the byte 0 selects its first type.
     latestFields: async () => codec.fieldsOf?.(Buffer.of(0), false),
-    // Where JSON fits several types of a union, the one of the stored value stays.
+    // Where the JSON fits several branches of a union, the stored value's branch is kept.
     bytesOf: (text: Buffer, form: Form, likeness?: Likeness) =>
       written(
         [{ codec, framing: Buffer.alloc(0), like: likeness?.stored && likeOf(likeness.stored) }],

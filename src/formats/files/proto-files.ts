@@ -22,11 +22,11 @@ export function protoDeclarations(root: string, files: readonly SchemaFile[], on
   const parsed = new Map<string, Source>();
   const sourceAt = (path: string): Source =>
     getOrAdd(parsed, path, () => {
-      // The codec would take a file of one word for a descriptor in base64.
+      // Without the added line break, the codec would take a file of one word for a descriptor in base64.
       const text = `${decodeLoosely(byPath.get(path)?.bytes ?? readFileSync(path))}\n`;
       return { text, ...outlineOf(text), find: (imported) => findImport(path, imported) };
     });
-  /** The user does not name the folders that `protoc` would get, so each folder above the importing file may be one. */
+  /** Finds an imported file. The user does not give `protoc`'s include path, so the root and each folder above the importing file are tried. */
   const findImport = (from: string, imported: string): Source | undefined => {
     const folders = [root];
     for (let at = from; dirname(at) !== at; at = dirname(at)) folders.push(dirname(at));
@@ -65,7 +65,7 @@ function declarationsOf(file: string, source: Source): Declaration[] {
   const compiled = onDemand(() => {
     const needed = new Set([source]);
     const missing = new Set<string>();
-    // The set grows meanwhile.
+    // The loop also visits the sources that it adds to the set.
     for (const { imports, find } of needed) {
       for (const imported of imports.filter((name) => !builtIn.test(name))) {
         const found = find(imported);

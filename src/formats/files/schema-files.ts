@@ -22,7 +22,7 @@ export function isFileFormatName(name: string): name is FileFormatName {
 export interface FileType {
   readonly name: FileFormatName;
   readonly codec: Codec;
-  /** Equal for types whose files are equal. */
+  /** A hash that is equal for types whose files are equal. */
   readonly fingerprint: string;
 }
 
@@ -31,7 +31,7 @@ const entriesMax = 100_000;
 const bytesMax = 64 * 1024 * 1024;
 const listedMax = 5;
 
-/** Throws a `FatalError` that says what to do if the format's type cannot be used. */
+/** Returns the type that a format names. Throws a `FatalError` that says what to do if the type cannot be used. */
 export function fileTypeOf(name: FileFormatName, files: SchemaFiles | undefined): FileType {
   if (files !== undefined) return files.typeOf(name);
   throw new FatalError(
@@ -39,17 +39,17 @@ export function fileTypeOf(name: FileFormatName, files: SchemaFiles | undefined)
   );
 }
 
-/** The Avro and Protobuf schemas in a folder, or in one file. It reads them at once, and parses them at their first use. */
+/** The Avro and Protobuf schemas in a folder, or in one file. The constructor reads the files, and they are parsed at their first use. */
 export class SchemaFiles {
   readonly #path: string;
-  /** Says for each file that cannot be parsed what is wrong with it. */
+  /** One message for each file that cannot be parsed. */
   readonly #problems: string[] = [];
-  /** Each type is there under its full name, and under names that begin with its file. */
+  /** Returns the declarations by format name. Each is listed under its full name, and under a name that begins with its file. */
   readonly #byName: () => ReadonlyMap<FileFormatName, readonly Declaration[]>;
   readonly #types = new Map<FileFormatName, FileType>();
   #names: readonly FileFormatName[] | undefined;
 
-  /** Throws a `FatalError`. */
+  /** Reads the files. Throws a `FatalError` if they cannot be read, or if there are none. */
   constructor(path: string) {
     this.#path = path;
     const { root, files } = readFiles(path);
@@ -68,7 +68,7 @@ export class SchemaFiles {
     });
   }
 
-  /** One format for each type: with its full name, or also with its file if other files have another type of that name. */
+  /** Lists one format name for each type. The name includes the file only if another file has a different type of the same name. */
   get names(): readonly FileFormatName[] {
     if (this.#names !== undefined) return this.#names;
     const all = [...this.#byName()].flatMap(([name, declarations]) => {
@@ -86,7 +86,7 @@ export class SchemaFiles {
     return this.#problems;
   }
 
-  /** Throws a `FatalError` that says what to do. */
+  /** Returns the type that a format names. Throws a `FatalError` that says what to do if it is missing, ambiguous or invalid. */
   typeOf(name: FileFormatName): FileType {
     return getOrAdd(this.#types, name, () => {
       const declarations = this.#byName().get(name);
@@ -110,7 +110,7 @@ export class SchemaFiles {
   }
 }
 
-/** The shortest name comes first. A type without a name of its own has only that of its file. */
+/** Returns the format names of a declaration, the shortest first. A type without a name is named after its file. */
 function namesOf({ language, file, name }: Declaration): FileFormatName[] {
   return name === undefined ? [`${language}/${file}`] : [`${language}/${name}`, `${language}/${file}#${name}`];
 }
@@ -131,7 +131,7 @@ function listed(names: readonly string[]): string {
   return names.slice(0, listedMax).join(', ') + more;
 }
 
-/** A file that the user names counts whatever its extension is. In a folder, hidden entries and node_modules are left out. */
+/** Reads the schema files at a path. A file that the user names may have any extension. In a folder, hidden entries and node_modules are skipped. */
 function readFiles(given: string): { readonly root: string; readonly files: readonly SchemaFile[] } {
   const top = resolve(given);
   const files: SchemaFile[] = [];

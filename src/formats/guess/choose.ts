@@ -7,7 +7,7 @@ import type { Finding, Kind } from './findings.ts';
 /** The format for the keys, or the values, of a sample. */
 export interface Choice {
   readonly format: FormatName;
-  /** For people. */
+  /** Describes the kind of data to the user. */
   readonly kind: string;
   readonly notes: readonly string[];
 }
@@ -23,21 +23,21 @@ const formats: Readonly<Record<Exclude<Kind, EncodingName | FileFormatName>, For
   Avro: 'registry',
   Protobuf: 'registry',
   'JSON Schema': 'registry',
-  // This needs no registry, and reads the bytes as soon as there is one.
+  // `auto` needs no registry, and decodes the bytes as soon as a registry is set.
   'unknown schema': 'auto',
   binary: 'bytes',
 };
 
 const formatOf = (kind: Kind): FormatName => (isEncodingName(kind) || isFileFormatName(kind) ? kind : formats[kind]);
 
-/** A format with fields still shows other records as text or bytes, so it wins even if only this share of them fits it. */
+/** A format with fields wins if at least this share of the values fits it, because it still shows the other values as text or bytes. */
 const fieldsShareMin = 0.25;
 /** One of these formats wins if it reads most of a sample. */
 const binaryFormats: readonly FormatName[] = ['int', 'long', ...encodingNames];
 const alsoRead: Partial<Record<FormatName, FormatName[]>> = { gzip: ['json', 'string'], 'padded-json': ['json'] };
 const problemsMax = 3;
 
-/** `isOfDebezium`: these are the keys of change events. */
+/** Chooses the format that fits the findings best. `isOfDebezium` says that the findings are about the keys of change events. */
 export function chooseFormat(part: Part, findings: readonly Finding[], isOfDebezium = false): Choice {
   if (findings.length === 0) return { format: 'auto', kind: 'none', notes: [] };
   const counts = countKinds(part, findings);
@@ -53,7 +53,7 @@ export function chooseFormat(part: Part, findings: readonly Finding[], isOfDebez
   return { format, kind: isMixed ? `mixed (${counts.map(([kind]) => kind).join(', ')})` : counts[0]![0], notes };
 }
 
-/** The most frequent kind comes first. */
+/** Counts the findings of each kind, and returns the most frequent kind first. */
 function countKinds(part: Part, findings: readonly Finding[]): (readonly [Kind, number])[] {
   const found = new Set(findings.map(({ kind }) => kind));
   const scalarKind = found.has('text') || (part === 'key' && !found.has('JSON')) ? 'text' : 'JSON';
@@ -68,7 +68,7 @@ function countKinds(part: Part, findings: readonly Finding[]): (readonly [Kind, 
   return [...counts].sort((a, b) => b[1] - a[1]);
 }
 
-/** Whether a framing is so rare among other binary data that it is probably none. */
+/** Whether a seeming framing is so rare among other binary data that the bytes probably match it by chance. */
 function isChance({ kind, isNamedInHeader }: Finding, findings: readonly Finding[]): boolean {
   const countOf = (wanted: Kind): number => findings.filter((each) => each.kind === wanted).length;
   return kind === 'unknown schema' && !isNamedInHeader && 10 * countOf(kind) <= countOf('binary');
@@ -84,9 +84,9 @@ function formatFor(
   const countOf = (...names: FormatName[]): number =>
     counts.reduce((sum, [kind, count]) => sum + (names.includes(formatOf(kind)) ? count : 0), 0);
   if (part === 'key') {
-    // Only this format reads a key without a framing by the schema of its subject.
+    // Only the format `registry` reads a key without a framing, by the schema of its subject.
     if (findings.every(({ kind, isNamedInHeader }) => isNamedInHeader && kind !== 'unknown schema')) return 'registry';
-    // Debezium's keys are Connect's records, also without their schema.
+    // Debezium's keys are records of Connect, even when they come without their schema.
     for (const name of isOfDebezium ? (['debezium', 'json', 'registry'] as const) : (['debezium'] as const))
       if (wanted.delete(name)) wanted.add('connect');
   }

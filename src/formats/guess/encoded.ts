@@ -22,7 +22,10 @@ function isWindow(json: string): boolean {
   return key !== '' && start >= '2000' && start <= end && end < '2100' && sequence >= 0;
 }
 
-/** The first that reads the most wins. A map of MessagePack may be an array of CBOR, and a session's key ends like a time window's. */
+/**
+ * The encoding that reads the most samples wins, and the earlier one wins a tie. Ties happen because a MessagePack map may also be a CBOR array,
+ * and a session's key ends like a time window's key.
+ */
 const candidates: readonly Candidate[] = [
   { kind: 'padded-json', parts: anyPart, isLikely: (json) => /^[[{]/.test(json) },
   { kind: 'msgpack', parts: anyPart, isLikely: hasParts },
@@ -34,7 +37,7 @@ const candidates: readonly Candidate[] = [
 
 const byteOrderMark = '\xef\xbb\xbf';
 
-/** The findings, with those replaced that an encoding reads. It must read most of the unread ones, because a few fit any by chance. */
+/** Updates the findings for samples that an encoding can read. The encoding must read most of the unread samples, because a few fit any by chance. */
 export async function withEncodings(
   part: Part,
   all: readonly Bytes[],

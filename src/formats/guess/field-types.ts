@@ -12,7 +12,7 @@ export interface GuessedTypes {
   readonly notes: readonly string[];
 }
 
-/** A type, a note, or both. */
+/** The guess for one field: a type, a note, or both. */
 interface Verdict {
   readonly type?: TypeName;
   readonly note?: string;
@@ -21,9 +21,9 @@ interface Verdict {
 const fieldsMax = 1_000;
 const guessedMax = 32;
 const valueBytesMax = 80;
-/** A type needs this share of a field's values. */
+/** A field gets a type only if at least this share of its values fits the type. */
 const fittingShare = 0.9;
-/** A rarer field is likely a key of a map. */
+/** A field in less than this share of the rows gets no type, because it is probably a key of a map. */
 const presentShare = 0.02;
 const wholesMin = 5;
 
@@ -35,9 +35,9 @@ const amountWords =
   /\b(price|amount|(sub)?total|cost|balance|fee|tax|discount|salary|revenue|quantity|qty|weight|temperature|lat|latitude|lon|lng|longitude)$/;
 const labelWords = /\b(\w*id|ids|key|code|zip|postal|phone|number|no|by|version|release|sku|ref|account|section)$/;
 
-/** Guesses the setting `types` from valid documents. Times that a schema has marked need none. */
+/** Guesses the setting `types` from valid documents. A field that a schema already marks as a time needs no type. */
 export class TypeGuess {
-  /** The JSON of the values of each field, but for null and empty texts. */
+  /** The JSON of each field's values, except for null and empty texts. */
   readonly #values = new Map<string, string[]>();
   readonly #marked = new Set<string>();
   #rows = 0;
@@ -90,7 +90,7 @@ function asEpoch(field: string, values: readonly string[]): Verdict | undefined 
   return { note: `${shown(field)} has times in several units (${found.join(', ')}), so it gets no type.` };
 }
 
-/** Only a name or a fixed number of decimals tells an amount from a code, whose digits must stay text. */
+/** Guesses whether quoted digits are numbers. Only the field's name or a fixed number of decimals tells an amount from a code, which must stay text. */
 function asNumber(field: string, values: readonly string[]): Verdict | undefined {
   const words = wordsOf(field);
   const areNumbers = values.every((json) => /^("?)-?(0|[1-9]\d*)(\.\d+)?\1$/.test(json));

@@ -22,7 +22,7 @@ export interface Finding {
   readonly kind: Kind;
   /** Set if a header names the schema, and not the bytes. */
   readonly isNamedInHeader?: boolean;
-  /** Why it cannot be decoded or may be of another kind, and what to do. */
+  /** Tells the user why the bytes cannot be decoded or may be of another kind, and what to do. */
   readonly problem?: string | undefined;
 }
 

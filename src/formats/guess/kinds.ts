@@ -26,7 +26,7 @@ interface Named {
   readonly isNamedInHeader: boolean;
 }
 
-/** Bytes that seem to name more schemas than this only begin like a framing. */
+/** If a sample seems to name more schemas than this, its bytes only resemble a framing by chance. */
 const schemasMax = 32;
 const schemasOfLongsMax = 2;
 const registryWithinMs = 10_000;
@@ -37,7 +37,7 @@ const writtenByKafka =
   'Kafka writes this topic in a format of its own. To see groups and transactions, run "bitacora groups list" and "bitacora transactions list".';
 const nullValues = 'If Debezium wrote them for deleted rows, choose "valueFormat: debezium".';
 
-/** Tells the kind of each key, or of each value. It takes all at once, because one alone may be a number by chance. */
+/** Finds the kind of each key, or of each value. It needs the whole sample, because a single one may look like a number by chance. */
 export async function findKinds(source: Source, all: readonly Bytes[]): Promise<Finding[]> {
   if (topicsOfKafka.includes(source.topic))
     return all.map(() => ({ kind: 'binary', problem: source.part === 'value' ? writtenByKafka : undefined }));
@@ -63,7 +63,7 @@ export async function findKinds(source: Source, all: readonly Bytes[]): Promise<
   });
 }
 
-/** A finding for each one that names a schema. */
+/** Returns a finding for each key or value that names a schema, and undefined for the others. */
 async function schemaFindings(
   source: Source,
   all: readonly Bytes[],
@@ -84,7 +84,7 @@ async function schemaFindings(
   const findingOf = ({ latin1, contentType }: Bytes, name: Named): Finding => {
     const { isNamedInHeader } = name;
     const unknown = (problem: string): Finding => ({ kind: 'unknown schema', isNamedInHeader, problem });
-    // Registries count their ids from the start, so an id that needs all four bytes is rather the start of other data.
+    // Registries assign small ids first, so an id that needs all four bytes is more likely the start of other data.
     const unlisted = (problem: string): Finding =>
       !isNamedInHeader && latin1[0] === '\0' && latin1[1] !== '\0'
         ? { kind: 'binary', problem: resemblanceOf(latin1) }
@@ -124,7 +124,7 @@ function schemaNameOf({ part, registry }: Source, { latin1, contentType }: Bytes
 
 function plainFinding(latin1: string, envelopes: Envelopes): Finding {
   if (!isText(latin1)) return { kind: 'binary', problem: foreignFraming(latin1, false) ?? resemblanceOf(latin1) };
-  // The formats do not decode so much either, and the check would hold up other requests.
+  // The formats do not decode a value of this size either, and checking it would hold up other requests.
   if (latin1.length > decodedBytesMax) return { kind: /^\s*[[{]/.test(latin1) ? 'JSON' : 'text' };
   const opened = attempt(() => envelopes.open(Buffer.from(latin1, 'latin1')));
   if (opened === undefined) return { kind: 'text' };
@@ -133,7 +133,7 @@ function plainFinding(latin1: string, envelopes: Envelopes): Finding {
   return { problem, kind: opened.envelope ? 'Connect' : /^[[{]/.test(opened.payload) ? 'JSON' : 'scalar' };
 }
 
-/** A change event, or a row that `ExtractNewRecordState` has marked as deleted or not. */
+/** Whether the JSON is a change event, or a row to which `ExtractNewRecordState` has added `__deleted`. */
 function isOfDebezium(json: string): boolean {
   if (isChangeEvent(json)) return true;
   if (!json.startsWith('{') || !json.includes('"__deleted"')) return false;

@@ -8,7 +8,7 @@ const littleEndian =
 export const enormous =
   'Most of them are enormous, so they may be other bytes of this length, such as Avro or a hash. If so, choose "bytes".';
 
-/** The length of the numbers that the sample may consist of, beside some stray texts or numbers of the other length. */
+/** Returns 4 or 8 if most samples have that length, and the rest are texts or have the other length. Otherwise returns undefined. */
 export function numberSizeOf(all: readonly Bytes[]): number | undefined {
   if (!all.every(({ latin1 }) => latin1.length === 4 || latin1.length === 8 || isText(latin1))) return undefined;
   return [4, 8].find((size) => 2 * all.filter(({ latin1 }) => latin1.length === size).length > all.length);
@@ -33,12 +33,12 @@ export function numberFinding(part: Part, all: readonly Bytes[], findings: reado
   return areReversed ? { kind: 'binary', problem: littleEndian } : { kind, problem: enormous };
 }
 
-/** Whether an integer needs its first byte. */
+/** Whether a big-endian integer is so large that its first byte holds more than the sign. */
 function isEnormous(bytes: Buffer): boolean {
   return bytes[0] !== 0 && bytes[0] !== 0xff;
 }
 
-/** Whether all are floats or doubles of an everyday size. As integers, those are enormous. */
+/** Whether all numbers are floats or doubles of an everyday magnitude. Read as integers, the same bytes would be enormous. */
 function areFractions(numbers: readonly Buffer[]): boolean {
   const sizes = numbers
     .map((bytes) => Math.abs(bytes.length === 4 ? bytes.readFloatBE() : bytes.readDoubleBE()))

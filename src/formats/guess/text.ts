@@ -1,12 +1,12 @@
 // biome-ignore-all lint/suspicious/noControlCharactersInRegex: Control characters tell text from other bytes.
 import { isUtf8 } from 'node:buffer';
 
-/** Text has no control characters, except for white space and colors. */
+/** Matches the control characters that text does not have: all but white space and the escape of color codes. */
 const controls = /[\x00-\x08\x0e-\x1a\x1c-\x1f]/;
-/** FIX, HL7, Hive and the like put a few control characters between their fields, but none of these. */
+/** Matches control characters that never separate fields. FIX, HL7, Hive and the like use a few of the others as separators. */
 const nonSeparators = /[\x00\x04-\x08\x0e-\x1a]/;
 
-/** Bytes that no format reads, by how they begin. */
+/** Recognizes data that no format reads by its first bytes. */
 const signatures: readonly (readonly [RegExp, string])[] = [
   [/^\xac\xed\x00\x05/, "It seems to be an object of Java's ObjectOutputStream, which only Java can read."],
   [/^Obj\x01/, 'It seems to be a whole file of Avro with its header, which no format reads.'],

@@ -13,20 +13,20 @@ export interface TypeSource {
   readonly schemaFiles?: SchemaFiles | undefined;
 }
 
-/** Each type of the files is tried on this many keys or values, and only the best on all. */
+/** Each type in the schema files is tried on this many keys or values. Only the best type is tried on all of them. */
 const triedMax = 12;
 const rivalsMax = 3;
-/** Most short byte strings of Avro are not Protobuf too, but many are. */
+/** Many short Avro values also parse as Protobuf, so the guess is Protobuf only if more than this share of the samples parses. */
 const protobufShareMin = 0.9;
 
-/** The findings, with those replaced that are Avro or Protobuf without framing: by a type of the schema files, or else by field numbers. */
+/** Updates the findings for samples that are Avro or Protobuf without framing. It tries the types of the schema files, and then schemaless Protobuf. */
 export async function withTypes(
   source: TypeSource,
   all: readonly Bytes[],
   findings: readonly Finding[],
 ): Promise<Finding[]> {
   const { part, schemaFiles } = source;
-  // Records whose fields are all texts may look like text themselves. A message then begins with a line break.
+  // A record whose fields are all texts may look like text itself. In Protobuf, it then begins with a line break, the tag of field 1.
   const isBinary = (finding: Finding, i: number): boolean =>
     isUnread(finding) || (finding.kind === 'text' && all[i]!.latin1[0] === '\n');
   if (!findings.some(isBinary)) return [...findings];
@@ -61,7 +61,7 @@ export async function withTypes(
   );
 }
 
-/** Bytes do not name their type, and a small type fits many. Returns undefined if only `best` fits, and it is named like the topic. */
+/** Returns a warning that the guess may be wrong, since a small type fits many bytes. Returns undefined if only `best` fits and is named like the topic. */
 function doubtOf({ topic, part }: TypeSource, best: FileType, rivals: readonly FileType[]): string | undefined {
   const names = rivals.slice(0, rivalsMax).map(({ name }) => name);
   const others = `${names.join(', ')}${rivals.length > rivalsMax ? ' and others' : ''}`;
@@ -100,7 +100,7 @@ async function bestTypes(
     .map(({ type }) => type);
 }
 
-/** Returns the words of a name in lower case and without a final s, so that `order-events` meets `OrderEvent`. */
+/** Returns the words of a name in lower case and without a final s, so that `order-events` matches `OrderEvent`. */
 function wordsOf(name: string): Set<string> {
   return new Set(name.match(/[A-Z]?[a-z]+|[A-Z]+(?![a-z])|\d+/g)?.map((word) => word.toLowerCase().replace(/s$/, '')));
 }
@@ -109,13 +109,13 @@ function wordsOfType(format: string): Set<string> {
   return wordsOf(format.slice(format.indexOf('/')));
 }
 
-/** Protobuf skips the fields that a message lacks, but an edit refuses to lose them. So only the right types can edit the bytes. */
+/** Whether the bytes fit the type. The test is an edit, because reading skips unknown Protobuf fields, while an edit refuses to lose them. */
 function fits(type: FileType, bytes: Buffer): boolean {
   const { codec } = type;
   return attempt(() => codec.write(readAs(type, bytes), { like: { codec, bytes }, isEdit: true })) !== undefined;
 }
 
-/** The first field of a message nearly always has a number below 16, and so a tag of one byte. */
+/** Whether the bytes look like Protobuf. A message's first field nearly always has a number below 16, and so a tag of one byte. */
 function isProtobuf(bytes: Buffer): boolean {
   return bytes[0]! < 0x80 && attempt(() => decode(encodings.protobuf, bytes, 'shown')) !== undefined;
 }

@@ -2,13 +2,13 @@ import { isUtf8 } from 'node:buffer';
 import { depthMax } from './depth.ts';
 
 /*
- * Finds values in the bytes of JSON without making objects of them. Only `isValid` checks the syntax. The others end at `end` whatever the
- * bytes are, so most values that a query rejects are never checked.
+ * Finds values in the bytes of JSON without making objects of them. Only `isValid` checks the syntax. The other functions stop at `end` whatever
+ * the bytes are, so most values that a query rejects never need a check.
  *
  * Even in bytes that are not JSON, all functions must agree on where strings and brackets are. Then a walk through the items of a value
- * ends within that value. Otherwise it would go on into the next one, and the work could double with each.
+ * ends within that value. Otherwise it would run on into the next value, and the work could double with each value.
  *
- * The loops over each byte have numbers in place of the names below, because V8 loads an exported constant at each use.
+ * The loops over bytes use numeric literals in place of the constants below, because V8 loads an exported constant at each use.
  */
 
 /** A JSON value in `bytes[start, end)`. */
@@ -16,7 +16,7 @@ export interface Document {
   bytes: Buffer;
   start: number;
   end: number;
-  /** A schema has made it, so its numbers and times may be shown as text. */
+  /** Whether a schema has made the JSON, so that its numbers and times may be shown as text. */
   isTyped: boolean;
   /** The table's setting `types`. A `Path` applies them to the values that it reaches. */
   types?: ReadonlyMap<string, ValueType> | undefined;
@@ -27,7 +27,7 @@ export interface ValueType {
   convert(document: Document, at: number): Document | undefined;
 }
 
-/** In place of a position. */
+/** Returned in place of a position if there is no such item, member or value. */
 export const missing = -1;
 
 export const quote = 0x22;
@@ -46,7 +46,7 @@ export function documentOf(json: string | Buffer, isTyped = false): Document {
 
 const passing = Buffer.alloc(256);
 
-/** Like `documentOf`, but valid only until the next call. That saves a buffer for each short text. */
+/** Works like `documentOf`, but the result is valid only until the next call. That saves allocating a buffer for each short text. */
 export function passingDocumentOf(json: string): Document {
   const end = json.length;
   if (end >= passing.length) return documentOf(json);
@@ -69,7 +69,7 @@ function isSpace(byte: number): boolean {
   return byte === 0x20 || byte === 0x0a || byte === 0x0d || byte === 0x09;
 }
 
-/** The position after the string that begins at `start`. */
+/** Returns the position after the string that begins at `start`. */
 export function skipString(bytes: Buffer, start: number, end: number): number {
   for (let at = start + 1; at < end; at += 1) {
     const byte = bytes[at]!;
@@ -79,13 +79,13 @@ export function skipString(bytes: Buffer, start: number, end: number): number {
   return end;
 }
 
-/** The position after the value that begins at `start`; `start` if a comma or a closing bracket is there. */
+/** Returns the position after the value that begins at `start`. Returns `start` if a comma or a closing bracket is there. */
 export function skipValue(bytes: Buffer, start: number, end: number): number {
   const first = bytes[start]!;
   if (first === quote) return skipString(bytes, start, end);
   if (first !== openBrace && first !== openBracket) {
     let at = start;
-    // A number or word has only `+` and bytes from `-` to `z`, and none of the brackets between the capitals and the small letters.
+    // A number or word has only `+` and bytes from `-` to `z`. The test excludes the brackets, which lie between the capitals and the small letters.
     for (let byte = first; at < end && (byte > 0x2c ? (byte | 0x20) < 0x7b : byte === 0x2b); byte = bytes[at]!) at += 1;
     return at;
   }
@@ -99,32 +99,32 @@ export function skipValue(bytes: Buffer, start: number, end: number): number {
   return end;
 }
 
-/** The first item of the array, or the name of the first member of the object, that begins at `start`. */
+/** Returns the position of the first item, or of the first member's name, in the array or object at `start`. Returns `missing` if it is empty. */
 export function firstItem(bytes: Buffer, start: number, end: number): number {
   const at = skipSpace(bytes, start + 1, end);
   return at >= end || (bytes[at]! | 0x20) === closeBrace ? missing : at;
 }
 
-/** The item, or the name of the member, that follows the value at `start`. */
+/** Returns the position of the item, or of the member's name, that follows the value at `start`. Returns `missing` if none follows. */
 export function nextItem(bytes: Buffer, start: number, end: number): number {
   return itemAfter(bytes, skipValue(bytes, start, end), end);
 }
 
-/** Like `nextItem`, if the end of the value is known. */
+/** Works like `nextItem`, for a caller that already knows where the value ends. */
 export function itemAfter(bytes: Buffer, valueEnd: number, end: number): number {
   const after = skipSpace(bytes, valueEnd, end);
   const at = bytes[after] === comma ? skipSpace(bytes, after + 1, end) : end;
   return at >= end ? missing : at;
 }
 
-/** The value of the member whose name ends at `nameEnd`. */
+/** Returns the position of the value of the member whose name ends at `nameEnd`, or `missing`. */
 export function valueAfter(bytes: Buffer, nameEnd: number, end: number): number {
   const after = skipSpace(bytes, nameEnd, end);
   const at = bytes[after] === colon ? skipSpace(bytes, after + 1, end) : end;
   return at >= end ? missing : at;
 }
 
-/** The value of the first member with this name, in the object at `start`. With `isPrefix`, the name only has to begin so. */
+/** Returns the position of the value of the first member with this name in the object at `start`, or `missing`. With `isPrefix`, `name` is a prefix. */
 export function findMember(bytes: Buffer, start: number, end: number, name: Buffer, isPrefix = false): number {
   const { length } = name;
   for (let at = nameAt(bytes, firstItem(bytes, start, end)); at !== missing; ) {
@@ -152,14 +152,14 @@ function nameAt(bytes: Buffer, at: number): number {
   return at !== missing && bytes[at] === quote ? at : missing;
 }
 
-/** The UTF-8 of the string in `bytes[start, end)`. */
+/** Returns the content of the JSON string in `bytes[start, end)` as UTF-8, with its escapes resolved. */
 export function unescaped(bytes: Buffer, start: number, end: number): Buffer {
   // A check takes much less time than an exception.
   if (checkString(bytes, start, end) !== end) return bytes.subarray(start, end);
   return Buffer.from(JSON.parse(bytes.toString('utf8', start, end)) as string);
 }
 
-/** The object or array that the text at `at` holds in a typed document, as a JSON column does. undefined: it holds none. */
+/** Returns the object or array that is encoded in the string at `at` of a typed document, as in a JSON column. Returns undefined if there is none. */
 export function documentInText({ bytes, end, isTyped, types }: Document, at: number): Document | undefined {
   const first = bytes[at + 1]!;
   if (!isTyped || bytes[at] !== quote || ((first | 0x20) !== openBrace && first !== 0x20 && first !== backslash))
@@ -185,10 +185,10 @@ export function countValues(bytes: Buffer, valuesMax: number): number {
   return values;
 }
 
-/** Whether a string that `isValid` has passed over has bytes beyond ASCII. */
+/** Set if a string in the document that `isValid` is checking has bytes beyond ASCII. */
 let hasHighBytes = false;
 
-/** Whether it is JSON in UTF-8, and not nested too deeply. `levelsAbove`: it is a part of other JSON. */
+/** Whether the document is JSON in UTF-8, and not nested too deeply. `levelsAbove` is the depth at which other JSON contains it. */
 export function isValid({ bytes, start, end }: Document, levelsAbove = 0): boolean {
   hasHighBytes = false;
   const after = checkValue(bytes, start, end, levelsAbove);
@@ -197,7 +197,7 @@ export function isValid({ bytes, start, end }: Document, levelsAbove = 0): boole
   );
 }
 
-/** Each of these returns the position after what it has checked, or `missing`. */
+/** Returns the position after the value, or `missing` if it is invalid. The other `check` functions below return the same. */
 function checkValue(bytes: Buffer, start: number, end: number, depth: number): number {
   if (start >= end) return missing;
   const first = bytes[start]!;
@@ -224,7 +224,7 @@ function checkValue(bytes: Buffer, start: number, end: number, depth: number): n
   }
 }
 
-/** 1 for each byte that needs no attention in a string. */
+/** Has a 1 for each byte that needs no special handling in a string. */
 const ordinary = new Uint8Array(256)
   .fill(1, 0x20, 0x80)
   .fill(0, quote, quote + 1)

@@ -1,11 +1,11 @@
 import { depthMax } from './depth.ts';
 
 /*
- * Finds the parts of JSON in text. Unlike `JSON.parse`, this keeps all digits of a number. Nothing here checks the syntax: other text
- * takes linear time too, but the result means nothing.
+ * Finds the parts of JSON in text. Unlike `JSON.parse`, these functions keep all digits of a number. They do not check the syntax: on text that is
+ * not JSON, they still take linear time, but the result is meaningless.
  */
 
-/** An object whose only field is a positive integer, as most keys are. It is valid JSON. */
+/** Matches an object whose only field is a positive integer, as most keys are. Every match is valid JSON. */
 export const oneInteger = /^\{"(\w+)":([1-9]\d*)\}$/;
 
 const quote = 0x22;
@@ -30,7 +30,7 @@ export class JsonReader {
     return this.#json.charAt(this.#at);
   }
 
-  /** Enters the array or object that comes next, and returns what `read` makes of each item or member. Other values have none. */
+  /** Enters the next array or object, calls `read` for each item or member, and returns the results. For any other value, it returns an empty array. */
   map<T>(read: () => T): T[] {
     const json = this.#json;
     const results: T[] = [];
@@ -46,7 +46,7 @@ export class JsonReader {
     return quoted.includes('\\') ? (JSON.parse(quoted) as string) : quoted.slice(1, -1);
   }
 
-  /** The text of the next value. `withName`: of the next member. */
+  /** Returns the text of the next value. With `withName`, it returns the whole next member, including its name. */
   value(withName = false): string {
     const start = this.#at;
     if (withName) this.#moveTo(tokenEnd(this.#json, start));
@@ -62,25 +62,25 @@ export class JsonReader {
   }
 }
 
-/** The items of an array, or the members of an object. */
+/** Returns the text of each item of an array, or of each member of an object. */
 export function itemsOf(json: string): string[] {
   const reader = new JsonReader(json);
   const isObject = reader.first === '{';
   return reader.map(() => reader.value(isObject));
 }
 
-/** The members of an object, in their order. A name may come twice. */
+/** Returns the members of an object in their order. A name may occur twice. */
 export function membersOf(json: string): [name: string, json: string][] {
   const reader = new JsonReader(json);
   return reader.map(() => [reader.name(), reader.value()]);
 }
 
-/** `levelsAbove`: the text is a part of other JSON. This is much faster than to parse it first. */
+/** Whether the JSON exceeds `depthMax` when other JSON contains it at the depth `levelsAbove`. This check is much faster than parsing. */
 export function nestsTooDeep(json: string, levelsAbove = 0): boolean {
   return valueEnd(json, Math.max(0, json.search(/\S/)), depthMax - levelsAbove) < 0;
 }
 
-/** The position after the value that begins at `start`, or -1 if it has too many levels. */
+/** Returns the position after the value that begins at `start`, or -1 if the value has more than `levelsMax` levels. */
 export function valueEnd(json: string, start: number, levelsMax = Number.POSITIVE_INFINITY): number {
   if (!opens(json.charCodeAt(start))) return tokenEnd(json, start);
   for (let at = start + 1, depth = 1; at < json.length; at += 1) {
@@ -92,7 +92,7 @@ export function valueEnd(json: string, start: number, levelsMax = Number.POSITIV
   return json.length;
 }
 
-/** The position after the string, number, word or single other character that begins at `start`. */
+/** Returns the position after the string, number, word or single other character that begins at `start`. */
 export function tokenEnd(json: string, start: number): number {
   if (json.charCodeAt(start) === quote) return closingQuote(json, start) + 1;
   let at = start;
@@ -103,7 +103,7 @@ export function tokenEnd(json: string, start: number): number {
   return Math.max(at, start + 1);
 }
 
-/** The length of the text if there is none. */
+/** Returns the position of the quote that closes the string at `opening`, or the length of the text if there is none. */
 export function closingQuote(json: string, opening: number): number {
   for (let at = json.indexOf('"', opening + 1); at >= 0; at = json.indexOf('"', at + 1)) {
     let before = at - 1;
@@ -128,12 +128,12 @@ export function replaceTokens(json: string, change: (token: string, end: number)
   return result + json.slice(copied);
 }
 
-/** Without space between the tokens. */
+/** Removes the space between the tokens. */
 export function withoutSpace(json: string): string {
   return /[ \t\r\n]/.test(json) ? replaceTokens(json, (token) => (token.charCodeAt(0) <= 0x20 ? '' : token)) : json;
 }
 
-/** Without space, and with strings as `JSON.stringify` writes them. */
+/** Removes the space between the tokens, and writes strings as `JSON.stringify` does. */
 export function compact(json: string): string {
   return replaceTokens(json, (token) => {
     if (token.charCodeAt(0) !== quote) return token.charCodeAt(0) <= 0x20 ? '' : token;

@@ -19,35 +19,35 @@ const flat = objectOf(scalar);
 const row = objectOf(`${scalar}|${flat}|${arrayOf(`${scalar}|${flat}`)}`);
 const ending = String.raw`(?:,"ts_[mun]s":(?:[1-9]\d*|null)|,"transaction":(?:null|${flat}))*`;
 /**
- * A change event as Debezium writes it for an SQL database. Everything that it matches is valid JSON, and `rowOf` takes it for an event.
- * One pass of a compiled expression takes a fraction of the time of a walk through the members.
+ * Matches a change event as Debezium writes it for an SQL database. Every match is valid JSON, and `rowOf` takes it for an event. One pass of a
+ * compiled regular expression is several times faster than a walk through the members.
  */
 const usualEvent = new RegExp(
   String.raw`^\{"before":(?:null|${row}),"after":(null|${row}),"source":${flat}${ending},"op":"([a-z])"${ending}\}$`,
 );
-/** The expression needs memory for each member that it passes. */
+/** `usualEvent` is not tried on larger payloads, because it needs memory for each member that it passes. */
 const usualBytesMax = 64 * 1024;
-/** A year of four digits, or a clock with two. */
+/** Matches a time that begins with a four-digit year or a two-digit hour. */
 const usualTime = /^"(?:\d{4}-|\d\d:)/;
 
 interface Column {
-  /** Its name as JSON, and a colon. */
+  /** The column's name as JSON, followed by a colon. */
   readonly label: string;
   readonly type: ConnectType;
   readonly isJson: boolean;
   readonly kept: ReturnType<KeptFields['of']>;
 }
 
-/** In the order of the schema, in which the converter writes them. */
+/** The columns in the order of the schema, which is the order in which the converter writes them. */
 type Columns = readonly Column[];
 
-/** undefined: rows in this place are left to the table's format. */
+/** The columns of a row in an event's `after`, and of a row that is the whole payload. Where they are undefined, the table's format decodes the row. */
 interface Plan {
   readonly after: Columns | undefined;
   readonly whole: Columns | undefined;
 }
 
-/** Finds the usual rows in the JSON of Connect's converter, and decodes nothing else of a record. */
+/** A fast path that extracts ordinary rows from the JSON of Connect's converter, without decoding the rest of a record. */
 export class ConnectRows {
   readonly #isDebezium: boolean;
   readonly #fields: KeptFields;
@@ -59,7 +59,10 @@ export class ConnectRows {
     this.#fields = fields;
   }
 
-  /** The bytes must name no schema of the registry. undefined: the record is unusual, and the table's format has to decode it. */
+  /**
+   * Returns the record's row or kind, or undefined if the record is unusual and the table's format must decode it. The bytes must name no registry
+   * schema.
+   */
   read(bytes: Buffer): KeptRow | Exclude<RecordKind, 'row'> | undefined {
     if (bytes.length > decodedBytesMax) return undefined;
     return (this.#isDebezium ? this.#readEvent(bytes) : undefined) ?? this.#readWhole(bytes);
@@ -77,7 +80,7 @@ export class ConnectRows {
     return after === 'null' ? undefined : this.#rowOf(after, envelope, 'after');
   }
 
-  /** For a record that is the row itself. It also makes the record's schema known. */
+  /** Reads a record whose whole payload is the row. It also caches the record's envelope. */
   #readWhole(bytes: Buffer): KeptRow | undefined {
     const { envelope, payload } = attempt(() => this.#envelopes.open(bytes)) ?? {};
     if (!payload?.startsWith('{') || (this.#isDebezium && attempt(() => rowOf(payload)) !== payload)) return undefined;
@@ -90,7 +93,7 @@ export class ConnectRows {
     return columns && this.#converted(json, columns);
   }
 
-  /** undefined: the row has members that are not in the schema, or not in its order. */
+  /** Converts a row for storage. Returns undefined if the row has members that are not in the schema, or not in the schema's order. */
   #converted(json: string, columns: Columns): KeptRow | undefined {
     const writer = new NoteWriter();
     let result = '{';
@@ -108,7 +111,7 @@ export class ConnectRows {
     return at === json.length ? { value: `${result}}`, note: writer.note } : undefined;
   }
 
-  /** Returns the JSON to store at this place, and notes how to compare it. undefined: nothing of it is kept. */
+  /** Returns a column's JSON to store at position `at`, and adds to the note how queries compare it. Returns undefined if nothing of it is kept. */
   #valueOf({ label, type, isJson, kept }: Column, given: string, writer: NoteWriter, at: number): string | undefined {
     const shown = isJson ? openedColumn(given) : type.show(given, 'shown');
     if (kept === 'part') {
@@ -130,7 +133,7 @@ export class ConnectRows {
       const { schema } = envelope;
       const json = jsonColumnsOf(schema, [], this.#isDebezium);
       const fields = fieldsOf(schema);
-      // A schema could give the members that tell an event from a row another meaning.
+      // The fast path needs `op` and `source` to have their usual types. With other types, they might not mark a change event.
       const isUsual = fields?.get('op')?.type === 'string' && fieldsOf(fields.get('source')) !== undefined;
       const after = isUsual ? this.#columnsOf(fields!.get('after'), json) : undefined;
       plan = { after, whole: this.#columnsOf(schema, json) };
@@ -152,13 +155,13 @@ export class ConnectRows {
   }
 }
 
-/** undefined: the schema is no struct, or one that stands for a single value. */
+/** Returns the fields of a struct. Returns undefined if the schema is not a struct, or stands for a single value such as a decimal. */
 function fieldsOf(schema: unknown): Map<string, Readonly<Record<string, unknown>>> | undefined {
   if (!isObject(schema) || !Array.isArray(schema.fields) || connectType(schema).shownAs !== 'struct') return undefined;
   return new Map(schema.fields.filter(isObject).map((field) => [String(field.field), field]));
 }
 
-/** Tells the rule of most values without making the JSON that queries compare. undefined: that is needed. */
+/** Returns the note's rule for a value without making the JSON that queries compare. Returns undefined if that JSON is needed to find the rule. */
 function ruleOf({ shownAs }: ConnectType, given: string, shown: string): Rule | 'none' | undefined {
   if (given === 'null' || shownAs === 'given') return 'none';
   const isText = shown.startsWith('"');

@@ -3,12 +3,12 @@ import { attempt } from '../codec.ts';
 import { documentOf, isValid } from '../json/bytes.ts';
 import { itemsOf, membersOf, withoutSpace } from '../json/text.ts';
 
-// Debezium writes a JSON column as text, and names its type in the schema: that of Connect's JSON, of Avro, or a JSON Schema.
+// Finds JSON columns. Debezium writes them as text, and names their type in the schema, which may be Connect's own, Avro or a JSON Schema.
 
 type Schema = Readonly<Record<string, unknown>>;
 
 const jsonName = 'io.debezium.data.Json';
-/** The row, and an array of such columns. */
+/** A column's JSON lies at most this deep: within the row, and within an array of JSON values. */
 const levelsAbove = 2;
 
 /** Returns the names of the columns that hold JSON, or an array of JSON. See `columnSchemas`. */
@@ -18,19 +18,19 @@ export function jsonColumnsOf(schema: unknown, others: readonly unknown[], hasEv
 }
 
 /**
- * Returns the schema of each column. `others` are the schemas that `schema` refers to. With `hasEvents`, it may be that of a change
- * event, and then the columns are those of its row.
+ * Returns the schema of each column. `others` are the schemas that `schema` refers to. If `hasEvents` is set and `schema` describes a change event,
+ * the columns are those of the event's row.
  */
 export function columnSchemas(schema: unknown, others: readonly unknown[], hasEvents: boolean): Map<string, unknown> {
   const fields = fieldsOf(schema);
   const isEvent =
     hasEvents && fields.has('op') && fields.has('after') && fieldsOf(defined(fields.get('source'), others)).size > 0;
-  // Avro defines the row once, and names it after that.
+  // Avro defines the row's type only once, in `before` or `after`. The other field refers to it by name.
   const row = isEvent ? [fields.get('after'), fields.get('before')].map((each) => defined(each, others)) : [schema];
   return row.map(fieldsOf).find(({ size }) => size > 0) ?? new Map();
 }
 
-/** An optional type is a union with null. */
+/** Unwraps an optional type, which is a union with null. Returns undefined for a union of several other types. */
 function present(type: unknown): unknown {
   const union = isObject(type) ? type.oneOf : type;
   if (!Array.isArray(union)) return type;
@@ -62,7 +62,7 @@ export function holdsJson(given: unknown, mayBeArray = true): boolean {
   return [type.name, type['connect.name'], type.title].includes(jsonName);
 }
 
-/** The JSON that the value of such a column holds. Text that is no JSON, or is nested too deeply, stays text. */
+/** Returns the JSON that the text of a JSON column holds. Text that is not JSON, or is nested too deeply, stays text. */
 export function openedColumn(json: string): string {
   if (json.startsWith('[')) return `[${itemsOf(json).map(openedText)}]`;
   return openedText(json);

@@ -14,7 +14,7 @@ const rulesVersion = 1;
 const pathsVersion = 3;
 const keepsRows = 'KEEP=rows';
 
-/** See `Keeper.settings`. */
+/** Returns the text for `Keeper.settings`. */
 export function keptSettings(valueFormat: string, { fields }: Keep): string {
   const some = fields === undefined ? '' : `, KEEP_FIELDS=${JSON.stringify(fields.toSorted())}`;
   return `${keepsRows} (of ${valueFormat}, rules ${rulesVersion})${some}`;
@@ -25,7 +25,7 @@ export function snapshotSettings({ settings, fields }: Keep & { readonly setting
   return fields?.some((field) => field.includes('.')) ? `${settings} (paths ${pathsVersion})` : settings;
 }
 
-/** Whether the settings that a snapshot notes have those of `keptSettings`. */
+/** Whether a snapshot's settings say that its table had `keep: rows`. */
 export function hasOnlyRows(settings: string | undefined): boolean {
   return settings?.includes(keepsRows) ?? false;
 }
@@ -38,20 +38,20 @@ export class KeptFields {
     this.#projection = fields && new Projection(fields, { isQueried: true });
   }
 
-  /** What is kept of a member of a row; undefined: nothing. */
+  /** Returns whether all or a part of a row's member is kept, or undefined if nothing of it is. */
   of(name: string): 'all' | 'part' | undefined {
     const fields = this.#projection?.names;
     if (fields === undefined || fields.includes(name)) return 'all';
     return fields.some((field) => field.startsWith(`${name}.`)) ? 'part' : undefined;
   }
 
-  /** See `Projection.of`. */
+  /** Returns the row's JSON with only the kept fields. See `Projection.of`. */
   cut(json: string, isTyped: boolean): string {
     return this.#projection?.of(json, isTyped) ?? json;
   }
 }
 
-/** Why `keepFields` cannot be this list; undefined: it can. */
+/** Returns the reason why the list is not valid as `keepFields`, or undefined if it is valid. */
 export function keptFieldsProblem(list: readonly string[]): string | undefined {
   if (list.length === 0) return 'name at least one field';
   if (list.length > keptFieldsMax) return `a table may keep up to ${keptFieldsMax} fields by name`;
@@ -65,7 +65,7 @@ export function keptFieldsProblem(list: readonly string[]): string | undefined {
   }
 }
 
-/** The first of the names whose value is not kept whole. */
+/** Returns the first of the names whose value is not kept whole, or undefined if all are kept. */
 export function unkeptField(kept: readonly string[] | undefined, names: Iterable<string>): string | undefined {
   if (kept === undefined) return undefined;
   for (const name of names) {
@@ -83,7 +83,7 @@ export function checkKept(keep: Keep | undefined, names: Iterable<string>): void
   throw invalid(`The table does not keep the field ${shown(name)}, only ${kept}${more}. Add it to keepFields.`);
 }
 
-/** The same for all fields that a query names. */
+/** Throws `parameter_invalid` if a query names a field that is not kept. */
 export function checkKeptQuery(
   keep: Keep | undefined,
   query: { readonly [Name in keyof Query]?: Query[Name] | undefined },
@@ -95,7 +95,7 @@ export function checkKeptQuery(
     ...(filter?.fields.map(({ path }) => path) ?? []),
     ...(grouping?.paths ?? order?.fields.map(({ path }) => path) ?? []),
   ];
-  // A client may ask to be shown a field of which a part is kept.
+  // A query may select a field of which only a part is kept.
   const shownNames = fields?.names.filter((name) => !kept.some((field) => field.startsWith(`${name}.`))) ?? [];
   checkKept(keep, [...paths.map(({ name }) => name), ...shownNames]);
 }

@@ -20,13 +20,13 @@ import { type Keep, KeptFields, keptSettings } from './kept-fields.ts';
 import { notedReader } from './noted-fields.ts';
 import { failureIn, failureNote, isFailure, NoteWriter, noteMark, queriedRow } from './row-note.ts';
 
-/** The format of a table that keeps only the rows of the values which `format` reads. */
+/** Returns the format of a table with `keep: rows`, whose records `format` decodes. */
 export function keepingRows(format: TableFormat, keep: Keep, misfit: Misfit): TableFormat {
   const keeper = new RowKeeper(format, keep);
   return { ...format, value: storedRows(keeper.source, misfit), keep: keeper, isPlain: false };
 }
 
-/** Decodes a record into what the table stores of it. */
+/** Decodes a record into the row and the note that the table stores. */
 export class RowKeeper implements Keeper {
   readonly fields: Keep['fields'];
   readonly source: Format;
@@ -47,14 +47,14 @@ export class RowKeeper implements Keeper {
   }
 
   rowOf(bytes: Buffer, contentType: string | undefined): KeptRow | Exclude<RecordKind, 'row'> {
-    // An error here would keep the node from reading any later record.
+    // Errors of the fast path are ignored, because one would keep the node from reading any later record.
     const usual = isFramed(bytes[0], contentType) ? undefined : attempt(() => this.#usual?.read(bytes));
     // Only the table's format hides Debezium's placeholders from queries.
     const isUnusual = this.#deletions && typeof usual === 'object' && mayHavePlaceholder(usual.value.toString());
     return usual === undefined || isUnusual ? this.decode(bytes, contentType) : usual;
   }
 
-  /** Like `rowOf`, but only with the table's format, which reads every record. */
+  /** Works like `rowOf`, but skips the fast path. It uses only the table's format, which can read every record. */
   decode(bytes: Buffer, contentType: string | undefined): KeptRow | Exclude<RecordKind, 'row'> {
     const kind = this.#deletions?.kindOf(bytes, contentType) ?? 'row';
     if (kind !== 'row') return kind;
@@ -87,7 +87,7 @@ export class RowKeeper implements Keeper {
   }
 }
 
-/** Reads what `RowKeeper` has made. The content type is the note of row-note.ts. */
+/** Returns the format that reads the rows which `RowKeeper` has made. Their content type is the note that row-note.ts describes. */
 function storedRows({ schemas }: Format, misfit: Misfit): Format {
   const comparable = (json: string, note: string | undefined): string | undefined =>
     isFailure(note) ? undefined : queriedRow(json, note ?? noteMark);
@@ -99,7 +99,7 @@ function storedRows({ schemas }: Format, misfit: Misfit): Format {
       const members = misfit('value', latin1, reason);
       return hasBytes ? members : members.replace('"value":""', '"value":null');
     },
-    // The table refuses the write.
+    // The result is never stored, because the table refuses all writes.
     bytesOf: (text) => text,
     documents: {
       isAsStored: (_, note) => note === undefined,

@@ -11,22 +11,22 @@ import { type TimeForm, timeForms, timeTextJson } from '../times/time.ts';
  *   NUL ! reason NUL type the bytes of a record that cannot be decoded, with its content type if it has one
  *   NUL ? reason          such a record, of which nothing is kept
  *
- * A step is the number of characters to pass, and then a rule for the value at that place.
+ * A step is the number of characters to skip, followed by a rule for the value at that position.
  */
 
 export const noteMark = '\0';
 
 type Note = `${typeof noteMark}${string}`;
 
-/** A letter for each of `timeForms`. */
+/** The letter of the rule for each of `timeForms`, in the same order. */
 const timeRules = 'dlzcy';
 const pointAndNanos = '.000000000';
 const usualZonedTime =
   /^"\d{4}-(?:0[1-9]|1[0-2])-(?:0[1-9]|1\d|2[0-8])T(?:[01]\d|2[0-3]):[0-5]\d:[0-5]\d(?:\.\d{1,9})?Z"$/;
 
-/** Each turns the JSON that reads show into the JSON that queries compare. */
+/** Each rule turns the JSON that reads show into the JSON that queries compare. */
 const rules = {
-  /** A decimal or a long. */
+  /** Removes the quotes from a decimal or a long. */
   n: (json) => json.slice(1, -1),
   f: queriedFloat,
   d: (json) => markedTime(json, 'date'),
@@ -34,9 +34,9 @@ const rules = {
   z: (json) => markedTime(json, 'zoned'),
   c: (json) => markedTime(json, 'clock'),
   y: (json) => markedTime(json, 'zonedClock'),
-  /** A time in any spelling. */
+  /** Converts a time in any spelling. */
   t: (json) => (usualZonedTime.test(json) ? markedTime(json, 'zoned') : timeTextJson(json, 'queried')),
-  /** MongoDB's extended JSON. */
+  /** Converts MongoDB's extended JSON. */
   m: queriedDocument,
 } as const satisfies Record<string, (json: string) => string>;
 
@@ -44,12 +44,12 @@ export type Rule = keyof typeof rules;
 
 const textRules = Object.keys(rules).filter((rule) => rule !== 'm') as Rule[];
 
-/** For a time in ISO 8601, with a year of four digits and in UTC. */
+/** Returns the rule for a time of this form. The time must be in ISO 8601 and UTC, with a year of four digits. */
 export function ruleOfTime(form: TimeForm): Rule {
   return timeRules[timeForms.indexOf(form)] as Rule;
 }
 
-/** Does what `timeTextJson` does for such a time, without parsing it. */
+/** Gives the same result as `timeTextJson` without parsing. The time must be in ISO 8601 and UTC, with a year of four digits. */
 function markedTime(json: string, form: TimeForm): string {
   const mark = String.fromCharCode(timeForms.indexOf(form) + 1);
   if (form === 'date') return `"${mark}${json.slice(1)}`;
@@ -58,24 +58,24 @@ function markedTime(json: string, form: TimeForm): string {
   return `"${mark}${json.slice(1, end)}${pointAndNanos.slice(point < 0 ? 0 : end - point)}${json.slice(end)}`;
 }
 
-/** Makes the note of a decoded row. Places are those in the row's JSON, and must come in their order. */
+/** Builds the note of a decoded row. Positions refer to the row's JSON, and must be given in ascending order. */
 export class NoteWriter {
   #steps = '';
   #passed = 0;
   #hasTexts = false;
 
-  /** One character for each byte. */
+  /** The note, with one character for each of its UTF-8 bytes. */
   get note(): string {
     return noteMark + (this.#hasTexts ? Buffer.from(this.#steps).toString('latin1') : this.#steps);
   }
 
-  /** The value at this place, which is `length` characters long, needs the rule. */
+  /** Adds a step that applies the rule to the value at `at`, which is `length` characters long. */
   rule(at: number, length: number, rule: Rule): void {
     this.#steps += at - this.#passed + rule;
     this.#passed = at + length;
   }
 
-  /** Finds the steps from the value `shown`, which is at this place, to `queried`. Both have no space between their tokens. */
+  /** Adds the steps that turn the value `shown`, which is at position `at`, into `queried`. Neither may have space between its tokens. */
   compare(at: number, shown: string, queried: string): void {
     if (shown === queried) return;
     const first = shown[0];
@@ -85,7 +85,7 @@ export class NoteWriter {
     else if (!this.#compareParts(at, shown, queried)) this.#text(at, shown.length, queried);
   }
 
-  /** Returns false, and writes nothing, unless both values are arrays or objects of one shape. */
+  /** Compares two arrays or objects part by part. Returns false, and writes nothing, unless both have the same shape. */
   #compareParts(at: number, shown: string, queried: string): boolean {
     if (shown[0] !== queried[0]) return false;
     if (shown[0] === '[') return this.#compareItems(at, shown, queried);
@@ -103,7 +103,7 @@ export class NoteWriter {
     return true;
   }
 
-  /** Queries also see the fields that Protobuf leaves out. */
+  /** Compares two objects. `queried` may have more members, because queries also see the fields that Protobuf leaves out. */
   #compareMembers(start: number, shown: string, queried: string): boolean {
     const [members, others] = [labelled(shown), labelled(queried)];
     let found = 0;
@@ -123,7 +123,7 @@ export class NoteWriter {
     return true;
   }
 
-  /** Where no rule fits, the note has the text itself: `=` replaces a value, and `+` inserts. */
+  /** Adds a step with literal text, for a change that no rule makes. The sign `=` replaces a value, and `+` inserts. */
   #text(at: number, length: number, text: string): void {
     this.#steps += `${at - this.#passed}${length === 0 ? '+' : '='}${text.length}:${text}`;
     this.#passed = at + length;
@@ -131,13 +131,13 @@ export class NoteWriter {
   }
 }
 
-/** The members of an object without space, each with its name and colon as they are written. */
+/** Splits an object without space into its members. Each label is the member's name and colon, exactly as written. */
 function labelled(json: string): [label: string, json: string][] {
   const values = membersOf(json);
   return itemsOf(json).map((member, i) => [member.slice(0, -values[i]![1].length), values[i]![1]]);
 }
 
-/** The JSON that queries compare, from that of a decoded row and its note. */
+/** Applies a note to the JSON of a decoded row, and returns the JSON that queries compare. */
 export function queriedRow(json: string, note: string): string {
   const steps = note.includes(':') ? Buffer.from(note, 'latin1').toString() : note;
   let result = '';
@@ -159,7 +159,7 @@ export function queriedRow(json: string, note: string): string {
   return result + json.slice(passed);
 }
 
-/** `kept`: the record's bytes are kept, and so is its content type. */
+/** Returns the note for a record that cannot be decoded. `kept` is given if the record's bytes are kept; the note then has their content type. */
 export function failureNote(reason: string, kept: { readonly contentType: string | undefined } | undefined): string {
   const text = Buffer.from(reason.replaceAll(noteMark, '')).toString('latin1');
   if (kept === undefined) return `${noteMark}?${text}`;
@@ -170,7 +170,7 @@ export function isFailure(note: string | undefined): note is Note {
   return note !== undefined && (note[1] === '!' || note[1] === '?');
 }
 
-/** For a note of which `isFailure` is true. */
+/** Parses a note for which `isFailure` is true. */
 export function failureIn(note: string): { readonly reason: string; readonly hasBytes: boolean } {
   const reason = Buffer.from(note.slice(2).split(noteMark, 1)[0]!, 'latin1').toString();
   return { reason, hasBytes: note[1] === '!' };
@@ -180,7 +180,7 @@ export function isNote(contentType: string | undefined): contentType is Note {
   return contentType !== undefined && contentType.charCodeAt(0) === 0;
 }
 
-/** The content type that clients see for a stored one. */
+/** Returns the content type that clients see, given the stored content type or note. */
 export function shownType(stored: string | undefined): string | undefined {
   if (!isNote(stored)) return stored;
   const end = stored[1] === '!' ? stored.indexOf(noteMark, 1) : -1;

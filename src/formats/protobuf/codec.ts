@@ -21,7 +21,7 @@ import { descriptor, type Protobuf, protobuf, protojson } from './library.ts';
 import { namesOf, type Rewrite, rewritten } from './messages-in-json.ts';
 import { qualifyTypes } from './scopes.ts';
 
-/** A message as both forms of a schema describe it: where it is in its file decides how values name it. */
+/** A message type, from a .proto file or a descriptor. Values refer to it by its position in the file. */
 interface Message {
   readonly name: string;
   readonly nestedType: readonly Message[];
@@ -31,7 +31,7 @@ type Members = Readonly<Record<string, unknown>>;
 /** A message as the library encodes it. */
 type Fields = Record<string, unknown>;
 
-/** Makes JSON text of what ProtoJSON has for a message. */
+/** Turns the ProtoJSON value of a message into JSON text. */
 type Text = (type: Protobuf.Type, value: unknown) => string;
 
 interface File {
@@ -40,27 +40,27 @@ interface File {
   readonly imports: readonly string[];
 }
 
-/** In `Codec`'s own members, bytes begin with the indexes that name their message, as in Confluent's framing. */
+/** A codec for Protobuf. The methods of `Codec` take bytes that begin with the indexes of their message, as in Confluent's framing. */
 export interface ProtobufCodec extends Codec {
-  /** Returns the codec for one of `names`, whose bytes are only the message. */
+  /** Returns a codec for the one message of this name. Its bytes have no indexes. */
   only(name: string): Codec;
 }
 
-/** A value of a few bytes may repeat the names of its schema a million times. */
+/** Names are limited because the JSON of a value of a few bytes may repeat them a million times. */
 const nameLengthMax = 255;
 const messageDepthMax = 64;
 const floatMax = 3.4028234663852886e38;
-/** In JSON, these messages are their one field. */
+/** Matches the numeric wrapper messages, which JSON shows as the value of their only field. */
 const wrapperName = /^\.google\.protobuf\.(Float|Double|U?Int(32|64))Value$/;
-/** These messages are any JSON, whose numbers are doubles. */
+/** Matches the messages that hold arbitrary JSON. Their numbers are doubles. */
 const structName = /^\.google\.protobuf\.(Struct|Value|ListValue)$/;
-/** ProtoJSON takes -0 for 0, so the reader returns this instead. No text of a message has half of a surrogate pair. */
+/** Stands in for -0, which ProtoJSON would take for 0. Its JSON is half of a surrogate pair, which no real text of a message has. */
 const negativeZero = { toNumber: () => 1, toJSON: () => '\ud800' } as unknown as number;
 const negativeZeroJson = JSON.stringify(negativeZero);
 
 /**
- * Protobuf data and its JSON mapping (ProtoJSON), by a schema: the text of a .proto file, or a FileDescriptorProto in base64, as Python's
- * serializer registers it. Throws if the schema is invalid.
+ * Returns a codec between Protobuf data and its JSON mapping (ProtoJSON). The schema is the text of a .proto file, or a FileDescriptorProto in
+ * base64, as Python's serializer registers it. Throws if the schema is invalid.
  */
 export function protobufCodec(schema: string, references: readonly string[], isConnect = false): ProtobufCodec {
   const root = new (protobuf().Root)();
@@ -202,7 +202,7 @@ export function outlineOf(schema: string): { readonly names: readonly string[]; 
   return { names, imports };
 }
 
-/** Returns the files of a FileDescriptorSet by their names, as schemas for `protobufCodec`. Throws if the bytes are none. */
+/** Returns the files of a FileDescriptorSet by their names, as schemas for `protobufCodec`. Throws if the bytes are not such a set. */
 export function filesOfSet(bytes: Buffer): Map<string, string> {
   const { FileDescriptorSet, FileDescriptorProto } = descriptor();
   const { file } = FileDescriptorSet.decode(bytes) as unknown as { file: { name: string }[] };
@@ -212,7 +212,7 @@ export function filesOfSet(bytes: Buffer): Map<string, string> {
   );
 }
 
-/** The full name of each message, and its indexes. */
+/** Returns the full name and the indexes of each message, including nested ones. */
 function placesOf(messages: readonly Message[], namespace: string, outer: readonly number[]): [string, number[]][] {
   return messages.flatMap(({ name, nestedType = [] }, index): [string, number[]][] => {
     const [fullName, indexes] = [namespace === '' ? name : `${namespace}.${name}`, [...outer, index]];
@@ -220,7 +220,7 @@ function placesOf(messages: readonly Message[], namespace: string, outer: readon
   });
 }
 
-/** The JSON of a request, as `parseJson` and ProtoJSON need it. Throws a `MismatchError`. */
+/** Rewrites the JSON of a request into the form that `parseJson` and ProtoJSON need. Throws a `MismatchError`. */
 function prepared(type: Protobuf.Type, json: string, isConnect: boolean, key: KeyManner | undefined): string {
   if (!isConnect && !(key && /\d-\d/.test(json)) && !/\d{16}|34028|3\.4028/.test(json)) return json;
   // `rewritten` needs valid JSON of a limited depth, and `parseJson` says what is wrong with any other.
@@ -234,13 +234,13 @@ function prepared(type: Protobuf.Type, json: string, isConnect: boolean, key: Ke
   return rewritten(type, json.trim(), rewrite);
 }
 
-/** The largest float is shown as 3.4028235e38, which is a little more, so ProtoJSON would refuse it. */
+/** Replaces 3.4028235e38, the shown form of the largest float, with its exact value. The shown form is slightly larger, so ProtoJSON would refuse it. */
 function withinFloats(json: string): string {
   const float = Math.fround(Number(json));
   return Math.abs(float) === floatMax && fitsFloat(json, 32) ? String(float) : json;
 }
 
-/** Gives large integers a fraction. `parseJson` would make text of them, which a `Struct` would store as text. */
+/** Appends `.0` to large integers. Otherwise `parseJson` would turn them into strings, and a `Struct` would store them as text. */
 function withDoubles(json: string): string {
   return replaceTokens(json, (token) => (isUnsafeInteger(token) ? `${token}.0` : token));
 }
@@ -320,14 +320,14 @@ function hasUnknownFields(type: Protobuf.Type, bytes: Buffer): boolean {
   return lengthWith(false) !== lengthWith(true);
 }
 
-/** Which message of the file a value is: its index, then the index within that message, and so on. */
+/** Reads the indexes that name a value's message: its index in the file, then the index of a message nested in that one, and so on. */
 function messageIndexes(walk: Walk): number[] {
   const count = walk.long();
   if (count < 0 || count > messageDepthMax) throw new MalformedError('the indexes of its message are invalid');
   return count === 0 ? [0] : Array.from({ length: count }, () => walk.long());
 }
 
-/** Reads as many fields as Avro may have values, and floats with their sign and without the digits that they do not have. */
+/** Returns a reader that stops after `valuesMax` fields, keeps the sign of -0, and gives 32-bit floats their shortest digits. */
 function readerOf(bytes: Buffer): Protobuf.Reader {
   const reader = protobuf().Reader.create(bytes);
   const { tag, float, floats, double, doubles } = reader;

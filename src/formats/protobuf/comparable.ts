@@ -8,11 +8,11 @@ const longType = /^(\.google\.protobuf\.U?Int64Value|(u?int|sint|s?fixed)64)$/;
 
 export interface Manner {
   readonly view: Exclude<View, 'shown'>;
-  /** Has the first say on each message. */
+  /** Called first for each message. If it returns JSON, that JSON is used. */
   readonly rewrite: Rewrite | undefined;
 }
 
-/** As `Codec.comparable` or `Codec.queried`, from what ProtoJSON has for a message. */
+/** Turns the ProtoJSON value of a message into the JSON of `Codec.comparable` or `Codec.queried`. */
 export function comparableJson(type: Protobuf.Type, value: unknown, manner: Manner): string {
   const own = manner.rewrite?.(type.fullName, JSON.stringify(value));
   if (own !== undefined) return own;
@@ -22,7 +22,7 @@ export function comparableJson(type: Protobuf.Type, value: unknown, manner: Mann
   const members = value as Readonly<Record<string, unknown>>;
   if (manner.view === 'queried') return withDefaults(type, members, manner);
   // A field that a later version has added must not change the value of a key that does not use it.
-  // Only the numbers tell which is the later one: it may be declared anywhere, and registries print a `oneof` last.
+  // Only the field numbers tell which field is newer: a field may be declared anywhere, and registries print a `oneof` last.
   const fields = type.fieldsArray.toSorted((a, b) => a.id - b.id);
   const count = Math.max(1, fields.findLastIndex((field) => Object.hasOwn(members, nameOf(field))) + 1);
   const texts = fields.slice(0, count).map((field) => {
@@ -32,7 +32,7 @@ export function comparableJson(type: Protobuf.Type, value: unknown, manner: Mann
   return `{${[...texts, ...extensionsOf(members)]}}`;
 }
 
-/** A field that can be absent, and is, stays out. */
+/** Returns the JSON of a message with the defaults filled in. A missing field that tracks its presence stays missing. */
 function withDefaults(type: Protobuf.Type, members: Readonly<Record<string, unknown>>, manner: Manner): string {
   const texts: string[] = [];
   for (const field of type.fieldsArray) {
@@ -68,7 +68,7 @@ function fieldJson(field: Protobuf.Field, value: unknown, manner: Manner): strin
   return field.repeated ? `[${(value as unknown[]).map(itemJson).join()}]` : itemJson(value);
 }
 
-/** null: the field can be absent. */
+/** Returns the default value of a field, or null if the field can be absent. */
 export function defaultOf({ resolvedType, type, repeated, map, hasPresence }: Protobuf.Field): unknown {
   if (repeated || map) return repeated ? [] : {};
   if (hasPresence || resolvedType instanceof protobuf().Type) return null;

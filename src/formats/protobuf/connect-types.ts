@@ -7,14 +7,14 @@ import type { Rewrite } from './messages-in-json.ts';
 
 // The messages in which Confluent's `ProtobufConverter` writes the logical types of Kafka Connect.
 
-/** ProtoJSON leaves out the fields that are 0. */
+/** The fields of a message in ProtoJSON, which leaves out those that are 0. */
 interface Fields {
   readonly [name: string]: number | string | undefined;
 }
 
 interface TextType {
   readonly label: string;
-  /** undefined: no text says what the message says, as for a date without a year. */
+  /** Returns the message as text, or undefined if no text can express it, as for a date without a year. */
   textOf(fields: Fields): string | undefined;
   parse(text: string): Fields | undefined;
 }
@@ -38,7 +38,7 @@ const decimal: TextType = {
   },
 };
 
-/** Debezium's, for a column whose scale is not declared. */
+/** Debezium's decimal for a column whose scale is not declared. */
 const variableDecimal: TextType = {
   ...decimal,
   parse: (text) => {
@@ -80,7 +80,7 @@ const textTypes = new Map([
   ['.google.type.TimeOfDay', time],
 ]);
 
-/** The converter nests a copy of Debezium's type in the message that uses it. */
+/** Finds a type by its full name. Debezium's decimal is matched by the end of the name, since the converter nests a copy in each message that uses it. */
 function textTypeOf(name: string): TextType | undefined {
   return name.endsWith('.VariableScaleDecimal') ? variableDecimal : textTypes.get(name);
 }
@@ -89,20 +89,20 @@ export function isConnectType(name: string): boolean {
   return textTypeOf(name) !== undefined;
 }
 
-/** Connect names a field as its column: `unit_price`, where ProtoJSON has `unitPrice`. Both can be written. */
+/** Makes JSON use the declared field names, as Connect does: `unit_price` in place of ProtoJSON's `unitPrice`. Writes accept both. */
 export function useDeclaredNames(object: Protobuf.ReflectionObject): void {
   if (object instanceof protobuf().Type)
     for (const field of object.fieldsArray) Object.assign(field, { jsonName: field.protoName });
   if (object instanceof protobuf().Namespace) object.nestedArray.forEach(useDeclaredNames);
 }
 
-/** From ProtoJSON to text. */
+/** Converts a value of a Connect type from ProtoJSON to text. */
 export const showConnectType: Rewrite = (name, json) => {
   const text = textTypeOf(name)?.textOf(JSON.parse(json) as Fields);
   return text && `"${text}"`;
 };
 
-/** As `Codec.comparable` or `Codec.queried`. */
+/** Returns a function that converts Connect's types to the JSON of `Codec.comparable` or `Codec.queried`. */
 export function comparableConnectType(view: View): Rewrite {
   return (name, json) => {
     const shown = showConnectType(name, json);
@@ -110,7 +110,7 @@ export function comparableConnectType(view: View): Rewrite {
   };
 }
 
-/** From text to ProtoJSON. Throws a `MismatchError`. */
+/** Converts a value of a Connect type from text to ProtoJSON. Throws a `MismatchError`. */
 export const storeConnectType: Rewrite = (name, json) => {
   const type = textTypeOf(name);
   if (type === undefined || !/^["\d-]/.test(json)) return undefined;

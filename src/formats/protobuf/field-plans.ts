@@ -5,19 +5,19 @@ import { defaultOf, nameOf } from './comparable.ts';
 import { isConnectType } from './connect-types.ts';
 import { type Protobuf, protobuf } from './library.ts';
 
-/** What plans need of a codec. */
+/** The parts of a codec that plans need. */
 export interface PlanOptions {
   readonly isConnect: boolean;
-  /** Returns the JSON that queries see of a message, by the plain decoder. Throws if that refuses the bytes. */
+  /** Decodes a message with the plain decoder, and returns the JSON that queries see. Throws if the decoder refuses the bytes. */
   jsonOf(type: Protobuf.Type, bytes: Buffer): string;
 }
 
-/** A message is `plain` if only the plain decoder makes its JSON, and `unknown` if only that can check it. */
+/** Says how a message is read. With `plain`, only the plain decoder can make its JSON. With `unknown`, only the plain decoder can even check it. */
 type Form = 'members' | 'wrapper' | 'time' | 'decimal' | 'plain' | 'unknown';
 
 export const wires = { varint: 0, fixed64: 1, delimited: 2, fixed32: 5 } as const;
 
-/** The values that the plain decoder takes, or that it makes no long text of, by the name of a type and its field. */
+/** Limits the values of some fields, by full name. Outside these ranges, the plain decoder may refuse a value, or make a long text of it. */
 const ranges: readonly (readonly [name: RegExp, min: number, max: number])[] = [
   [/^\.google\.protobuf\.Timestamp\.seconds$/, -62_135_596_800, 253_402_300_799],
   [/^\.google\.protobuf\.Duration\.seconds$/, 0, 315_576_000_000],
@@ -37,16 +37,16 @@ export class Step {
   max: number;
   /** The JSON of each value of a boolean or an enum. */
   symbols = booleans;
-  /** The most that its name and a symbol add to the JSON of one value. */
+  /** The most characters that the field's name and an enum symbol add to the JSON of one value. */
   jsonLength = 0;
   isRepeated = false;
   isMap = false;
-  /** A message that has two fields with the same bit is declined, since the later would change the earlier. */
+  /** The bit that marks this field, or its `oneof`, as seen. A message that sets a bit twice is declined, since the later value would change the earlier. */
   bit = 0;
-  /** The tag of a text or varint that is neither wanted nor limited, which the loop over a message passes by itself. */
+  /** The field's tag if it is an unwanted text or varint without a limited range, and otherwise -1. `readMessage` skips such fields inline. */
   skippedTag = -1;
   field: Field | undefined = undefined;
-  /** The plan of a message is made when a row needs it, since a message may contain itself. */
+  /** The plan for a nested message. It is made only when a row needs it, since a message may contain itself. */
   inner: Plan | undefined = undefined;
   makeInner: (() => Plan) | undefined = undefined;
 
@@ -81,7 +81,7 @@ export class Plan {
   readonly steps: (Step | undefined)[] = [];
   /** The wanted fields that have a value even if a message leaves them out. */
   readonly defaults: { readonly field: Field; readonly json: Buffer }[] = [];
-  /** These get the two numbers of a time or a decimal. */
+  /** Temporary fields that receive the two numbers of a time or a decimal. */
   readonly parts = [new Field(''), new Field('')] as const;
   requiredBits = 0;
 

@@ -24,13 +24,13 @@ import { shortFloat } from '../numbers.ts';
 import { type Plan, type PlanOptions, planOf, Step, wires } from './field-plans.ts';
 import type { Protobuf } from './library.ts';
 
-/** These steps pass over a field that the schema lacks, by its wire type. */
+/** The steps that skip a field which the schema lacks, indexed by wire type. */
 const unknownSteps = ['int64', 'sfixed64', 'bytes', '', '', 'sfixed32', '', ''].map((type) => new Step(type));
-/** A field takes at least two bytes, so a row of this size has no more fields than the plain decoder reads. */
+/** A field takes at least two bytes, so a row of up to this size stays within the plain decoder's limit on fields. */
 const rowBytesMax = 2 * valuesMax;
 /** No byte of a row becomes more JSON than this, apart from `Step.jsonLength`. */
 const jsonPerByteMax = 24;
-/** The row may have so much more JSON before the plain decoder might refuse it. */
+/** The remaining budget of JSON length for the current row. Beyond it, the plain decoder might refuse the row. */
 const left = { jsonLength: 0 };
 
 /** Returns a reader for messages of a type, without the indexes that name it. */
@@ -55,7 +55,7 @@ function readMessage(plan: Plan, bytes: Buffer, start: number, end: number, leve
   const view = viewOf(bytes);
   let bits = 0;
   let jsonLength = 0;
-  // Without a framing, the plain decoder refuses bytes of which it shows no field.
+  // The plain decoder refuses unframed bytes in which it finds no field to show. `shownId` stays 0 until such a field is seen.
   let shownId = level === 0 && start < end ? 0 : -1;
   for (let at = start; at < end; ) {
     const first = at;
@@ -85,7 +85,7 @@ function readMessage(plan: Plan, bytes: Buffer, start: number, end: number, leve
   return shownId !== 0 && (bits & plan.requiredBits) === plan.requiredBits;
 }
 
-/** Reads the items of a list or map that follow each other, from the tag of the first. */
+/** Reads consecutive items of a list or map. `start` is the position of the first item's tag. */
 function readItems(step: Step, parent: Plan, bytes: Buffer, start: number, end: number, level: number): number {
   const { field } = step;
   const item = field === undefined || step.isMap ? undefined : written;
@@ -115,7 +115,7 @@ function readItems(step: Step, parent: Plan, bytes: Buffer, start: number, end: 
   }
   const json = plainJson(parent, bytes, start, at);
   if (json === undefined) return -1;
-  // The JSON also has the defaults of all other fields.
+  // The plain decoder's JSON also has the defaults of all other fields, so all of it counts as work.
   scratch.plainBytes += json.length;
   putJson(field, new Map(membersOf(json)).get(field.name)!);
   return at;
@@ -208,12 +208,15 @@ function plainJson({ type, options }: Plan, bytes: Buffer, start: number, end: n
   return scratch.hasOverflowed ? undefined : attempt(() => options.jsonOf(type, bytes.subarray(start, end)));
 }
 
-/** Reads a tag or a length, for `varintValue`. No real one has more than four bytes. */
+/** Reads a tag or a length, and returns the position after it. `varintValue` then returns the number. No real one has more than four bytes. */
 function afterSize(bytes: Buffer, start: number, end: number): number {
   return afterVarint(bytes, start, Math.min(end, start + 4), false);
 }
 
-/** Returns true for each value that is the default of its field, and for few others. An integer may be cut to 32 bits, so only its first bytes count. */
+/**
+ * Whether the bytes may encode a field's default. It is true for every default, and for few other values. An integer may be cut to 32 bits, so pass
+ * only its first bytes.
+ */
 function isZero(bytes: Buffer, start: number, end: number): boolean {
   for (let at = start; at < end; at += 1) if ((bytes[at]! & 0x7f) !== 0) return false;
   return true;

@@ -1,13 +1,13 @@
 import { createRequire } from 'node:module';
 import { type Protobuf, protobuf } from './library.ts';
 
-// Confluent's serializers register no references for these files, because its registry knows them.
+// Defines Google's and Confluent's well-known types. Confluent's serializers register no references for them, because its registry has them built in.
 
 interface GoogleFile {
   readonly nested: { google: { nested: { protobuf: { nested: Record<string, Protobuf.AnyNestedObject> } } } };
 }
 
-/** Symbols count from 0. */
+/** The symbols of each enum, which are numbered from 0. */
 const googleEnums = {
   CalendarPeriod: 'CALENDAR_PERIOD_UNSPECIFIED DAY WEEK FORTNIGHT MONTH QUARTER HALF YEAR',
   DayOfWeek: 'DAY_OF_WEEK_UNSPECIFIED MONDAY TUESDAY WEDNESDAY THURSDAY FRIDAY SATURDAY SUNDAY',
@@ -40,7 +40,7 @@ message TimeOfDay { int32 hours = 1; int32 minutes = 2; int32 seconds = 3; int32
 const confluentTypes = `syntax = "proto3"; package confluent.type;
 message Decimal { bytes value = 1; uint32 precision = 2; int32 scale = 3; }`;
 
-/** Adds the types that the root lacks. `sources` are its files, as text. */
+/** Adds the well-known types that the root lacks. `sources` is the text of the root's files. */
 export function addKnownTypes(root: Protobuf.Root, sources: string): void {
   const files = Object.entries(protobuf().common).flatMap(([name, file]) => (name.endsWith('.proto') ? [file] : []));
   if (/descriptor\.proto|extend/.test(sources))
@@ -48,7 +48,7 @@ export function addKnownTypes(root: Protobuf.Root, sources: string): void {
   for (const file of files) add(root, 'google.protobuf', (file as GoogleFile).nested.google.nested.protobuf.nested);
   for (const source of [googleTypes, confluentTypes]) {
     const { root: known, package: name } = protobuf().parse(source);
-    // Most schemas have no use for them.
+    // Most schemas do not import these types.
     if (!sources.includes(name!.replace('.', '/'))) continue;
     add(root, name!, (known.lookup(name!) as Protobuf.Namespace).toJSON().nested!);
   }

@@ -1,10 +1,10 @@
 import { itemsOf, membersOf } from '../json/text.ts';
 import { type Protobuf, protobuf } from './library.ts';
 
-/** The JSON to put in place of a value's, by the name of its type: `float`, `.google.type.Date`. undefined: go on with its fields. */
+/** Returns the JSON that replaces a value of the named type, such as `float` or `.google.type.Date`. Returns undefined to go on with the value's fields. */
 export type Rewrite = (typeName: string, json: string) => string | undefined;
 
-/** The names by which ProtoJSON knows a field. */
+/** Returns the names by which ProtoJSON knows a field. */
 export function namesOf(field: Protobuf.Field): (string | undefined)[] {
   return [field.name, field.jsonName, field.protoName];
 }

@@ -1,8 +1,8 @@
 import { type Protobuf, protobuf } from './library.ts';
 
 /**
- * Gives the type of each field its full name, as `protoc` finds it: in the field's message, and then in each scope around that. The
- * library also searches the scopes within, so it would take `Order.Line.Status` where `Order` means the `Status` beside it.
+ * Gives the type of each field its full name, as `protoc` resolves it: first in the field's message, and then in each enclosing scope. The library
+ * also searches nested scopes, so for a field of `Order` it would pick `Order.Line.Status` over a top-level `Status`.
  */
 export function qualifyTypes(namespace: Protobuf.NamespaceBase): void {
   for (const field of namespace instanceof protobuf().Type ? namespace.fieldsArray : []) {

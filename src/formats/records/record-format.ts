@@ -51,15 +51,15 @@ import {
 
 type View = 'shown' | 'comparable';
 
-/** A key or value as JSON; `lacking`: its schema is not here; undefined: it is no JSON. */
+/** A key or value as JSON. It is `lacking` if its schema has not been fetched, and undefined if it is not JSON. */
 type Decoded = Document | 'lacking' | undefined;
 
 const ownName = /^\$record(\.|$)/;
 const noFields = Buffer.from('{}');
 const nullJson = Buffer.from('null');
-/** A field reader has these members of `$record`. */
+/** The members of `$record` that a field reader can fill. */
 const readMembers: readonly string[] = ['time', 'partition', 'offset', 'key', 'headers', 'headerValues'];
-/** `$record.value` lies so deep in a row. */
+/** The depth of `$record.value` within a row. */
 const levelsAbove = 2;
 const yearTenThousandMs = 253_402_300_800_000;
 
@@ -106,7 +106,7 @@ class RecordFormat implements Format {
   };
   readonly #keys: TableFormat;
   readonly #values: TableFormat;
-  /** Neighbors mostly share it. */
+  /** Caches the last formatted second, which consecutive records mostly share. */
   #second = { at: -1, text: '' };
 
   constructor(keys: TableFormat, values: TableFormat) {
@@ -147,7 +147,7 @@ class RecordFormat implements Format {
     return stored.subarray(partsAt(stored, 0).valueStart);
   }
 
-  /** The place, the time and the type are left out: a search for `12` would find nearly every record by them. */
+  /** Returns the key, the headers and the value. Partition, offset, time and type are omitted, or a search for `12` would find nearly every record. */
   searchedParts(bytes: Buffer, start: number, end: number, contentType: string | undefined): ShownPart[] {
     const { hasKey, keyStart, headersStart, valueStart, isTombstone } = partsAt(bytes, start);
     const parts: ShownPart[] = [];
@@ -168,7 +168,7 @@ class RecordFormat implements Format {
     const valueStart = headersStart + headersBytesAt(stored.view, start);
     const hasKey = keyBytes >= 0;
     if (!isVerbatim(this.#values, bytes, valueStart, end, type)) return false;
-    // A hint has to tell of a value that is cut off.
+    // A value that is not a complete object is not ruled out here, so that the query can report it in a hint.
     if (sought.isInField && (bytes[valueStart] !== openBrace || bytes[end - 1] !== closeBrace)) return false;
     if (sought.mayBeInWords(stored, valueStart, end)) return false;
     if (sought.isInField) return true;
@@ -182,7 +182,7 @@ class RecordFormat implements Format {
     return row && jsonOf(row);
   }
 
-  /** undefined: a query needs a schema that is not here. */
+  /** Builds the requested parts of a record's row. Returns undefined if a query needs a schema that has not been fetched. */
   #row(
     bytes: Buffer,
     start: number,
@@ -211,7 +211,7 @@ class RecordFormat implements Format {
     return documentOf(`{${own},${ofValue}}}`, true);
   }
 
-  /** The member for the type of a decoded value, with a comma after it. It is empty if no schema names the type. */
+  /** Returns the member `type` of a decoded value, followed by a comma. The result is empty if no schema names the type. */
   #typeMember(bytes: Buffer, start: number, end: number, contentType: string | undefined): string {
     const format = this.#values.value;
     if (format.typeOf === undefined || format.documents?.isAsStored(bytes[start] ?? -1, contentType)) return '';
@@ -219,7 +219,7 @@ class RecordFormat implements Format {
     return type === undefined ? '' : `"type":${JSON.stringify(type)},`;
   }
 
-  /** The members for key and headers, each with a comma after it. */
+  /** Returns the members for the key and the headers, each followed by a comma. Returns undefined if a query needs the key's missing schema. */
   #labels(bytes: Buffer, { hasKey, keyStart, headersStart, valueStart }: RecordParts, view: View): string | undefined {
     const key = hasKey ? decode(this.#keys, bytes, keyStart, headersStart, undefined, view, true) : undefined;
     if (view === 'comparable' && key === 'lacking') return undefined;
@@ -275,7 +275,7 @@ function recordReader(root: Field, keys: TableFormat, values: TableFormat): Fiel
   };
 }
 
-/** Returns a reader that takes the values of which `hasFields` is true. `members` are the wanted fields of the value. */
+/** Returns a reader for a record's value, which declines objects for which `hasFields` is false. `members` are the wanted fields of the value. */
 function valueReader(root: Field, members: readonly Field[], values: TableFormat): FieldReader {
   const impostor = new Field('$record');
   const value = root.alias([...members, impostor]);
@@ -296,7 +296,7 @@ function keyReader(key: Field, keys: TableFormat): FieldReader {
     key.clear();
     if (read(bytes, start, end, undefined)) return true;
     key.clear();
-    // A key is short, so one without a reader, such as an integer, need not cost the row its reader.
+    // A key that has no field reader, such as an integer, is decoded here the slow way. Keys are short, so that is cheaper than declining the row.
     const decoded = decode(keys, bytes, start, end, undefined, 'comparable', true);
     if (typeof decoded === 'object') key.setJson(decoded.bytes, decoded.start, decoded.end);
     return decoded === undefined
@@ -305,7 +305,7 @@ function keyReader(key: Field, keys: TableFormat): FieldReader {
   };
 }
 
-/** Returns a reader for a key or a value. `mayBeJson` tells whether it takes bytes without a schema for JSON. */
+/** Returns a reader for a key or a value. With `mayBeJson`, it reads bytes without a schema as JSON. */
 function partReader(field: Field, { value: { documents } }: TableFormat, mayBeJson: boolean): FieldReader {
   const [readStored, readDecoded] = [mayBeJson ? jsonReader(field) : undefined, documents?.fieldReader?.(field)];
   return (bytes, start, end, contentType) => {
@@ -314,7 +314,7 @@ function partReader(field: Field, { value: { documents } }: TableFormat, mayBeJs
   };
 }
 
-/** The record's key and value, one character for each byte. */
+/** Returns the record's key and value, with one character for each byte. */
 function textsOf(latin1: string): [key: string, value: string] {
   const { keyStart, headersStart, valueStart } = partsAt(Buffer.from(latin1.slice(0, 64), 'latin1'), 0);
   return [latin1.slice(keyStart, headersStart), latin1.slice(valueStart)];
@@ -336,14 +336,14 @@ function decode(
     if (json !== undefined) return documentOf(json, true);
     return format.lacksSchema?.(latin1, contentType) ? 'lacking' : undefined;
   }
-  // Text stays text. In `auto`, that is every key, and each value but an object or an array.
+  // Text is not parsed as JSON. In the format `auto`, every key is text, and so is each value that is not an object or an array.
   if (names.value === 'bytes' || names.value === 'string' || (isKey && names.value !== 'json')) return undefined;
   const document = { bytes, start: skipSpace(bytes, start, end), end, isTyped: true, types: undefined };
   const mayBeJson = document.start < end && (names.value === 'json' || (bytes[document.start]! | 0x20) === openBrace);
   return mayBeJson && isValid(document, levelsAbove) && isText(bytes, start, end) ? document : undefined;
 }
 
-/** A key in base64 is searched as it is shown. A value in base64 is not, since any short word would be in it by chance. */
+/** Returns a key or value for a search. A binary key is searched in base64, as it is shown. A binary value is not: short words would match by chance. */
 function shownPart(
   format: TableFormat,
   bytes: Buffer,
@@ -371,14 +371,17 @@ function jsonOf({ bytes, start, end }: Document): string {
   return bytes.toString('utf8', start, end);
 }
 
-/** Most values are ASCII, and a loop sees that faster than a call does. */
+/** Whether the bytes are UTF-8. Most values are ASCII, and a loop finds that out faster than a native call. */
 function isText(bytes: Buffer, start: number, end: number): boolean {
   let bits = 0;
   for (let at = start; at < end; at += 1) bits |= bytes[at]!;
   return bits < 0x80 || isUtf8(bytes.subarray(start, end));
 }
 
-/** A value with a `$record` of its own, or a field such as `$record.key`, must not pass for another record, so it is shown whole. */
+/**
+ * Whether the value is an object whose fields can become the row's fields. A value with a member such as `$record` or `$record.key` could pose as
+ * another record, so it is shown whole instead.
+ */
 function hasFields({ bytes, start, end }: Document): boolean {
   if (bytes[start] !== openBrace) return false;
   let at = start;
@@ -392,7 +395,7 @@ function hasFields({ bytes, start, end }: Document): boolean {
   return true;
 }
 
-/** The object with one more member at its end. */
+/** Returns the object with one more member at its end. */
 function withMember({ bytes, start, end }: Document, member: string): Buffer {
   let close = end - 1;
   while (bytes[close] !== closeBrace) close -= 1;

@@ -1,7 +1,7 @@
 import { BitacoraError } from '../../runtime/errors.ts';
 
 /*
- * How a table of records keeps one record in memory. It is never written to a disk or sent.
+ * Defines how a table of records keeps one record in memory. This layout is never written to a disk or sent.
  *
  * The key is partition and offset, big-endian, so that keys sort as the log does. The value has a head of fixed size, and then the
  * record's key, its headers as `headerMembers` writes them, and its value.
@@ -19,7 +19,7 @@ export function writeRowKey(to: Buffer, partition: number, offset: number): void
   to.writeUInt32BE(offset % word, 7);
 }
 
-/** `keyLength` is -1 for a record without a key. */
+/** Writes the rest of a row's head, after the row key. `keyLength` is -1 for a record without a key. */
 export function writeHead(
   to: Buffer,
   timeMs: number,
@@ -41,7 +41,7 @@ export function offsetAt(bytes: Buffer, start: number): number {
   return bytes.readUIntBE(start + 4, 3) * word + bytes.readUInt32BE(start + 7);
 }
 
-/** Where the parts of a record are. */
+/** The fields of a stored record's head, and the positions of its parts. */
 export interface RecordParts {
   readonly timeMs: number;
   readonly hasKey: boolean;
@@ -65,7 +65,7 @@ export function partsAt(bytes: Buffer, start: number): RecordParts {
   };
 }
 
-/** Returns -1 for a record without a key. A scan that needs only the sizes saves the time of `partsAt`. */
+/** Returns the length of the record's key, or -1 if it has none. This is faster than `partsAt` for a scan that needs only the sizes. */
 export function keyBytesAt(view: DataView, start: number): number {
   return view.getInt32(start + keyLengthAt, true);
 }
@@ -83,7 +83,7 @@ export function hasRecordKey(bytes: Buffer, start: number, prefixes: readonly Bu
   );
 }
 
-/** The key of the row that `partition:offset` names. undefined: the text is something else. */
+/** Returns the key of the row that the text `partition:offset` names, or undefined if the text has another form. */
 export function rowKeyIn(text: Buffer): Buffer | undefined {
   const [, partition, offset] = /^(\d{1,9}):(\d{1,16})$/.exec(text.toString('latin1', 0, 32)) ?? [];
   if (partition === undefined || !Number.isSafeInteger(Number(offset))) return undefined;
@@ -99,5 +99,5 @@ export function noRowKey(): BitacoraError {
   );
 }
 
-/** Bits for the parts of a record's row: the fields of its value; time, partition and offset; key and headers. */
+/** Bits that select parts of a row. `fields` is the value's fields, `place` is time, partition and offset, and `labels` is key and headers. */
 export const rowParts = { fields: 1, place: 2, labels: 4, all: 7 } as const;

@@ -7,9 +7,9 @@ export interface Bundle {
   readonly id?: number;
   readonly type: string;
   readonly schema: string;
-  /** Each comes after those that it refers to itself. */
+  /** The schemas that this one refers to. Each comes after its own references. */
   readonly references: readonly Reference[];
-  /** The schema's context as it stands before a subject, `:.staging:`. Absent: the default context, or the registry does not say. */
+  /** The schema's context as a subject prefix, such as `:.staging:`. It is absent for the default context, or if the registry does not say. */
   readonly context?: string;
   /** Set if a rule of the schema makes Confluent's serializers encrypt. */
   readonly encrypts?: 'fields' | 'payload';
@@ -20,7 +20,7 @@ export interface Reference {
   readonly schema: string;
 }
 
-/** Throws if the schema cannot be used. */
+/** Compiles a bundle into a codec. Throws if the schema cannot be used. */
 export async function codecOf(bundle: Bundle): Promise<Codec> {
   if (bundle.encrypts === 'payload') throw new Error('a rule of it encrypts values, and bitacora has no keys');
   const codec = await plainCodecOf(bundle);

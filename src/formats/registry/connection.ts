@@ -3,17 +3,17 @@ import type { TokenFunction } from '../../runtime/token-source.ts';
 
 /** Where a registry is, and how to log in. Certificates and secrets are read at each request, so they may be getters. */
 export interface RegistryConnection {
-  /** Several servers of one registry are an array, or separated by commas. The next takes over when one fails. */
+  /** The registry's URL. Give several servers as an array, or separated by commas. The next server takes over when one fails. */
   readonly url: string | readonly string[];
-  /** For HTTP Basic authentication; with `tokenUrl`, the id of the OAuth client. */
+  /** The user for HTTP Basic authentication. With `tokenUrl`, it is the id of the OAuth client. */
   readonly username?: string | undefined;
-  /** With `tokenUrl`, the secret of the OAuth client. */
+  /** The password for HTTP Basic authentication. With `tokenUrl`, it is the secret of the OAuth client. */
   readonly password?: string | undefined;
   /** A bearer token, or a function that gets one. */
   readonly token?: string | TokenFunction | undefined;
   /** The token endpoint for OAuth's client credentials grant. */
   readonly tokenUrl?: string | undefined;
-  /** Like `ca`, for `tokenUrl`. */
+  /** Certificates in PEM to trust for `tokenUrl`. */
   readonly tokenCa?: string | undefined;
   readonly scope?: string | undefined;
   /** Confluent Cloud's id of the registry, `lsrc-...`. */
@@ -28,13 +28,13 @@ export interface RegistryConnection {
   readonly key?: string | undefined;
   /** Decrypts `key`. */
   readonly keyPassword?: string | undefined;
-  /** What an id of 8 bytes in front of a key or value is: `apicurio.registry.use-id` of the producers. Default: `globalId`. */
+  /** The kind of 8-byte id that precedes a key or value. It must match the producers' `apicurio.registry.use-id`. The default is `globalId`. */
   readonly apicurioId?: 'globalId' | 'contentId' | undefined;
 }
 
 type Setting = keyof RegistryConnection;
 
-/** The first setting has no effect without the second. */
+/** In each pair, the first setting has no effect without the second. */
 const needs: readonly (readonly [Setting, Setting])[] = [
   ['tokenUrl', 'username'],
   ['tokenUrl', 'password'],
@@ -45,7 +45,7 @@ const needs: readonly (readonly [Setting, Setting])[] = [
   ['keyPassword', 'key'],
 ];
 
-/** Each URL without a slash at its end. A comma elsewhere than before a URL is part of a path. */
+/** Returns the servers' URLs without trailing slashes. A comma separates URLs only if another URL follows it; otherwise it is part of a path. */
 export function urlsOf({ url }: Pick<RegistryConnection, 'url'>): string[] {
   return [url]
     .flat()
@@ -53,7 +53,7 @@ export function urlsOf({ url }: Pick<RegistryConnection, 'url'>): string[] {
     .map((each) => each.replace(/\/+$/, ''));
 }
 
-/** Says which settings do not go together, in the names that the user knows. undefined: they do. */
+/** Returns a message if the settings do not go together, and otherwise undefined. `nameOf` gives a setting the name that the user knows. */
 export function faultOf(connection: RegistryConnection, nameOf: (setting: Setting) => string): string | undefined {
   const has = (setting: Setting): boolean => connection[setting] !== undefined;
   if (urlsOf(connection).length === 0) return `${nameOf('url')} is empty: name a server`;

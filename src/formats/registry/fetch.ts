@@ -4,7 +4,7 @@ import { shownPath, versionOf, withoutQuery } from './paths.ts';
 import { type RegistryServers, type Response, responseBytesMax } from './servers.ts';
 
 const referencesMax = 100;
-/** Readers wait meanwhile. */
+/** Limits the time for fetching all references of a schema, because readers wait meanwhile. */
 const referencesTimeoutMs = 15_000;
 
 /** The registry has no such schema, or the schema is beyond a limit. */
@@ -67,7 +67,7 @@ export function checkReferences(count: number, elapsedMs: number): void {
   }
 }
 
-/** Producers that name subjects after their records use ids that the topic's subject does not have. */
+/** Gets a schema, and falls back to its id without the subject. Producers that name subjects after their records use ids that the topic's subject lacks. */
 async function getSchema(servers: RegistryServers, path: string): Promise<Response> {
   const response = await servers.get(path);
   const barePath = withoutQuery(path);
@@ -83,7 +83,7 @@ async function hasOneContext(servers: RegistryServers): Promise<boolean> {
   return status === 404 || (status === 200 && ['["."]', '[":.:"]'].includes(JSON.stringify(parsed(body))));
 }
 
-/** A 404 without an error code is not from a registry. */
+/** Whether the registry says that it has nothing at the path. A 404 without an error code does not come from a registry. */
 export function isNothing({ status, body }: Response): boolean {
   return status === 404 && typeof parsed(body)?.error_code === 'number';
 }
@@ -92,7 +92,7 @@ export function nothingAt(path: string): string {
   return `The schema registry has nothing at /${shownPath(withoutQuery(path))}.`;
 }
 
-/** No error quotes the body: a proxy may repeat the request's credentials in it. */
+/** Returns the body of a successful response, and otherwise throws. No error quotes the body, because a proxy may repeat the credentials in it. */
 export function bodyOf(response: Response, path: string): string {
   const { status, body } = response;
   if (isNothing(response)) throw new NoSchemaError(nothingAt(path));
@@ -112,7 +112,7 @@ function foundIn(response: Response, path: string): Found {
   throw new BadResponseError(`what it returned for /${path} is no schema`);
 }
 
-/** `:.staging:` of `:.staging:prices-value`. */
+/** Returns the context prefix of a subject, such as `:.staging:` for `:.staging:prices-value`. */
 function contextOf(subject: unknown): string | undefined {
   return typeof subject === 'string' ? /^:\.[^:]+:/.exec(subject)?.[0] : undefined;
 }

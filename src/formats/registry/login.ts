@@ -5,7 +5,7 @@ import type { RegistryConnection } from './connection.ts';
 
 export type LoginHeaders = Readonly<Record<string, string>>;
 
-/** Tells a registry who is asking. */
+/** Makes the headers that authenticate requests to a registry. */
 export class RegistryLogin {
   readonly #connection: RegistryConnection;
   readonly #tokens: TokenSource | undefined;
@@ -20,7 +20,7 @@ export class RegistryLogin {
     }
   }
 
-  /** Rejects if there is no token. */
+  /** Returns the headers for one request. Rejects if a token is needed and cannot be obtained. */
   async headers(): Promise<LoginHeaders> {
     const { username, password, logicalCluster, identityPool } = this.#connection;
     if (this.#tokens !== undefined) {
@@ -34,7 +34,7 @@ export class RegistryLogin {
     return { authorization: `Basic ${Buffer.from(`${username}:${password ?? ''}`).toString('base64')}` };
   }
 
-  /** After a 401, the next `headers` gets another token, even if this one has not expired. */
+  /** Reports a 401 for these headers. The next call of `headers` gets a new token, even if the refused one has not expired. */
   refused({ authorization }: LoginHeaders): void {
     this.#tokens?.refused(authorization!.slice('Bearer '.length));
   }

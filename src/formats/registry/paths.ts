@@ -4,15 +4,15 @@ import type { SchemaName } from '../schema-id.ts';
  * A schema is named by its path in the registry's API.
  */
 
-/** Apicurio's own API, as seen from its `/apis/ccompat/v7`. */
+/** The path of Apicurio's own API, relative to its `/apis/ccompat/v7`. */
 export const apicurioApi = '../../registry/v2/';
 
-/** For messages. */
+/** Returns a path as messages show it. */
 export function shownPath(path: string): string {
   return path.replace(apicurioApi, 'apis/registry/v2/');
 }
 
-/** Each context of a registry counts its ids by itself. The subject tells the registry which context is meant. */
+/** Returns the path of a schema. Each context of a registry has its own ids, so the path includes the subject, which tells the context. */
 export function pathOf({ id, guid, apicurio }: SchemaName, subject: string): string {
   if (apicurio !== undefined) return `${apicurioApi}ids/${apicurio}s/${id}`;
   return id === undefined ? `schemas/guids/${guid}` : `schemas/ids/${id}?subject=${encodeURIComponent(subject)}`;
@@ -22,18 +22,18 @@ export function latestOf(subject: string): string {
   return `subjects/${encodeURIComponent(subject)}/versions/latest`;
 }
 
-/** The subject of a path from `latestOf`. undefined for other paths. */
+/** Returns the subject of a path that `latestOf` has made, or undefined for any other path. */
 export function subjectOfLatest(path: string): string | undefined {
   const [, subject] = /^subjects\/([^/]+)\/versions\/latest$/.exec(path) ?? [];
   return subject && decodeURIComponent(subject);
 }
 
-/** With a deleted schema, its references may be deleted too. Values still need both. */
+/** Returns the path of a subject's version, even a deleted one. Stored values may still need a deleted schema and its deleted references. */
 export function versionOf(subject: string, version: number): string {
   return `subjects/${encodeURIComponent(subject)}/versions/${version}?deleted=true`;
 }
 
-/** For an id, this is its path in the default context, or in the context that the registry's URL names. */
+/** Removes the query from a path. For an id, the result is its path in the default context, or in the context that the registry's URL names. */
 export function withoutQuery(path: string): string {
   return path.replace(/\?.*/, '');
 }

@@ -6,7 +6,7 @@ import type { Logger } from '../../runtime/logger.ts';
 import type { Bundle } from './bundle.ts';
 import { withoutQuery } from './paths.ts';
 
-/** Files of version 1 have no marker, and know a schema by its id alone. */
+/** The version of the files' format. Files of version 1 have no version marker, and identify a schema by its id alone. */
 const version = 2;
 /** The file for this path exists once the registry has shown that an id alone may name the wrong schema. */
 const ambiguityPath = 'contexts';
@@ -24,7 +24,7 @@ export class SchemaFolder {
     this.#logger = logger;
   }
 
-  /** With `byIdAlone`, a file of version 1 counts if there is no other, unless it is known to be ambiguous. Never rejects. */
+  /** Reads the saved schema for a path. With `byIdAlone`, it falls back to a file of version 1, unless ids are known to be ambiguous. Never rejects. */
   async read(path: string, { byIdAlone }: { readonly byIdAlone: boolean }): Promise<Bundle | undefined> {
     await this.#lastWrite;
     const saved = await this.#readBundle(path);
@@ -32,7 +32,7 @@ export class SchemaFolder {
     return (await this.#readFile(ambiguityPath)) === undefined ? this.#readBundle(withoutQuery(path)) : undefined;
   }
 
-  /** Never rejects. Writes take turns, because two may be for the same file. */
+  /** Saves a schema. Writes run one at a time, because two may be for the same file. Never rejects. */
   write(path: string, bundle: Bundle): Promise<void> {
     this.#lastWrite = this.#lastWrite
       .then(async () => {
@@ -60,7 +60,7 @@ export class SchemaFolder {
     return isUsable ? (bundle as unknown as Bundle) : undefined;
   }
 
-  /** The file may be from a time when another of the URLs was the first, or the only one. */
+  /** Reads the file for a path. It tries every URL, because another one may have been the first when the file was written. */
   async #readFile(path: string): Promise<Record<string, unknown> | undefined> {
     for (const url of this.#urls) {
       try {
@@ -79,7 +79,7 @@ export class SchemaFolder {
     await move(`${file}.new`, file);
   }
 
-  /** Each registry counts its schemas by itself. */
+  /** Returns the file for a path. The name depends on the URL too, because each registry has its own ids. */
   #fileOf(url: string, path: string): string {
     const digest = createHash('sha256').update(`${url}/${path}`).digest('hex');
     return join(this.#folder, `${digest.slice(0, 32)}.json`);

@@ -9,7 +9,7 @@ import { type LoginHeaders, RegistryLogin } from './login.ts';
 
 export interface Response {
   readonly status: number;
-  /** undefined: it has more than `responseBytesMax`. */
+  /** The body, or undefined if it is longer than `responseBytesMax`. */
   readonly body: string | undefined;
   readonly retryAfter: string | undefined;
 }
@@ -25,13 +25,13 @@ interface Server {
 export const responseBytesMax = 1024 * 1024;
 /** Each server gets this long to respond. */
 const timeoutMs = 3_000;
-/** The time also runs for requests that wait for a connection, and one page may need hundreds of schemas. */
+/** Allows 32 connections, because one page may need hundreds of schemas, and the timeout also runs while a request waits for a connection. */
 const agentOptions = { keepAlive: true, maxSockets: 32 };
-/** A reader waits for a `Retry-After` of up to this. */
+/** The longest `Retry-After` that a reader waits for. */
 const patienceMs = 2_000;
 const pauseMinMs = 100;
 const pauseMaxMs = 10 * 60_000;
-/** Wrong login, too many requests, or a proxy without a registry behind it: all requests to this server fail. */
+/** These statuses mean that all requests to a server will fail: a wrong login, too many requests, or a proxy without a registry behind it. */
 const downStatuses = [401, 407, 408, 429, 502, 503, 504];
 const accept = 'application/vnd.schemaregistry.v1+json, application/json';
 
@@ -58,12 +58,12 @@ export class RegistryServers {
     this.#current = this.#servers[0]!;
   }
 
-  /** For the log. */
+  /** The servers' URLs without passwords, for the log. */
   get name(): string {
     return this.#servers.map(({ name }) => name).join(', ');
   }
 
-  /** Rejects if no server works. Tries a second time if there is a new token, or after a short `Retry-After`. */
+  /** Requests a path, and rejects if no server works. It tries a second time if there is a new token, or after a short `Retry-After`. */
   async get(path: string): Promise<Response> {
     const clock = this.#clock;
     const headers = await this.#headers();
@@ -126,7 +126,7 @@ export class RegistryServers {
     throw errors.find((error) => error instanceof LoginError) ?? errors[0];
   }
 
-  /** Rejects if the server does not work at all. */
+  /** Sends a request to one server. Rejects if the server does not work at all. */
   async #ask(server: Server, path: string, headers: LoginHeaders): Promise<Response> {
     const response = await this.#send(`${server.url}/${path}`, headers);
     const { status, retryAfter } = response;
@@ -154,7 +154,7 @@ export class RegistryServers {
     };
   }
 
-  /** Requests that are under way finish on the connections of the previous certificates. */
+  /** Returns the TLS agent, which is replaced when the certificates change. Requests that are under way finish on their old connections. */
   #currentTlsAgent(): TlsAgent {
     const { ca, cert, key, keyPassword } = this.#connection;
     const settings = JSON.stringify([ca, cert, key, keyPassword]);
@@ -181,7 +181,7 @@ export class RegistryServers {
 /** The registry does not accept the login. */
 class LoginError extends Error {}
 
-/** `Retry-After` has seconds or a date (RFC 9110, section 10.2.3). */
+/** Converts `Retry-After`, which has seconds or a date (RFC 9110, section 10.2.3), to a pause in ms. */
 function pauseOf(retryAfter: string | undefined, nowMs: number): number | undefined {
   if (retryAfter === undefined) return undefined;
   const pauseMs = /^\d+(\.\d+)?$/.test(retryAfter) ? Number(retryAfter) * 1_000 : Date.parse(retryAfter) - nowMs;

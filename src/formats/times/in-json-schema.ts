@@ -6,13 +6,13 @@ import { timeTextJson } from './time.ts';
 
 type Schema = Readonly<Record<string, unknown>>;
 
-/** The schema that the `$ref` of this one names. */
+/** Returns the schema that the given schema's `$ref` names. */
 export type Resolve = (schema: Schema) => unknown;
 
-/** What to put in place of the JSON of a text that is a time. `isZoned`: it must have a date and a zone. */
+/** Returns the JSON that replaces a string which is a time. `isZoned` says that the schema requires a date and a zone. */
 export type ConvertTime = (json: string, isZoned: boolean) => string;
 
-/** Converts each text in valid JSON that one of its JSON Schemas calls a time. */
+/** Converts each string in valid JSON that one of the given JSON Schemas declares as a time. */
 export function withTimes(json: string, given: readonly unknown[], resolve: Resolve, convert: ConvertTime): string {
   if (given.length === 0 || !/^["[{]/.test(json)) return json;
   const schemas = expanded(given, resolve);
@@ -55,7 +55,7 @@ function memberSchemas(schemas: readonly Schema[], name: string): Schema[] {
   return inner.filter(isSchema);
 }
 
-/** The schemas, and all others that describe the same value. */
+/** Returns the schemas, and all that they include through `$ref`, `allOf`, `anyOf` and `oneOf`. */
 function expanded(given: readonly unknown[], resolve: Resolve): Schema[] {
   const all = new Set(given.filter(isSchema));
   for (const schema of all) {

@@ -14,7 +14,10 @@ import {
 type Ends = readonly [afterAll: bigint, beforeAll: bigint];
 
 const microEnds: Ends = [9_223_372_036_825_200_000n, -9_223_372_036_832_400_000n];
-/** What Debezium writes for PostgreSQL's `infinity` and `-infinity`, by the digits of the unit. Dates overflow in one way in its log, and in another in its snapshot. */
+/**
+ * The numbers that Debezium writes for PostgreSQL's `infinity` and `-infinity`, keyed by the unit's digits after the second. Dates have two pairs,
+ * because they overflow differently when Debezium reads the log and when it takes a snapshot.
+ */
 const endsByDigits: Readonly<Record<number, readonly Ends[]>> = {
   0: [
     [-2_147_472_692n, -2_147_472_691n],
@@ -24,7 +27,7 @@ const endsByDigits: Readonly<Record<number, readonly Ends[]>> = {
   6: [microEnds],
   9: [[2n ** 63n - 1n, -(2n ** 63n)], microEnds],
 };
-/** JavaScript has no later date. */
+/** The latest time that a JavaScript `Date` can hold. */
 const shownNanosMax = 100_000_000n * dayNanos;
 
 const daySeconds = 86_400;
@@ -32,7 +35,7 @@ const daySeconds = 86_400;
 const usualSecondsMax = 253_402_300_800;
 const twoDigits = Array.from({ length: 60 }, (_, number) => String(number).padStart(2, '0'));
 
-/** As ISO 8601 writes each form. Only keys may be written in other ways. */
+/** The ISO 8601 pattern of each form. Values must match it; only keys may be written in other ways. */
 const isoTexts: Readonly<Record<TimeForm, RegExp>> = {
   date: /^(\d{4}|[+-]\d{6})-\d\d-\d\d$/,
   local: /^(\d{4}|[+-]\d{6})-\d\d-\d\dT\d\d:\d\d:[0-5]\d(\.\d+)?$/,
@@ -50,7 +53,7 @@ export class NumberedTime {
   readonly #isDebeziums: boolean;
   readonly #ends: readonly Ends[];
 
-  /** `digits`: of the fraction of a second. Debezium's types also have infinity, and clocks beyond a day. */
+  /** `digits` is the number of digits after the second. With `isDebeziums`, the type also has infinities, and clock times beyond one day. */
   constructor(form: TimeForm, digits = 0, isDebeziums = false) {
     this.form = form;
     this.digits = digits;
@@ -60,7 +63,7 @@ export class NumberedTime {
     this.#ends = isDebeziums && !isClock(form) ? endsByDigits[digits]! : [];
   }
 
-  /** undefined: it is shown as its number, since ISO 8601 has no text for it. */
+  /** Returns the JSON of a time. Returns undefined if ISO 8601 has no text for it; the caller then shows the number. */
   jsonOf(value: bigint, view: View): string | undefined {
     const ends = this.#ends.find((each) => each.includes(value));
     const nanos = ends === undefined ? value * this.#unit : value === ends[0] ? infinity : -infinity;
@@ -69,7 +72,7 @@ export class NumberedTime {
     return text && `"${text}"`;
   }
 
-  /** Like `jsonOf` for the view `shown`, but without big integers, which are slow. undefined: the time is unusual. */
+  /** A faster `jsonOf` for the view `shown`, which avoids bigints. Returns undefined for an unusual time; call `jsonOf` then. */
   usualJsonOf(value: number): string | undefined {
     if (!Number.isSafeInteger(value) || value < 0 || isClock(this.form)) return undefined;
     const perSecond = this.#perSecond;
@@ -83,7 +86,7 @@ export class NumberedTime {
     return `"${day}T${clock}.${String(fraction).padStart(this.digits, '0')}${this.form === 'zoned' ? 'Z' : ''}"`;
   }
 
-  /** undefined: the text is no such time, or is more precise than the type. */
+  /** Returns the number to store for a text. Returns undefined if the text is not a time of this form, or is more precise than the type. */
   parse(text: string, isKey = false): bigint | undefined {
     const form = this.form;
     const time = parseTime(text);
@@ -110,7 +113,7 @@ export class NumberedTime {
   }
 }
 
-/** For a day since 1970. It counts years from March, so that a leap day is the last of its year. A `Date` is slower. */
+/** Formats a number of days since 1970 as a date, faster than `Date` does. It counts years from March, so that a leap day is the last of its year. */
 function dayText(days: number): string {
   const sinceYearZero = days + 719_468;
   const centuries = Math.floor((4 * sinceYearZero + 3) / 146_097);
@@ -122,7 +125,7 @@ function dayText(days: number): string {
   return `${100 * centuries + years + (months < 10 ? 0 : 1)}-${twoDigits[((months + 2) % 12) + 1]}-${twoDigits[day]}`;
 }
 
-/** By the base type and the logical type (Avro specification 1.12, "Logical Types"). */
+/** Avro's time types, keyed by the base type and the logical type (Avro specification 1.12, "Logical Types"). */
 export const avroTimes: Readonly<Record<string, NumberedTime>> = {
   'int date': new NumberedTime('date'),
   'int time-millis': new NumberedTime('clock', 3),
@@ -135,7 +138,7 @@ export const avroTimes: Readonly<Record<string, NumberedTime>> = {
   'long local-timestamp-nanos': new NumberedTime('local', 9),
 };
 
-/** By the name of the logical type. Connect's own are in UTC. Debezium's have no zone, as in the database. */
+/** The time types of Connect and Debezium, keyed by name. Connect's are in UTC. Debezium's have no zone, as in the database. */
 export const connectTimes: Readonly<Record<string, NumberedTime>> = {
   'org.apache.kafka.connect.data.Date': new NumberedTime('date', 0, true),
   'org.apache.kafka.connect.data.Time': new NumberedTime('clock', 3),

@@ -15,7 +15,7 @@ export class Span {
   readonly ms: number;
   /** Whether the unit is shorter than a day. */
   readonly isOfClock: boolean;
-  /** It is 0 unless the unit is a month or a year. */
+  /** The span's length in months. It is 0 unless the unit is a month or a year. */
   readonly #months: number;
   readonly #originMs: number;
 
@@ -33,7 +33,7 @@ export class Span {
     this.#originMs = unit === 'w' ? firstMondayMs : 0;
   }
 
-  /** Adds or subtracts the span in UTC. A day that the resulting month lacks becomes its last one. */
+  /** Adds or subtracts the span in UTC. If the resulting month is too short for the day, the result is that month's last day. */
   from(ms: number, sign: 1 | -1): number {
     if (this.#months === 0) return ms + sign * this.ms;
     const month = monthOf(ms);
@@ -42,10 +42,10 @@ export class Span {
     return Math.min(startMs + withinMs, endMs - dayMs + (withinMs % dayMs));
   }
 
-  /** Returns the range of this length that has the moment, by the clocks and the calendar of a zone. Ranges have no gaps and never overlap. */
+  /** Returns the range of this length that contains the moment, by the clocks and the calendar of a zone. Ranges have no gaps and never overlap. */
   rangeAt(ms: number, zone: Zone): [startMs: number, endMs: number] {
     if (this.isOfClock) return [this.#clockStart(ms, zone), this.#clockEnd(ms, zone)];
-    // Clocks that are set back after midnight show the day before once more.
+    // Clocks that are set back just after midnight show the previous day again, so the moment may belong to an earlier range.
     for (let number = this.#numberOf(ms + zone.offsetAt(ms)); ; number -= 1) {
       const startMs = zone.momentOf(this.#localStartOf(number));
       if (startMs <= ms) return [startMs, zone.momentOf(this.#localStartOf(number + 1))];

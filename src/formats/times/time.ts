@@ -1,25 +1,25 @@
 import type { KeyManner, View } from '../codec.ts';
 
-// Times as people and programs write them, and as keys and queries compare them. See docs/adr/0030-times.md.
+// Parses times as people and programs write them, and converts them to the form that keys and queries compare. See docs/adr/0030-times.md.
 
 /** `local` has no zone, and counts as UTC. A clock is a time of day, or MySQL's `TIME`, which may be negative or longer than a day. */
 export type TimeForm = 'date' | 'local' | 'zoned' | 'clock' | 'zonedClock';
 
 export interface Time {
   readonly form: TimeForm;
-  /** Since 1970 in UTC, or for a clock since midnight. */
+  /** Nanoseconds since 1970 in UTC, or since midnight for a clock. */
   readonly nanos: bigint;
 }
 
 /**
- * In the JSON of the view `queried`, the text of a time begins with a control byte: 1 more than the place of its form here. Valid JSON has no
- * such byte, so no stored text can pass for a time.
+ * Lists the forms of time. In the JSON of the view `queried`, the text of a time begins with a control byte, which is the index of its form in this
+ * list plus 1. Valid JSON has no such byte, so no stored text can pass for a time.
  */
 export const timeForms: readonly TimeForm[] = ['date', 'local', 'zoned', 'clock', 'zonedClock'];
 
 export const secondNanos = 1_000_000_000n;
 export const dayNanos = 86_400n * secondNanos;
-/** Later than any time that a type can hold. */
+/** Stands for infinity, in nanoseconds. It is later than any time that a type can hold. */
 export const infinity = 10n ** 29n;
 
 const dayMs = 86_400_000;
@@ -40,7 +40,7 @@ export function isClock(form: TimeForm): boolean {
   return form === 'clock' || form === 'zonedClock';
 }
 
-/** Reads ISO 8601, and what SQL databases and `strftime` print. undefined: it is no time. */
+/** Parses ISO 8601, and the times that SQL databases and `strftime` print. Returns undefined if the text is not a time. */
 export function parseTime(text: string): Time | undefined {
   if (text.length > 64) return undefined;
   const date = dateText.exec(text);
@@ -81,20 +81,20 @@ function offsetOf(text = ''): bigint {
   return nanosOf(hours, minutes, seconds) * (text[0] === '-' ? -1n : 1n);
 }
 
-/** Never negative. */
+/** Returns the remainder of a division. Unlike `%`, the result is never negative. */
 export function remainder(value: bigint, divisor: bigint): bigint {
   const rest = value % divisor;
   return rest < 0n ? rest + divisor : rest;
 }
 
-/** `10:15:30.000000000`. The hours may have more digits. */
+/** Formats nanoseconds since midnight like `10:15:30.000000000`. The hours may have more than two digits. */
 export function clockTextOf(nanos: bigint): string {
   const seconds = Number(nanos / secondNanos);
   const [hours, minutes] = [Math.floor(seconds / 3_600), Math.floor(seconds / 60) % 60];
   return `${padded(hours)}:${padded(minutes)}:${padded(seconds % 60)}.${padded(Number(nanos % secondNanos), 9)}`;
 }
 
-/** Texts of one form sort as their times do. Usual times look like ISO 8601 with nine digits after the second. */
+/** Returns a text that sorts like the time, among times of the same form. For usual times, it is ISO 8601 with nine digits after the second. */
 export function comparableText({ form, nanos }: Time): string {
   const isOfDay = isClock(form);
   // `-` sorts before the digits, and `:` after them.
@@ -108,7 +108,7 @@ export function comparableText({ form, nanos }: Time): string {
   return form === 'date' && ofDay === 0n ? day : `${day}T${clockTextOf(ofDay)}${form === 'zoned' ? 'Z' : ''}`;
 }
 
-/** The reverse of `comparableText`: a text for people, which `parseTime` takes. */
+/** Turns a result of `comparableText` into a text for people, which `parseTime` accepts. */
 export function readableText(comparable: string, form: TimeForm): string {
   if (/^\d/.test(comparable)) return comparable.replace(/(\.\d{3}(?:\d{3})??)(?:000)+(?=Z?$)/, '$1');
   const nanos = BigInt(comparable.slice(1)) - (comparable[0] === '-' ? infinity : 0n);
@@ -131,22 +131,22 @@ export function comparableTimeJson(time: Time, view: Exclude<View, 'shown'>): st
   return `"${mark}${comparableText(time)}"`;
 }
 
-/** Valid JSON from that of the view `queried`. */
+/** Removes the marks of times from the JSON of the view `queried`, which makes it valid JSON. */
 export function withoutTimeMarks(json: string): string {
   // biome-ignore lint/suspicious/noControlCharactersInRegex: they are the marks.
   return json.replace(/[\x01-\x05]/g, '');
 }
 
-/** For the JSON of a time that is stored as text. Any other value stays as it is. */
+/** Converts the JSON of a time that is stored as text to the given view. Any other value stays as it is. */
 export function timeTextJson(json: string, view: View): string {
   const time = view === 'shown' ? undefined : timeIn(json);
   if (time === undefined) return json;
-  // A look-up adds the zone that a stored key may lack.
+  // A look-up adds a zone to a time, while a stored key may lack one. So keys compare local times as zoned ones.
   const form = view === 'comparable' && time.form === 'local' ? 'zoned' : time.form;
   return comparableTimeJson({ form, nanos: time.nanos }, view as Exclude<View, 'shown'>);
 }
 
-/** The JSON to store for a key's time that is text with a zone: as it is if that is RFC 3339, and else as Debezium writes it. */
+/** Returns the JSON to store for a key's time that is text with a zone. With `loose`, RFC 3339 stays unchanged. Other times get Debezium's spelling. */
 export function zonedKeyJson(json: string, manner: KeyManner | undefined): string {
   if (manner === undefined || (manner === 'loose' && /^"[\d-]+T[\d:]{8}(\.\d+)?(Z|[+-]\d\d:\d\d)"$/.test(json)))
     return json;
@@ -155,7 +155,7 @@ export function zonedKeyJson(json: string, manner: KeyManner | undefined): strin
   return text?.endsWith('Z') ? `"${text.replace(/000Z$/, 'Z')}"` : json;
 }
 
-/** Like `zonedKeyJson`, for Debezium's type of this name. */
+/** Works like `zonedKeyJson`, but also handles Debezium's `IsoDate`. `name` is the name of the logical type. */
 export function debeziumKeyJson(name: unknown, json: string, manner: KeyManner | undefined): string {
   if (manner === undefined || name !== 'io.debezium.time.IsoDate') return zonedKeyJson(json, manner);
   const time = timeIn(json);
@@ -163,7 +163,7 @@ export function debeziumKeyJson(name: unknown, json: string, manner: KeyManner |
   return text?.length === 10 ? `"${text}Z"` : json;
 }
 
-/** What Debezium writes for PostgreSQL's `infinity` and `-infinity` with `time.precision.mode=isostring`. */
+/** The texts that Debezium writes for PostgreSQL's `infinity` and `-infinity` with `time.precision.mode=isostring`. */
 const endlessTexts: ReadonlyMap<string, string> = new Map([
   ...['+294247-01-10T04:00:25.2Z', '+292278994-08-16Z', '-5877611-06-21Z'].map((text) => [text, 'infinity'] as const),
   ...['-290308-12-21T19:59:27.6Z', '+292269055-12-02Z', '-5877611-06-22Z'].map((text) => [text, '-infinity'] as const),

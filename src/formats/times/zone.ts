@@ -1,6 +1,6 @@
 import { getOrAdd } from '../../runtime/maps.ts';
 
-/** A stretch of `stretchMs`, in which the offset is `before` until `changeMs`, and `after` from then on. */
+/** A period of length `stretchMs`. The zone's offset is `before` until `changeMs`, and `after` from then on. */
 interface Stretch {
   readonly before: number;
   readonly changeMs: number;
@@ -14,7 +14,7 @@ const stretchesMax = 10_000;
 const knownZones = new Map<string, Zone>();
 const knownZonesMax = 16;
 
-/** Counts how often all zones have asked `Intl`. A loop over many times has to pause when this has grown by much. */
+/** Counts the calls to `Intl` by all zones. They are slow, so a loop over many times must pause when the count has grown a lot. */
 export const zoneWork = { asks: 0 };
 
 /** The offsets of a time zone from UTC. It caches them, because `Intl` takes microseconds for each. All times are in ms. */
@@ -57,7 +57,7 @@ export class Zone {
     return changes;
   }
 
-  /** Returns the moment from which the clocks never again show an earlier time than `localMs`. They may skip it, or show it twice. */
+  /** Converts a local time, which the clocks may skip or show twice, to a moment: the one from which they never again show a time before `localMs`. */
   momentOf(localMs: number): number {
     const [changeMs] = this.changesIn(localMs - dayMs, localMs + dayMs);
     if (changeMs === undefined) return localMs - this.offsetAt(localMs);
