@@ -178,7 +178,7 @@ export class KeyValues {
     if (!this.hasAny) return undefined;
     const [fitting] = this.#readingsOf(text).flatMap(({ values }) => values);
     if (fitting !== undefined) return fitting.parts.join('');
-    const [json] = this.#readings(text, 'field').map((each) => this.#withComparableTimes(each) ?? each);
+    const [json] = this.#jsonCandidates(text, 'field').map((each) => this.#withComparableTimes(each) ?? each);
     const value = json === undefined ? undefined : attempt(() => sortedValue(json, this.orders, false));
     const names = value?.shape?.names;
     if (value !== undefined && names === undefined) return value.parts[0];
@@ -200,8 +200,8 @@ export class KeyValues {
       this.#examples.get(like, () => attempt(() => sortedValue(spelling.read(like), this.orders, false))) ?? {};
     const isShort = shape?.names.length === 1 && !startsRecord(text.toString('latin1', 0, 64));
     const jsons = isShort
-      ? this.#readings(text, 'field', isStringText(parts[0]!)).map((json) => recordOf(shape.names[0]!, json))
-      : this.#readings(text, 'key');
+      ? this.#jsonCandidates(text, 'field', isStringText(parts[0]!)).map((json) => recordOf(shape.names[0]!, json))
+      : this.#jsonCandidates(text, 'key');
     // `{"$oid":…}` names a key even if no document has that id.
     if (this.#mayBeMongo && !isShort && text.includes('"$'))
       jsons.push(...idTextsOf(text.toString()).map((id) => recordOf('id', JSON.stringify(id))));
@@ -316,7 +316,7 @@ export class KeyValues {
       else known.values.push(value);
       return true;
     };
-    for (const json of this.#readings(text, 'key')) {
+    for (const json of this.#jsonCandidates(text, 'key')) {
       const kind = startsRecord(json) ? 'hasRecords' : 'hasOthers';
       for (const [spelling, seen] of this.#seen) if (seen[kind]) add(spelling, seen.example, json, false);
     }
@@ -328,7 +328,7 @@ export class KeyValues {
       for (const [name, kinds] of onlyFields) {
         const ids = this.#mayBeMongo && name === 'id' && kinds !== 'others' ? idTextsOf(text) : [];
         for (const id of ids) add(spelling, example, recordOf(name, JSON.stringify(id)), true);
-        for (const json of this.#readings(text, 'field', kinds === 'strings')) {
+        for (const json of this.#jsonCandidates(text, 'field', kinds === 'strings')) {
           const fits = add(spelling, example, recordOf(name, json), true);
           if (fits && !spelling.takesAnything && kinds !== 'both') break;
         }
@@ -345,7 +345,7 @@ export class KeyValues {
   }
 
   /** Returns the text read as JSON and as a string, the likelier first. `isString` says that the field is likely to be a string. */
-  #readings(given: Buffer | string, as: 'key' | 'field', isString = false): string[] {
+  #jsonCandidates(given: Buffer | string, as: 'key' | 'field', isString = false): string[] {
     if (typeof given !== 'string' && !isUtf8(given)) return [];
     const text = given.toString();
     const json = /^[1-9]\d*$/.test(text) || isJson(text) ? [text] : [];

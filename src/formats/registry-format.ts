@@ -130,7 +130,7 @@ export class RegistryFormat implements Format {
     const { part, isAuto, misfit, registry } = this.#options;
     const found = this.#isPlain(latin1, contentType) ? undefined : this.#decode(latin1, contentType);
     if (typeof found === 'object')
-      return jsonMember(part, found.json) + (part === 'key' ? '' : `,"schema":${this.#described(found)}`);
+      return jsonMember(part, found.json) + (part === 'key' ? '' : `,"schema":${this.#schemaJson(found)}`);
     // With `auto`, a short value is more likely a number than a foreign framing.
     const mayBeForeign = part === 'value' && (!isAuto || latin1.length > 16);
     const problem = (mayBeForeign && foreignFraming(latin1, registry.apicurioId !== undefined)) || found;
@@ -418,7 +418,7 @@ export class RegistryFormat implements Format {
   }
 
   /** Returns the JSON of a response's member `schema`. It includes `recordName` if the value's type is not the schema's first. */
-  #described({ schema: { id: ownId, type }, codec, candidate: { name, data } }: Decoded): string {
+  #schemaJson({ schema: { id: ownId, type }, codec, candidate: { name, data } }: Decoded): string {
     const id = name.id ?? ownId;
     const recordName = codec.nameOf?.(data);
     const isOther = recordName !== undefined && recordName !== codec.names?.[0];

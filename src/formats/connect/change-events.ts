@@ -48,9 +48,9 @@ function rowIn(json: string, view: View): string {
   if (!json.startsWith('{')) return json;
   const members = membersIn(json);
   if (!signNames.some((name) => members.has(name))) return json;
-  const isOne = isEvent(members);
-  if (kindByMembers(members, isOne) !== 'row') return 'null';
-  if (isOne) return rowAfter(members, view);
+  const isAnEvent = isEvent(members);
+  if (kindByMembers(members, isAnEvent) !== 'row') return 'null';
+  if (isAnEvent) return rowAfter(members, view);
   for (const name in foreignEnvelopes) {
     if (foreignEnvelopes[name]!(members))
       throw new NoRowError(
@@ -80,8 +80,8 @@ export function kindOfOp(op: string): RecordKind {
   return op === 'd' ? 'deletion' : op === 't' || op === 'm' ? 'other' : 'row';
 }
 
-function kindByMembers(members: Members, isOne = isEvent(members)): RecordKind {
-  if (isOne) return kindOfOp(members.get('op')![1]!);
+function kindByMembers(members: Members, isAnEvent = isEvent(members)): RecordKind {
+  if (isAnEvent) return kindOfOp(members.get('op')![1]!);
   // `ExtractNewRecordState` can mark a deleted row.
   if (/^"?true"?$/.test(members.get('__deleted') ?? '')) return 'deletion';
   const isHeartbeat = members.size === 1 && members.has('ts_ms');

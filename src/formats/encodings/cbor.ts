@@ -62,7 +62,7 @@ class Reader {
     if (type.terminal) return scalarJson(value, this.#view);
     if (type.name === 'tag') return this.#tagged(value, level + 1);
     const parts: string[] = [];
-    while (value === Number.POSITIVE_INFINITY ? !this.#skips(breakByte) : parts.length < value) {
+    while (value === Number.POSITIVE_INFINITY ? !this.#skipIf(breakByte) : parts.length < value) {
       const name = type.name === 'map' ? this.#next(level + 1) : undefined;
       if (name?.type.terminal === false) throw nestedNameError();
       const json = this.#json(this.#next(level + 1), level + 1);
@@ -99,11 +99,11 @@ class Reader {
 
   #next(level: number): Library.Token {
     const { Token, Type } = library();
-    const isText = this.#skips(chunkedText);
-    if (!isText && !this.#skips(chunkedBytes)) return this.#token(level);
+    const isText = this.#skipIf(chunkedText);
+    if (!isText && !this.#skipIf(chunkedBytes)) return this.#token(level);
     const type = isText ? Type.string : Type.bytes;
     const chunks = [];
-    while (!this.#skips(breakByte)) {
+    while (!this.#skipIf(breakByte)) {
       const chunk = this.#token(level);
       if (chunk.type.name !== type.name) throw notCbor('a string has a chunk of another type');
       chunks.push(chunk.value);
@@ -125,7 +125,7 @@ class Reader {
   }
 
   /** Skips the next byte if it equals `byte`, and returns whether it did. */
-  #skips(byte: number): boolean {
+  #skipIf(byte: number): boolean {
     const at = this.#tokens.pos();
     if (this.#bytes[at] !== byte) return false;
     this.#bytes = this.#bytes.subarray(at + 1);

@@ -57,11 +57,11 @@ export class SchemaFiles {
       const onBroken: OnBroken = ({ name }, error) =>
         this.#problems.push(`the schema ${name} cannot be used: ${(error as Error).message}`);
       const isAvro = ({ name }: SchemaFile): boolean => name.endsWith('.avsc');
-      const ofProtobuf = files.filter((file) => !isAvro(file));
+      const protobufFiles = files.filter((file) => !isAvro(file));
       const byName = new Map<FileFormatName, Declaration[]>();
       for (const each of [
         ...avroDeclarations(files.filter(isAvro), onBroken),
-        ...protoDeclarations(root, ofProtobuf, onBroken),
+        ...protoDeclarations(root, protobufFiles, onBroken),
       ])
         for (const name of namesOf(each)) getOrAdd(byName, name, () => []).push(each);
       return byName;

@@ -91,10 +91,10 @@ function formatFor(
       if (wanted.delete(name)) wanted.add('connect');
   }
   if (wanted.size === 1) return [...wanted][0]!;
-  const ofMost = [...binaryFormats, ...[...wanted].filter(isFileFormatName)].find(
+  const majorityFormat = [...binaryFormats, ...[...wanted].filter(isFileFormatName)].find(
     (name) => wanted.has(name) && 2 * countOf(name, ...(alsoRead[name] ?? [])) > findings.length,
   );
-  if (ofMost !== undefined) return ofMost;
+  if (majorityFormat !== undefined) return majorityFormat;
   const withFields = countOf('json', 'connect', 'debezium', 'registry');
   // A key that does not fit its format is shown in base64, and `auto` shows text as it is.
   if (withFields < findings.length * (part === 'key' ? 1 : fieldsShareMin)) return 'auto';

@@ -21,7 +21,7 @@ export interface Source extends TypeSource {
   readonly registry: SchemaRegistry | undefined;
 }
 
-interface Named {
+interface SchemaReference {
   readonly schema: SchemaName;
   readonly isNamedInHeader: boolean;
 }
@@ -72,7 +72,8 @@ async function schemaFindings(
   const { topic, part, registry } = source;
   const subject = `${topic}-${part}`;
   const names = all.map((bytes) => schemaNameOf(source, bytes));
-  const pathFor = (name: Named | undefined): string[] => (name === undefined ? [] : [pathOf(name.schema, subject)]);
+  const pathFor = (name: SchemaReference | undefined): string[] =>
+    name === undefined ? [] : [pathOf(name.schema, subject)];
   const isFraming = new Set(names.flatMap(pathFor)).size <= pathsMax;
   const counted = names.map((name) => (isFraming || name?.isNamedInHeader ? name : undefined));
   const askable = counted.filter((name) => name?.schema.apicurio === undefined || registry?.apicurioId !== undefined);
@@ -81,7 +82,7 @@ async function schemaFindings(
     registry &&
     (await withDeadline(Promise.all(paths.map((path) => registry.find(path))), registryWithinMs, registry.clock));
   const format = registry && new RegistryFormat({ part, subject, registry, isAuto: true, misfit });
-  const findingOf = ({ latin1, contentType }: Bytes, name: Named): Finding => {
+  const findingOf = ({ latin1, contentType }: Bytes, name: SchemaReference): Finding => {
     const { isNamedInHeader } = name;
     const unknown = (problem: string): Finding => ({ kind: 'unknown schema', isNamedInHeader, problem });
     // Registries assign small ids first, so an id that needs all four bytes is more likely the start of other data.
@@ -114,7 +115,7 @@ async function schemaFindings(
   return findings;
 }
 
-function schemaNameOf({ part, registry }: Source, { latin1, contentType }: Bytes): Named | undefined {
+function schemaNameOf({ part, registry }: Source, { latin1, contentType }: Bytes): SchemaReference | undefined {
   const fields = apicurioFields(contentType, part);
   const header = part === 'key' ? keySchemaIdIn(contentType) : confluentHeaderIn(contentType);
   const inHeader = fields ? apicurioName(fields) : header && framed(header)?.schema;

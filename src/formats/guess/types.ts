@@ -66,8 +66,8 @@ function doubtOf({ topic, part }: TypeSource, best: FileType, rivals: readonly F
   const names = rivals.slice(0, rivalsMax).map(({ name }) => name);
   const others = `${names.join(', ')}${rivals.length > rivalsMax ? ' and others' : ''}`;
   const alsoFit = rivals.length > 0 ? `The ${part}s also fit ${others}. ` : '';
-  const ofTopic = wordsOf(topic);
-  if ([...wordsOfType(best.name)].some((word) => ofTopic.has(word)))
+  const topicWords = wordsOf(topic);
+  if ([...wordsOfType(best.name)].some((word) => topicWords.has(word)))
     return rivals.length > 0 ? `${alsoFit}If the fields look wrong, choose another format.` : undefined;
   return `The ${part}s fit ${best.name}, perhaps by chance: it is not named like the topic. ${alsoFit}If the fields look wrong, choose another format, or add the right schema to --schema-path.`;
 }

@@ -33,7 +33,7 @@ export class RowKeeper implements Keeper {
   readonly settings: string;
   readonly #deletions: Deletions | undefined;
   readonly #kept: KeptFields;
-  readonly #usual: ConnectRows | undefined;
+  readonly #fastPath: ConnectRows | undefined;
 
   constructor(format: TableFormat, { fields }: Keep) {
     const { names, value, deletions } = format;
@@ -43,12 +43,12 @@ export class RowKeeper implements Keeper {
     this.#deletions = deletions;
     this.#kept = new KeptFields(fields);
     const isConnect = names.value === 'connect' || names.value === 'debezium';
-    this.#usual = isConnect ? new ConnectRows(deletions !== undefined, this.#kept) : undefined;
+    this.#fastPath = isConnect ? new ConnectRows(deletions !== undefined, this.#kept) : undefined;
   }
 
   rowOf(bytes: Buffer, contentType: string | undefined): KeptRow | Exclude<RecordKind, 'row'> {
     // Errors of the fast path are ignored, because one would keep the node from reading any later record.
-    const usual = isFramed(bytes[0], contentType) ? undefined : attempt(() => this.#usual?.read(bytes));
+    const usual = isFramed(bytes[0], contentType) ? undefined : attempt(() => this.#fastPath?.read(bytes));
     // Only the table's format hides Debezium's placeholders from queries.
     const isUnusual = this.#deletions && typeof usual === 'object' && mayHavePlaceholder(usual.value.toString());
     return usual === undefined || isUnusual ? this.decode(bytes, contentType) : usual;

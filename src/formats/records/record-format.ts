@@ -107,7 +107,7 @@ class RecordFormat implements Format {
   readonly #keys: TableFormat;
   readonly #values: TableFormat;
   /** Caches the last formatted second, which consecutive records mostly share. */
-  #second = { at: -1, text: '' };
+  #lastSecond = { at: -1, text: '' };
 
   constructor(keys: TableFormat, values: TableFormat) {
     this.#keys = keys;
@@ -198,17 +198,18 @@ class RecordFormat implements Format {
     if (view === 'comparable' && value === 'lacking') return undefined;
     const fields = typeof value === 'object' && hasFields(value) ? value : undefined;
     if (parts <= rowParts.fields) return fields ?? documentOf(noFields, true);
-    const labels = parts & rowParts.labels ? this.#labels(bytes, record, view) : '';
+    const labels = parts & rowParts.labels ? this.#keyAndHeaders(bytes, record, view) : '';
     if (labels === undefined) return undefined;
     const place = `"partition":${partitionAt(bytes, start)},"offset":${offsetAt(bytes, start)}`;
     const hasType = parts === rowParts.all && typeof value === 'object';
     const type = hasType ? this.#typeMember(bytes, valueStart, end, contentType) : '';
     const own = `"$record":{${type}${labels}"time":${this.#timeJson(record.timeMs, view)},${place}`;
     if (fields !== undefined) return documentOf(withMember(fields, `${own}}`), true);
-    let ofValue = '"value":null';
-    if (typeof value === 'object') ofValue = `"value":${jsonOf(value)}`;
-    else if (needsValue) ofValue = this.#values.value.members(bytes.toString('latin1', valueStart, end), contentType);
-    return documentOf(`{${own},${ofValue}}}`, true);
+    let valueMembers = '"value":null';
+    if (typeof value === 'object') valueMembers = `"value":${jsonOf(value)}`;
+    else if (needsValue)
+      valueMembers = this.#values.value.members(bytes.toString('latin1', valueStart, end), contentType);
+    return documentOf(`{${own},${valueMembers}}}`, true);
   }
 
   /** Returns the member `type` of a decoded value, followed by a comma. The result is empty if no schema names the type. */
@@ -220,7 +221,11 @@ class RecordFormat implements Format {
   }
 
   /** Returns the members for the key and the headers, each followed by a comma. Returns undefined if a query needs the key's missing schema. */
-  #labels(bytes: Buffer, { hasKey, keyStart, headersStart, valueStart }: RecordParts, view: View): string | undefined {
+  #keyAndHeaders(
+    bytes: Buffer,
+    { hasKey, keyStart, headersStart, valueStart }: RecordParts,
+    view: View,
+  ): string | undefined {
     const key = hasKey ? decode(this.#keys, bytes, keyStart, headersStart, undefined, view, true) : undefined;
     if (view === 'comparable' && key === 'lacking') return undefined;
     const headers = `"headers":${headersStart === valueStart ? '{}' : bytes.toString('utf8', headersStart, valueStart)},`;
@@ -235,11 +240,11 @@ class RecordFormat implements Format {
     if (view === 'shown') return `"${new Date(timeMs).toISOString()}"`;
     const ms = timeMs % 1_000;
     const at = timeMs - ms;
-    if (this.#second.at !== at) {
+    if (this.#lastSecond.at !== at) {
       const json = comparableTimeJson({ form: 'zoned', nanos: BigInt(at) * 1_000_000n }, 'queried');
-      this.#second = { at, text: json.slice(0, json.indexOf('.') + 1) };
+      this.#lastSecond = { at, text: json.slice(0, json.indexOf('.') + 1) };
     }
-    return `${this.#second.text}${String(ms).padStart(3, '0')}000000Z"`;
+    return `${this.#lastSecond.text}${String(ms).padStart(3, '0')}000000Z"`;
   }
 }
 
