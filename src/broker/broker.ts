@@ -22,7 +22,7 @@ import { TransactionCoordinator, type TransactionTargets } from './txn/coordinat
 import { ProducerIds } from './txn/producer-ids.ts';
 
 /** The bytes that a request may have in addition to its largest message. */
-const besideMessageBytes = 64 * 1024;
+const requestOverheadBytes = 64 * 1024;
 
 export interface BrokerParts {
   readonly clock: Clock;
@@ -106,7 +106,7 @@ export class Broker {
         quotas: new ClientQuotas(topics, clock),
       });
       const requestBytesMax = () =>
-        options.requestBytesMax ?? Math.max(requestBytesPreset, topics.messageBytesMax + besideMessageBytes);
+        options.requestBytesMax ?? Math.max(requestBytesPreset, topics.messageBytesMax + requestOverheadBytes);
       const openFilesMax = descriptorLimit();
       const connectionsMax = connectionsWithin(openFilesMax, options.connectionsMax);
       if (connectionsMax < options.connectionsMax) {

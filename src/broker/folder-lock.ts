@@ -17,11 +17,11 @@ const touchEveryMs = 5_000;
  */
 const untouchedStaleMs = 30_000;
 /** Removing a dead owner's lock takes less than this, unless the remover was killed. */
-const burialMaxMs = 5_000;
+const lockRemovalMaxMs = 5_000;
 /** The possible error in the age of a process: systems report it in whole seconds, and FAT stores file times in steps of two seconds. */
 const ageErrorMs = 5_000;
 const retryMs = 50;
-/** All attempts together must take longer than `burialMaxMs`. */
+/** All attempts together must take longer than `lockRemovalMaxMs`. */
 const attemptsMax = 200;
 
 interface Owner {
@@ -69,7 +69,7 @@ export class FolderLock {
     await writeFile(own, `${JSON.stringify(owner)}\n`);
     try {
       for (let attempt = 0; attempt < attemptsMax; attempt += 1) {
-        if (await linked(own, path)) return new FolderLock(path, owner, clock);
+        if (await tryLink(own, path)) return new FolderLock(path, owner, clock);
         const other = await ownerOf(path);
         if (other !== undefined && (await isAlive(other, { self: owner, path, clock }))) {
           throw new FolderInUseError(
@@ -77,7 +77,7 @@ export class FolderLock {
               `stop it, or use another data folder${other.started === '' ? `. If it is no broker, delete ${path}` : ''}`,
           );
         }
-        if (!(await buried(path, other))) await sleep(retryMs);
+        if (!(await removeDeadLock(path, other))) await sleep(retryMs);
       }
     } finally {
       await rm(own, { force: true });
@@ -106,7 +106,7 @@ export class FolderLock {
 export const newLockToken = (): string => randomBytes(8).toString('hex');
 
 /** Links or copies a file. Returns false if `to` exists or `from` does not. */
-async function linked(from: string, to: string): Promise<boolean> {
+async function tryLink(from: string, to: string): Promise<boolean> {
   try {
     await linkOrCopy(from, to);
     return true;
@@ -151,22 +151,22 @@ async function isAlive(
 /** Whether the file is empty and new. On a file system without hard links, a lock looks like this while its owner creates it. */
 async function isBeingCreated(path: string): Promise<boolean> {
   const found = await stat(path).catch(() => undefined);
-  return found?.size === 0 && Date.now() - found.mtimeMs < burialMaxMs;
+  return found?.size === 0 && Date.now() - found.mtimeMs < lockRemovalMaxMs;
 }
 
 /** Removes a dead owner's lock. Returns false if another broker is removing the lock or has replaced it. */
-async function buried(path: string, dead: Owner | undefined): Promise<boolean> {
-  const grave = `${path}.${dead?.token ?? 'unreadable'}.dead`;
-  if (!(await linked(path, grave))) {
+async function removeDeadLock(path: string, dead: Owner | undefined): Promise<boolean> {
+  const claimPath = `${path}.${dead?.token ?? 'unreadable'}.dead`;
+  if (!(await tryLink(path, claimPath))) {
     // The other broker may have been killed meanwhile.
-    const { ctimeMs } = await stat(grave).catch(() => ({ ctimeMs: Number.POSITIVE_INFINITY }));
-    if (Date.now() - ctimeMs > burialMaxMs) await rm(grave, { force: true });
+    const { ctimeMs } = await stat(claimPath).catch(() => ({ ctimeMs: Number.POSITIVE_INFINITY }));
+    if (Date.now() - ctimeMs > lockRemovalMaxMs) await rm(claimPath, { force: true });
     return false;
   }
-  const isOfDead = async (file: string) => (await ownerOf(file))?.token === dead?.token;
+  const namesDeadOwner = async (file: string) => (await ownerOf(file))?.token === dead?.token;
   // Without hard links, the `.dead` file is a copy, which may have been made from the next owner's incomplete lock.
-  const isSame = (await isOfDead(grave)) && !(await isBeingCreated(path)) && (await isOfDead(path));
+  const isSame = (await namesDeadOwner(claimPath)) && !(await isBeingCreated(path)) && (await namesDeadOwner(path));
   if (isSame) await rm(path, { force: true });
-  await rm(grave, { force: true });
+  await rm(claimPath, { force: true });
   return isSame;
 }

@@ -124,7 +124,7 @@ export class GroupCoordinator {
       const entry = this.#add(groupId);
       entry.group.restore(snapshot, nowMs);
       if (snapshot.members.length === 0) entry.emptySinceMs = sinceMs;
-      this.#arm(entry);
+      this.#setTimer(entry);
     }
     for (const groupId of this.#offsets.groupIds()) if (!this.#groups.has(groupId)) this.#add(groupId);
     this.#phase = 'active';
@@ -138,7 +138,7 @@ export class GroupCoordinator {
     this.#cancelExpiry();
     for (const entry of this.#groups.values()) {
       entry.group.dismiss('NOT_COORDINATOR');
-      this.#arm(entry);
+      this.#setTimer(entry);
     }
     await this.#log.settled();
   }
@@ -161,7 +161,7 @@ export class GroupCoordinator {
     const newMemberId = `${groupInstanceId ?? clientId}-${randomUUID()}`;
     return new Promise((resolve) => {
       entry.group.join(request, newMemberId, this.#clock.monotonicMs(), resolve);
-      this.#arm(entry);
+      this.#setTimer(entry);
       if (known === undefined) this.#discardIfVoid(entry);
     });
   }
@@ -174,7 +174,7 @@ export class GroupCoordinator {
     if (entry === undefined) return syncFailure('UNKNOWN_MEMBER_ID');
     return new Promise((resolve) => {
       entry.group.sync(request, resolve);
-      this.#arm(entry);
+      this.#setTimer(entry);
     });
   }
 
@@ -186,7 +186,7 @@ export class GroupCoordinator {
     const entry = this.#groups.get(groupId);
     if (entry === undefined) return 'UNKNOWN_MEMBER_ID';
     const error = entry.group.heartbeat(member, generationId, this.#clock.monotonicMs());
-    this.#arm(entry);
+    this.#setTimer(entry);
     return error;
   }
 
@@ -197,7 +197,7 @@ export class GroupCoordinator {
     const entry = this.#groups.get(groupId);
     if (entry === undefined) return leavers.map(() => 'UNKNOWN_MEMBER_ID');
     const outcomes = entry.group.leave(leavers, this.#clock.monotonicMs());
-    this.#arm(entry);
+    this.#setTimer(entry);
     return outcomes;
   }
 
@@ -343,7 +343,7 @@ export class GroupCoordinator {
   }
 
   /** Sets the group's only timer for its next deadline. A timer that fires too early does nothing and is set again. */
-  #arm(entry: Entry): void {
+  #setTimer(entry: Entry): void {
     const dueMs = this.#phase === 'stopped' ? undefined : entry.group.nextDeadlineMs;
     if (dueMs !== undefined && dueMs >= entry.timerAtMs) return;
     entry.cancelTimer();
@@ -361,7 +361,7 @@ export class GroupCoordinator {
   #guarded(entry: Entry, act: () => void): void {
     try {
       act();
-      this.#arm(entry);
+      this.#setTimer(entry);
     } catch (error) {
       this.#logger.error({ err: error, group: entry.id }, 'A group failed');
     }

@@ -219,7 +219,7 @@ export class Group {
   /** Returns the outcome for each member. */
   leave(leavers: readonly MemberIdentity[], nowMs: number): KafkaErrorName[] {
     const outcomes = leavers.map((leaver) => this.#leaveOne(leaver));
-    if (outcomes.includes('NONE')) this.#membersHaveGone(nowMs);
+    if (outcomes.includes('NONE')) this.#rebalanceAfterLeave(nowMs);
     return outcomes;
   }
 
@@ -257,7 +257,7 @@ export class Group {
       this.#completeIfAllJoined(nowMs);
     }
     for (const member of this.#members.all()) this.#tickSession(member, nowMs);
-    if (this.#syncDeadlineMs !== undefined && this.#syncDeadlineMs <= nowMs) this.#syncIsOver(nowMs);
+    if (this.#syncDeadlineMs !== undefined && this.#syncDeadlineMs <= nowMs) this.#expirePendingSyncs(nowMs);
     // Joins are checked last, because removing members above may complete the rebalance.
     this.#tickJoin(nowMs);
   }
@@ -284,8 +284,9 @@ export class Group {
     const hasChanged = !sameProtocols(member.protocols, request.protocols);
     // The member repeats a request whose response was lost, or nothing has changed for a follower. A leader that joins
     // a stable group wants to assign again, for example because a topic has more partitions.
-    const isNoNews = !hasChanged && (this.#state === 'CompletingRebalance' || (this.#state === 'Stable' && !isLeader));
-    if (isNoNews) {
+    const isUnchanged =
+      !hasChanged && (this.#state === 'CompletingRebalance' || (this.#state === 'Stable' && !isLeader));
+    if (isUnchanged) {
       reply(this.#generationFor(member));
       return;
     }
@@ -445,7 +446,7 @@ export class Group {
   }
 
   /** Removes members that never asked for their assignment. */
-  #syncIsOver(nowMs: number): void {
+  #expirePendingSyncs(nowMs: number): void {
     this.#syncDeadlineMs = undefined;
     for (const memberId of this.#pendingSync) {
       const member = this.#members.get(memberId);
@@ -514,7 +515,7 @@ export class Group {
     // The member is waiting for this group, so it is alive. The reply extends its session.
     if (!member.isNew && (member.join !== undefined || member.sync !== undefined)) return;
     this.#dismissMember(member);
-    this.#membersHaveGone(nowMs);
+    this.#rebalanceAfterLeave(nowMs);
   }
 
   /** Tells a waiting member that it is unknown, so that it joins again. */
@@ -524,7 +525,7 @@ export class Group {
     this.#pendingSync.delete(member.id);
   }
 
-  #membersHaveGone(nowMs: number): void {
+  #rebalanceAfterLeave(nowMs: number): void {
     if (this.#state !== 'Empty') this.#rebalance(nowMs);
   }
 

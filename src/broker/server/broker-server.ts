@@ -114,8 +114,8 @@ export class BrokerServer {
       },
       (socket: TLSSocket) => {
         socket.setNoDelay(true);
-        const asksWho = clientCa !== undefined && !listener.requiresLogin && this.#options.access.isOn;
-        this.#connect(socket, listener, asksWho ? certificateLogin(socket) : undefined);
+        const logsInByCertificate = clientCa !== undefined && !listener.requiresLogin && this.#options.access.isOn;
+        this.#connect(socket, listener, logsInByCertificate ? certificateLogin(socket) : undefined);
       },
     );
     // A client counts toward the connection limit even before its TLS handshake.

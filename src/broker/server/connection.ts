@@ -93,7 +93,7 @@ export class Connection implements RequestHolder {
     this.#options = options;
     this.#state = { listener, expects: undefined, login };
     this.#frames = new FrameReader(() =>
-      this.#isOpen ? requestBytesMax() : Math.min(requestBytesMax(), anonymousRequestBytesMax),
+      this.#isAdmitted ? requestBytesMax() : Math.min(requestBytesMax(), anonymousRequestBytesMax),
     );
     socket.on('data', (chunk: Buffer) => {
       this.#arrivedBytes += chunk.length;
@@ -112,7 +112,7 @@ export class Connection implements RequestHolder {
     const { loginMs, idleMs } = timeouts;
     socket.setTimeout(idleMs, () => this.#refuse(new WireError('it was idle')));
     const loginTimer = setTimeout(() => {
-      if (!this.#isOpen) this.#refuse(new WireError('it did not log in'));
+      if (!this.#isAdmitted) this.#refuse(new WireError('it did not log in'));
     }, loginMs);
     socket.on('close', () => {
       clearTimeout(loginTimer);
@@ -129,7 +129,7 @@ export class Connection implements RequestHolder {
     socket.on('error', () => {});
   }
 
-  get #isOpen(): boolean {
+  get #isAdmitted(): boolean {
     return !this.#state.listener.requiresLogin || this.#state.login !== undefined;
   }
 
@@ -162,9 +162,9 @@ export class Connection implements RequestHolder {
       this.#waitingBytes -= frame.length;
       this.steer();
       try {
-        const wasOpen = this.#isOpen;
+        const wasAdmitted = this.#isAdmitted;
         const response = await this.#answer(frame);
-        if (!wasOpen) this.#closeWhenLoginEnds();
+        if (!wasAdmitted) this.#closeWhenLoginEnds();
         if (response !== undefined && !this.#send(response)) await this.#drained();
         if (this.#hasFailedLogin) return this.#turnAway();
         if (this.#throttleTimeMs > 0) await this.#mute();
@@ -185,7 +185,8 @@ export class Connection implements RequestHolder {
     if (this.#state.expects === 'raw login') return this.#logIn(frame);
     const header = readRequestHeader(frame, (apiKey) => handlers.get(apiKey)?.request);
     const handler = handlers.get(header.apiKey)!;
-    if (!this.#isOpen && !openToAll.includes(header.apiKey)) throw new WireError('it sent a request before the login');
+    if (!this.#isAdmitted && !openToAll.includes(header.apiKey))
+      throw new WireError('it sent a request before the login');
     const { request, response } = handler;
     const { version, correlationId } = header;
     if (frame.length > smallRequestBytesMax && header.apiKey !== produceApi.request.apiKey) {

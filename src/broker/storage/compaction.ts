@@ -187,7 +187,7 @@ async function unpacked(buffer: Buffer, at: number, header: BatchHeader): Promis
 }
 
 /** Calls `rewritten`, but returns undefined if the timestamps cannot be written. Compaction then keeps the batch unchanged. */
-function writtenAnew(...batch: Parameters<typeof rewritten>): Buffer | undefined {
+function tryRewrite(...batch: Parameters<typeof rewritten>): Buffer | undefined {
   try {
     return rewritten(...batch);
   } catch (error) {
@@ -327,7 +327,7 @@ class CleaningPass {
     else {
       const oldHorizonMs = header.hasDeleteHorizon ? header.baseTimestampMs : undefined;
       const horizonMs = needsHorizon ? this.#newHorizonMs() : oldHorizonMs;
-      const rewrite = writtenAnew(header, bytes, (index) => isKept[index]!, horizonMs);
+      const rewrite = tryRewrite(header, bytes, (index) => isKept[index]!, horizonMs);
       if (rewrite === undefined) output.keep(batch);
       else output.rewrite(rewrite);
     }

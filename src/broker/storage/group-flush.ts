@@ -46,11 +46,11 @@ export class GroupFlush {
     // Wait a moment, so that the flush includes the other appends of this turn of the event loop.
     await Promise.resolve();
     while (this.#waiters.length > 0 && this.#failure === undefined) {
-      const partakers = this.#waiters.length;
+      const waiterCount = this.#waiters.length;
       try {
         this.#flushedOffset = await this.#sync();
       } catch (error) {
-        if (isOpening(error)) rejectAll(this.#waiters.splice(0, partakers), error);
+        if (isOpening(error)) rejectAll(this.#waiters.splice(0, waiterCount), error);
         else this.#failure = error;
       }
       const waiting = this.#waiters;

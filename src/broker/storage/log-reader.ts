@@ -282,7 +282,7 @@ export class LogReader {
       let found: TimestampedOffset | undefined;
       await scanBatches(handle.fd, { fromPosition, toPosition: segment.bytes, checksCrc: false }, async (batch) => {
         if (batch.header.maxTimestampMs < timestampMs) return true;
-        found = await firstAsLateAs(timestampMs, logStartOffset, batch);
+        found = await firstRecordAtOrAfter(timestampMs, logStartOffset, batch);
         return found === undefined;
       });
       return found;
@@ -380,7 +380,7 @@ function positionIn(fd: number, segment: Segment, fromPosition: number, offset: 
   return position;
 }
 
-async function firstAsLateAs(
+async function firstRecordAtOrAfter(
   timestampMs: number,
   fromOffset: number,
   { header, buffer, at }: ScannedBatch,

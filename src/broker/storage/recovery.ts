@@ -134,8 +134,8 @@ class Recovery {
       if (nextOffset <= manifest!.logStartOffset) continue;
       const path = join(folder, offsetFileName(baseOffset, logSuffix));
       const size = await sizeOf(path);
-      if (size === undefined) this.#lose(`${path} is missing`);
-      else if (size < bytes) this.#lose(`${path} has ${size} bytes, and had ${bytes} before`);
+      if (size === undefined) this.#reportLoss(`${path} is missing`);
+      else if (size < bytes) this.#reportLoss(`${path} has ${size} bytes, and had ${bytes} before`);
     }
   }
 
@@ -181,7 +181,7 @@ class Recovery {
   }
 
   /** Reports lost records: throws, or only logs an error if the user has accepted the loss. */
-  #lose(what: string): void {
+  #reportLoss(what: string): void {
     const { acceptsDataLoss, logger } = this.#options;
     if (!acceptsDataLoss) throw lostRecords(what);
     logger.error(`${what}; going on without its records`);
@@ -241,7 +241,7 @@ class Recovery {
       const isListed = manifest?.segments.some(
         ({ baseOffset, bytes }) => baseOffset > base || (baseOffset === base && bytes > segment.bytes),
       );
-      if (isListed) this.#lose(`${segment.logPath} is damaged after ${segment.bytes} bytes (${fault.what})`);
+      if (isListed) this.#reportLoss(`${segment.logPath} is damaged after ${segment.bytes} bytes (${fault.what})`);
       logger.warn({ folder, offset: segment.nextOffset, lostBytes: fault.lostBytes }, `Cut the log: ${fault.what}`);
       segment.truncateToNoted();
       for (const later of bases.slice(index + 1)) {

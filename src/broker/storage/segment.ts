@@ -78,7 +78,7 @@ export class Segment implements SegmentFacts {
   #writeFd: number | undefined;
   #isSyncing = false;
   #syncedBytes = 0;
-  #isClosed = false;
+  #closesAfterSync = false;
   #isGone = false;
   #suffix: string;
 
@@ -244,13 +244,13 @@ export class Segment implements SegmentFacts {
       this.#syncedBytes = bytes;
     } finally {
       this.#isSyncing = false;
-      if (this.#isClosed) this.#closeWriting();
+      if (this.#closesAfterSync) this.#closeWriting();
     }
   }
 
   /** Closes the file for writing; another write opens it again. */
   closeWriting(): void {
-    if (this.#isSyncing) this.#isClosed = true;
+    if (this.#isSyncing) this.#closesAfterSync = true;
     else this.#closeWriting();
   }
 
@@ -291,7 +291,7 @@ export class Segment implements SegmentFacts {
   }
 
   #closeWriting(): void {
-    this.#isClosed = false;
+    this.#closesAfterSync = false;
     writeHandles.drop(this);
     if (this.#writeFd !== undefined) closeSync(this.#writeFd);
     this.#writeFd = undefined;

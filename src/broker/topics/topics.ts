@@ -105,7 +105,7 @@ export class Topics {
     await writeMetadata(folder, topics.#metadata);
     try {
       for (const metadata of before.topics) topics.#remember(metadata, await topics.#openLogs(metadata, 0, 'existing'));
-      topics.#tellStrays(folders);
+      topics.#warnOfStrayFolders(folders);
       for (const name of [offsetsTopic, transactionsTopic]) {
         if (!topics.#byName.has(name)) await topics.#make({ name, partitions: 1, overrides: internalOverrides });
       }
@@ -419,7 +419,7 @@ export class Topics {
     return join(this.#options.folder, partitionFolder(name, partition));
   }
 
-  #tellStrays(folders: readonly string[]): void {
+  #warnOfStrayFolders(folders: readonly string[]): void {
     const strays = folders.filter((name) => {
       const [, topic = '', partition] = /^(.+)-(\d+)$/.exec(name) ?? [];
       return this.log(topic, Number(partition)) === undefined;

@@ -109,7 +109,7 @@ export class Transaction {
     const { expected } = request;
     const state = this.#state;
     if (this.#pending !== undefined) return answer('CONCURRENT_TRANSACTIONS');
-    if (expected !== undefined && !this.#mayBe(expected)) return answer('PRODUCER_FENCED');
+    if (expected !== undefined && !this.#isKnownProducer(expected)) return answer('PRODUCER_FENCED');
     if (this.decided !== undefined) return answer('CONCURRENT_TRANSACTIONS');
     if (state.status === 'Ongoing') {
       // A producer that was fenced must not abort the transaction of its successor.
@@ -120,7 +120,7 @@ export class Transaction {
   }
 
   /** Whether the producer has the current id, or the previous one after using up its epochs (KIP-360). */
-  #mayBe({ producerId, producerEpoch }: ProducerIdentity): boolean {
+  #isKnownProducer({ producerId, producerEpoch }: ProducerIdentity): boolean {
     const state = this.#state;
     if (this.isNew || producerId === state.producerId) return true;
     return producerId === state.previousProducerId && producerEpoch >= epochHandedOutMax;
@@ -155,7 +155,7 @@ export class Transaction {
 
   /** Adds partitions. The first ones begin the transaction. */
   addPartitions(producer: ProducerIdentity, added: readonly TopicPartition[], nowMs: number): Outcome {
-    const error = this.#complaintAbout(producer);
+    const error = this.#producerError(producer);
     if (error !== undefined) return answer(error);
     const state = this.#state;
     if (this.#pending !== undefined || this.decided !== undefined) return answer('CONCURRENT_TRANSACTIONS');
@@ -173,7 +173,7 @@ export class Transaction {
 
   /** Commits or aborts. A repeated request succeeds if it asks for the same outcome. */
   end(producer: ProducerIdentity, commit: boolean, nowMs: number): Outcome {
-    const error = this.#complaintAbout(producer);
+    const error = this.#producerError(producer);
     if (error !== undefined) return answer(error);
     if (this.#pending !== undefined) return answer('CONCURRENT_TRANSACTIONS');
     const { status } = this.#state;
@@ -222,13 +222,13 @@ export class Transaction {
    * and would block readers forever.
    */
   verify(producer: ProducerIdentity, partition: TopicPartition): KafkaErrorName {
-    const error = this.#complaintAbout(producer);
+    const error = this.#producerError(producer);
     if (error !== undefined) return error;
     if (this.decided !== undefined) return 'CONCURRENT_TRANSACTIONS';
     return holdsPartition(this.#state.partitions, partition) ? 'NONE' : 'TRANSACTION_ABORTABLE';
   }
 
-  #complaintAbout({ producerId, producerEpoch }: ProducerIdentity): KafkaErrorName | undefined {
+  #producerError({ producerId, producerEpoch }: ProducerIdentity): KafkaErrorName | undefined {
     if (producerId !== this.#state.producerId) return 'INVALID_PRODUCER_ID_MAPPING';
     return producerEpoch === this.#state.producerEpoch ? undefined : 'PRODUCER_FENCED';
   }

@@ -18,7 +18,7 @@ type Request = MessageValue<typeof addPartitionsToTxnApi.request>;
  * - 2: PRODUCER_FENCED instead of INVALID_PRODUCER_EPOCH (KIP-588).
  */
 export function addPartitionsToTxn(transactions: TransactionCoordinator): Handler {
-  const complaintAbout = (topic: string, partition: number, access: ClientAccess): KafkaErrorName | undefined => {
+  const refusalOf = (topic: string, partition: number, access: ClientAccess): KafkaErrorName | undefined => {
     // Kafka returns the same error, because no client may write to internal topics.
     if (isInternalTopic(topic)) return 'TOPIC_AUTHORIZATION_FAILED';
     const refusal = access.refusal('topic', topic);
@@ -31,9 +31,9 @@ export function addPartitionsToTxn(transactions: TransactionCoordinator): Handle
       const added = body.v3AndBelowTopics.flatMap(({ name, partitions }) =>
         partitions.map((partition) => ({ topic: name, partition })),
       );
-      if (added.some(({ topic, partition }) => complaintAbout(topic, partition, access) !== undefined)) {
+      if (added.some(({ topic, partition }) => refusalOf(topic, partition, access) !== undefined)) {
         return answer(body, (topic, partition) => {
-          return kafkaErrors[complaintAbout(topic, partition, access) ?? 'OPERATION_NOT_ATTEMPTED'].code;
+          return kafkaErrors[refusalOf(topic, partition, access) ?? 'OPERATION_NOT_ATTEMPTED'].code;
         });
       }
       const producer = { producerId: body.v3AndBelowProducerId, producerEpoch: body.v3AndBelowProducerEpoch };
