@@ -42,9 +42,9 @@ const configNames = [
 ];
 const { earliest, latest } = places;
 const deleteWithinMs = 8_000;
-/** Elections are waited for, and brokers that have not heard of one yet. */
+/** A request is retried for this long, which outlasts a leader election and the time until all brokers know its result. */
 const retryWithinMs = 8_000;
-/** Replicas that take longer to say who leads count as silent. */
+/** A replica counts as silent if it takes longer than this to say which broker leads. */
 const confirmWithinMs = 2_000;
 
 export interface TopicAdminOptions {
@@ -56,11 +56,11 @@ export interface TopicAdminOptions {
 /** Describes, creates and measures one topic. Its errors are those of `Log`. */
 export class TopicAdmin {
   readonly #options: TopicAdminOptions;
-  /** By isolation level and partition. */
+  /** The shared requests for the ends of partitions, by isolation level and partition. */
   readonly #freshEnds = new Map<string, FreshAnswer<readonly (number | undefined)[]>>();
-  /** What each broker says about the topic, by node id. */
+  /** The shared requests for each broker's metadata of the topic, by node id. */
   readonly #views = new Map<number, FreshAnswer<TopicMetadata>>();
-  /** As last described. */
+  /** The topic's min.insync.replicas, as `describe` last found it. */
   #minInsyncReplicas = 1;
 
   constructor(options: TopicAdminOptions) {
@@ -92,7 +92,7 @@ export class TopicAdmin {
         retentionMs: number('retention.ms', -1),
         retentionBytes: number('retention.bytes', -1),
         minCompactionLagMs: number('min.compaction.lag.ms', 0),
-        // The default is larger than what a number can hold.
+        // Kafka's default is too large for a safe integer.
         maxCompactionLagMs: number('max.compaction.lag.ms', Number.MAX_SAFE_INTEGER),
       };
     });
@@ -128,13 +128,13 @@ export class TopicAdmin {
     });
   }
 
-  /** See `lastValues`. */
+  /** Reads the last value of each key of a small compacted topic with one partition. Deleted keys go to `onDeleted`. */
   lastValues(onDeleted?: (key: string, timestampMs: number) => void): Promise<Map<string, LastValue>> {
     const { brokers, topic } = this.#options;
     return this.#retry('read', () => lastValues(brokers, topic, onDeleted));
   }
 
-  /** `before`: by partition, the offset of the first record that stays. */
+  /** Deletes the oldest records. `before` maps each partition to the offset of the first record that stays. */
   deleteRecords(before: ReadonlyMap<number, number>): Promise<void> {
     const { brokers, topic } = this.#options;
     return this.#retry('delete records of', async () => {
@@ -175,13 +175,13 @@ export class TopicAdmin {
     return (await this.#fresh(partition, readUncommitted))[partition]!;
   }
 
-  /** Like `highWatermark`, but only the leader is asked, which is all that a write needs if the other replicas are away. */
+  /** Returns the partition's high watermark by asking only its leader, so that a write can proceed while the other replicas are down. */
   leaderHighWatermark(partition: number): Promise<number> {
     const { brokers, topic } = this.#options;
     let known = brokers.known(topic)?.partitions;
     return this.#retry(`find the end of partition ${partition} of`, async () => {
       const partitions = known?.[partition] === undefined ? await this.#partitions() : known;
-      // If that fails, another broker may lead.
+      // A retry fetches new metadata, because the leader may have changed.
       known = undefined;
       const asked = partitions.filter((each) => each.partition === partition);
       if (asked.length === 0) throw new BitacoraError('log_unavailable', `there is no partition ${partition}`);
@@ -206,7 +206,7 @@ export class TopicAdmin {
     const onRecords = async ({ offsets, count }: RecordSlices): Promise<void> => {
       isFound ||= offsets.subarray(0, count).some((offset) => offset >= from && offset < to);
     };
-    // The first batch mostly decides.
+    // The first batch usually settles the question, so the first Fetch asks for only one.
     for (let next = from, bytesMax: number | undefined = 1; next < to && !isFound; bytesMax = undefined) {
       const request: StretchRequest = { partition, from: next, to, onRecords };
       const stretch = await this.#retry('read', () => readStretch(brokers, topic, request, { bytesMax, isolation }));
@@ -231,7 +231,7 @@ export class TopicAdmin {
     return this.#retry('find the offset of a time in', async () => {
       const asked = (await this.#partitions()).filter(({ partition }) => timesMs[partition] !== undefined);
       if (asked.at(-1)?.partition !== last) throw new BitacoraError('log_unavailable', `there is no partition ${last}`);
-      // The ends come first. Asked second, one could lie behind a record that arrived between the two questions.
+      // Ask for the ends first. Otherwise, an end could lie after a record that arrived between the two requests, and the caller would skip it.
       const ends = await this.#offsets(asked, latest);
       const offsets = await this.#offsets(asked, (partition) => timesMs[partition]!);
       return Array.from(timesMs, (_, partition) => {
@@ -258,7 +258,7 @@ export class TopicAdmin {
     return this.#retry(what, async () => {
       const isEnough = known !== undefined && (only ?? 0) < known.partitions.length;
       const metadata = isEnough ? known! : existing(await brokers.metadata(topic));
-      // If that fails, another broker may lead.
+      // A retry fetches new metadata, because the leader may have changed.
       known = undefined;
       const asked = metadata.partitions.filter(({ partition }) => only === undefined || partition === only);
       if (asked.length === 0) throw new BitacoraError('log_unavailable', `there is no partition ${only}`);
@@ -280,7 +280,7 @@ export class TopicAdmin {
   #confirmLeaders({ topicId, partitions }: TopicMetadata, led: readonly PartitionMetadata[]): Promise<number> {
     const { clock } = this.#options;
     const waiting = new Set(led.flatMap(({ replicas }) => replicas));
-    /** By node id and partition. */
+    /** The metadata that each replica has reported, by node id and partition. */
     const views = new Map<number, ReadonlyMap<number, PartitionMetadata>>();
     let open = led.filter(({ leader, replicas }) => replicas.some((nodeId) => nodeId !== leader));
     let count = partitions.length;
@@ -337,7 +337,7 @@ export class TopicAdmin {
     return view.next();
   }
 
-  /** Tries again for a while if a broker says that this may help. */
+  /** Runs `attempt`, and repeats it for up to `retryWithinMs` while it fails with a retriable error of Kafka. */
   async #retry<T>(what: string, attempt: () => Promise<T>): Promise<T> {
     const { topic, clock } = this.#options;
     const deadlineMs = clock.monotonicMs() + retryWithinMs;
@@ -369,7 +369,7 @@ export class TopicAdmin {
     return existing(await brokers.metadata(topic)).partitions;
   }
 
-  /** By partition; -1 if no record is as young as `timestamp`. Rejects unless every leader answers. */
+  /** Returns each partition's first offset at or after `timestamp`, or -1 if it has no such record. Rejects unless every leader answers. */
   #offsets(
     partitions: readonly PartitionMetadata[],
     timestamp: OffsetsQuestion['timestamp'],

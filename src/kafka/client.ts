@@ -48,7 +48,7 @@ export interface KafkaClientOptions {
   readonly connection: KafkaConnection;
   /** The client sends no request that could change Kafka. */
   readonly isReadOnly?: boolean;
-  /** Kafka's tools show this process's lag under the consumer group `TOPIC-groupSuffix`. undefined: they do not. */
+  /** If this is set, the process commits its positions to the consumer group `TOPIC-groupSuffix`, so that Kafka's tools show its lag. */
   readonly groupSuffix?: string | undefined;
   readonly writeTimeoutMs: number;
   readonly damageOf?: TopicReaderOptions['damageOf'];
@@ -59,11 +59,11 @@ export interface KafkaClientOptions {
 export interface TopicOptions {
   /** Counts the topic's reads and writes. */
   readonly metrics?: Metrics;
-  /** Ignore the connection's rack, for a small topic whose records are needed without a follower's delay. */
+  /** Whether to ignore the connection's rack. Set this for a small topic whose records are needed without a follower's delay. */
   readonly readsFromLeaders?: boolean;
 }
 
-/** What a small compacted topic has in its first partition. */
+/** The contents of the first partition of a small compacted topic. */
 export interface CompactedTopic {
   readonly description: TopicDescription;
   readonly values: ReadonlyMap<string, LastValue>;
@@ -71,7 +71,7 @@ export interface CompactedTopic {
   readonly deletedMs: ReadonlyMap<string, number>;
 }
 
-/** Of a topic's writes that wait for Kafka. */
+/** The most bytes of writes to one topic that may wait for Kafka. */
 const queueBytesMax = 64 * 1024 * 1024;
 const batchRecordsMax = 10_000;
 
@@ -92,7 +92,7 @@ export class KafkaClient implements Service {
     this.#brokers.close();
   }
 
-  /** Counts what concerns all topics. */
+  /** Registers the metrics that concern all topics. */
   register(metrics: Metrics): void {
     this.#brokers.throttles.register(metrics);
   }
@@ -103,12 +103,12 @@ export class KafkaClient implements Service {
     return topics.flatMap(({ name }) => name ?? []);
   }
 
-  /** Size and kind of all topics that this client may see, or of one. Rejects with `log_unavailable` or `log_rejected`. */
+  /** Lists the size and kind of all topics that this client may see, or of the topic `only`. Rejects with `log_unavailable` or `log_rejected`. */
   listTopics(only?: string): Promise<ListedTopic[]> {
     return listTopics(this.#brokers, only);
   }
 
-  /** Reads a small topic once. undefined: it does not exist, or is not compacted. */
+  /** Reads a small topic once. Returns undefined if the topic does not exist or is not compacted. */
   async compactedTopic(topic: string): Promise<CompactedTopic | undefined> {
     const admin = new TopicAdmin({ brokers: this.#brokers, topic, clock: this.#options.clock });
     const description = await admin.describe();
@@ -118,24 +118,24 @@ export class KafkaClient implements Service {
     return { description, values, deletedMs };
   }
 
-  /** A few of a topic's newest records. It writes nothing to Kafka. undefined: the topic does not exist. */
+  /** Reads a few of a topic's newest records, and writes nothing to Kafka. Returns undefined if the topic does not exist. */
   sample(topic: string, signal?: AbortSignal): Promise<TopicSample | undefined> {
     const { clock, logger } = this.#options;
     return newestRecords({ brokers: this.#brokers, topic, clock, logger, signal });
   }
 
-  /** How many offsets of a topic lie behind open transactions, where readers of committed records do not get. */
+  /** Returns how many offsets of a topic are hidden from readers of committed records by open transactions. */
   async hiddenOffsets(topic: string): Promise<number> {
     const ends = await new TopicAdmin({ brokers: this.#brokers, topic, clock: this.#options.clock }).ends();
     return ends.reduce((sum, { end, highWatermark = end }) => sum + highWatermark - end, 0);
   }
 
-  /** `before`: by partition, the offset of the first record that stays. */
+  /** Deletes the oldest records of a topic. `before` maps each partition to the offset of the first record that stays. */
   deleteRecords(topic: string, before: ReadonlyMap<number, number>): Promise<void> {
     return new TopicAdmin({ brokers: this.#brokers, topic, clock: this.#options.clock }).deleteRecords(before);
   }
 
-  /** Writes what follows from the records that the consumer group reads. See `TransactionalWriterOptions`. */
+  /** Returns a writer that commits output records and the consumer group's position in one transaction. See `TransactionalWriterOptions`. */
   transactionalWriter(transactionalId: string, groupId: string): TransactionalWriter {
     const { clock, writeTimeoutMs: requestTimeoutMs } = this.#options;
     const { compression } = this.#options.connection;
@@ -170,11 +170,11 @@ class KafkaTopic implements Log {
   readonly #budget: QueueBudget = { bytes: 0, bytesMax: queueBytesMax };
   readonly #writers = new Map<number, GroupCommit>();
   readonly #readerStats = new ReaderStats();
-  /** As last described. */
+  /** The topic's id, as `describe` last found it. */
   #topicId: string | undefined;
   #maxMessageBytes = defaultMaxMessageBytes;
   #draining = false;
-  /** For the latest reader. */
+  /** Passes this process's acknowledged batches to the handler of the latest reader. */
   #ownBatches: OwnBatches | undefined;
 
   constructor(topic: string, options: KafkaClientOptions, brokers: Brokers) {
@@ -190,7 +190,7 @@ class KafkaTopic implements Log {
   async drain(): Promise<void> {
     this.#draining = true;
     const drained = Promise.all([...this.#writers.values()].map((writer) => writer.drain()));
-    // Writes are settled by then, though a request may still hang.
+    // All writes have settled after one write timeout, even if a request still hangs.
     await Promise.race([drained, pause(this.#options.clock, this.#options.writeTimeoutMs)]);
   }
 

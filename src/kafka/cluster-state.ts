@@ -8,33 +8,33 @@ import { nextBatches } from './read/single-fetch.ts';
 
 export interface BrokerState {
   readonly id: number;
-  /** `host:port`; undefined: Kafka does not tell. */
+  /** The broker's `host:port`, or undefined if Kafka does not report it. */
   readonly address: string | undefined;
-  /** `silent`: it did not respond in time. `away`: the controllers do not hear from it. */
+  /** A broker is `silent` if it did not respond in time, and `away` if the controllers do not hear from it. */
   readonly state: 'responding' | 'silent' | 'away';
-  /** Why nobody can connect to it from here; undefined: it took too long, or nothing is wrong. */
+  /** Why the connection to the broker failed. It is absent if the connection succeeded or only took too long. */
   readonly fault?: string;
 }
 
 export interface ControllerState {
   readonly id: number;
   readonly isLeader: boolean;
-  /** How many records of the cluster's metadata it lacks. */
+  /** How many records of the cluster's metadata this controller lacks. */
   readonly behind: number;
-  /** Whether the leader no longer hears from it. */
+  /** Whether the leader no longer hears from this controller. */
   readonly isSilent: boolean;
-  /** How far its clock is ahead of this machine's; see `clockAhead`. Only the leader tells. */
+  /** How far the controller's clock is ahead of this machine's; see `clockAhead`. It is known only for the leader. */
   readonly clockAheadMs?: number;
 }
 
 export interface PartitionState {
   readonly topic: string;
   readonly partition: number;
-  /** undefined: it has none. */
+  /** The leader's node id, or undefined if the partition has no leader. */
   readonly leader: number | undefined;
   readonly replicas: readonly number[];
   readonly inSync: readonly number[];
-  /** How many replicas must be in sync for a write. Only known if some are not. */
+  /** How many replicas must be in sync for a write. It is looked up only for topics with a replica that is out of sync. */
   readonly minInSync: number | undefined;
 }
 
@@ -43,7 +43,7 @@ export interface ClusterState {
   readonly partitions: readonly PartitionState[];
 }
 
-/** A record of a topic that is read as a whole. */
+/** The last record of a key in a topic that `lastValues` has read. */
 export interface LastValue {
   readonly value: string;
   readonly offset: number;
@@ -54,10 +54,10 @@ const metadataTopic = '__cluster_metadata';
 const unpackedBytesMax = 16 * 1024 * 1024;
 const topicResource = 2;
 
-/** A follower asks for new records at least twice a second. */
+/** A controller counts as silent after this long without a fetch. A healthy one fetches from the leader at least twice a second. */
 const controllerSilentMs = 5_000;
 
-/** How the brokers are now. One that takes longer than `patienceMs` is silent. Rejects if none responds. */
+/** Returns the state of all brokers and partitions. A broker that takes longer than `patienceMs` counts as silent. Rejects if no broker responds. */
 export async function clusterState(brokers: Brokers, patienceMs: number): Promise<ClusterState> {
   const inTime = <T>(answer: Promise<T>): Promise<T | undefined> =>
     unlessAborted(answer, AbortSignal.timeout(patienceMs));
@@ -100,8 +100,8 @@ export async function clusterState(brokers: Brokers, patienceMs: number): Promis
 }
 
 /**
- * The controllers; undefined: this user may not ask. Brokers forward the question, and answer nothing else on a connection while they wait:
- * use `brokers` for this alone. Rejects if no controller leads.
+ * Returns the state of the controllers, or undefined if this user may not ask for it. Rejects if no controller leads. A broker forwards this
+ * request, and answers nothing else on the connection while it waits. So pass a `brokers` that is used for nothing else.
  */
 export async function controllerStates(brokers: Brokers): Promise<readonly ControllerState[] | undefined> {
   const question = { topics: [{ topicName: metadataTopic, partitions: [{ partitionIndex: 0 }] }] };
@@ -112,7 +112,7 @@ export async function controllerStates(brokers: Brokers): Promise<readonly Contr
   const quorum = topics[0]?.partitions[0];
   const leader = quorum?.currentVoters.find(({ replicaId }) => replicaId === quorum.leaderId);
   if (quorum === undefined || leader === undefined) throw kafkaErrorOf(errorCode || (quorum?.errorCode ?? -1), '');
-  // Both times are by the leader's clock. The embedded broker has none.
+  // The fetch timestamps are by the leader's clock. The embedded broker reports none, so they are negative there.
   const shownMs = leader.lastFetchTimestamp;
   const clockAheadMs = shownMs < 0 ? 0 : clockAhead([shownMs, shownMs], [askedAtMs, answeredAtMs]);
   const silentSince = leader.lastFetchTimestamp < 0 ? -1 : leader.lastFetchTimestamp - controllerSilentMs;

@@ -5,16 +5,16 @@ import { KafkaError, kafkaErrorOf, kafkaErrors } from './protocol/errors.ts';
 
 export type TopicConfig = readonly [name: string, value: string];
 
-/** Sends one CreateTopics. */
+/** Sends CreateTopics requests for one topic, and interprets their errors. */
 export interface TopicCreator {
   /** Resolves with false if the topic exists already. With `validateOnly`, Kafka only says what it would do. */
   create(configs: readonly TopicConfig[], validateOnly: boolean): Promise<boolean>;
-  /** The name of the error with which Kafka answered; undefined: it did not answer. */
+  /** Returns the name of the error with which Kafka answered, or undefined if Kafka did not answer. */
   answerOf(error: unknown): string | undefined;
 }
 
 export interface Creation {
-  /** false: the topic existed already. */
+  /** False if the topic existed already. */
   readonly isCreated: boolean;
   /** The settings that Kafka did not allow. */
   readonly leftOut: readonly TopicConfig[];
@@ -25,7 +25,7 @@ const refusalsOfSettings: readonly (string | undefined)[] = ['POLICY_VIOLATION',
 const replicasWanted = 3;
 const createWithinMs = 8_000;
 
-/** Creates a topic with all of `configs`. If Kafka refuses that, it leaves out the refused ones, unless the data depends on them. */
+/** Creates a topic with `configs`. If Kafka refuses some settings, the topic is created without them, unless they decide which records Kafka removes. */
 export async function createWithAllowedConfigs(
   configs: readonly TopicConfig[],
   { create, answerOf }: TopicCreator,
@@ -40,7 +40,7 @@ export async function createWithAllowedConfigs(
   let outcome = await attempt(configs, false);
   if (outcome === 'refused') {
     allowed = required;
-    // A policy may also demand a setting, and refuses all others until that one is there.
+    // Repeat until no more settings are accepted: a policy may require one setting, and refuse every request that lacks it.
     for (let before = -1; before !== allowed.length; ) {
       before = allowed.length;
       for (const config of configs.filter((each) => !allowed.includes(each))) {
@@ -63,7 +63,7 @@ export function leftOutText(topic: string, { leftOut }: Creation): string | unde
   return `Kafka does not allow ${settings}, so topic "${topic}" has the cluster's defaults instead`;
 }
 
-/** These settings decide which records Kafka removes. */
+/** Returns the settings that must not be left out, because they decide which records Kafka removes. */
 function requiredAmong(configs: readonly TopicConfig[]): readonly TopicConfig[] {
   const isOnlyCompacted = configs.some(([name, value]) => name === 'cleanup.policy' && value === 'compact');
   const names = isOnlyCompacted ? ['cleanup.policy'] : ['cleanup.policy', 'retention.ms', 'retention.bytes'];
@@ -88,7 +88,7 @@ export async function createTopic(brokers: Brokers, topic: string, settings: Top
       answerOf,
     });
   try {
-    // Two brokers are most likely three, of which one restarts. A KRaft controller knows that, and gives it a replica.
+    // A cluster that shows two brokers most likely has three, with one restarting. A KRaft controller knows the third, and gives it a replica.
     if (known === 2) return await createWith(replicasWanted);
   } catch (error) {
     const answer = answerOf(error);
@@ -101,7 +101,7 @@ export async function createTopic(brokers: Brokers, topic: string, settings: Top
   });
 }
 
-/** Metadata lists only the brokers that run, but topics also name those that are down. */
+/** Counts all brokers. The metadata lists only running brokers, but the replicas of topics also name brokers that are down. */
 async function countBrokers(brokers: Brokers): Promise<number> {
   const cluster = await brokers.allTopics();
   const replicas = cluster.topics.flatMap(({ partitions }) => partitions.flatMap(({ replicaNodes }) => replicaNodes));

@@ -1,6 +1,6 @@
 /**
- * Shares one question among many callers. An answer only counts for a caller if the question was sent after the call, so callers that
- * find one under way share the next.
+ * Shares one request among many callers. A caller only gets the answer to a request that was sent after its call. So callers that find a request
+ * under way share the next one.
  */
 export class FreshAnswer<T> {
   readonly #ask: () => Promise<T>;

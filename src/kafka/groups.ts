@@ -22,7 +22,7 @@ export interface Group {
   readonly group: string;
   /** `consumer` for consumer groups of both protocols. Kafka Connect, share groups and others have their own types. */
   readonly type: string;
-  /** undefined: Kafka does not tell. */
+  /** The group's state, or undefined if Kafka does not report it. */
   readonly state: string | undefined;
   /** The name of the assignor. */
   readonly protocol: string | undefined;
@@ -38,9 +38,9 @@ export interface GroupPosition {
 
 const { GROUP_ID_NOT_FOUND, UNSUPPORTED_VERSION } = kafkaErrors;
 const groupsPerRequest = 1_000;
-/** A broker that has just become a coordinator loads its groups first. */
+/** Requests are retried for this long, because a broker that has just become a coordinator loads its groups first. */
 const readyWithinMs = 10_000;
-/** Brokers with an older version of ListGroups have only classic groups, and may demand a right on the cluster for it. */
+/** The first version of ListGroups that lists states. Older brokers have only classic groups, and may demand a right on the cluster to list them. */
 const statesListedFrom = 4;
 const noGeneration = -1;
 const refusalsOfOutsiders = ['UNKNOWN_MEMBER_ID', 'ILLEGAL_GENERATION', 'REBALANCE_IN_PROGRESS', 'FENCED_INSTANCE_ID'];
@@ -130,7 +130,7 @@ async function classicGroups(connection: BrokerConnection, names: readonly strin
       if (errorCode === GROUP_ID_NOT_FOUND.code) return [];
       check(errorCode, `group ${group}`);
       if (state === 'Dead') return [];
-      // Groups of other types have another format.
+      // Only consumer groups have assignments in the format that `assignedIn` reads.
       const assigned = members.map((each) =>
         memberOf(each, type === 'consumer' ? assignedIn(each.memberAssignment) : []),
       );
@@ -150,7 +150,7 @@ async function consumerGroups(connection: BrokerConnection, groupIds: readonly s
   });
 }
 
-/** The group has another type, the protocol is turned off, or the members read a topic that this user may not see. */
+/** These errors mean that the group has another type, that the protocol is turned off, or that its members read a topic that this user may not see. */
 const withoutDescription: readonly number[] = [
   GROUP_ID_NOT_FOUND.code,
   UNSUPPORTED_VERSION.code,

@@ -17,7 +17,7 @@ interface RequestQueue {
   scheduleCheckPendingRequests(): void;
 }
 
-// kafkajs looks every millisecond whether requests wait in a queue, also if none do. Its delay is negative then, of which Node.js 24 warns.
+// Patches kafkajs, which checks its request queue every millisecond even if it is empty. The timer's delay is then negative, and Node.js 24 warns.
 const { prototype } = require('kafkajs/src/network/requestQueue') as { prototype: RequestQueue };
 const { scheduleCheckPendingRequests } = prototype;
 prototype.scheduleCheckPendingRequests = function (this: RequestQueue) {
@@ -40,8 +40,8 @@ interface BrokerPool {
   withBroker(use: BrokerUse): Promise<unknown>;
 }
 
-// For a question that any broker can answer, kafkajs picks one by chance, and fails if that one is down or hangs. Each attempt at such a
-// broker takes seconds, so those that are connected come first.
+// Patches kafkajs to prefer connected brokers. For a request that any broker can answer, it picks one at random, and fails if that broker is down
+// or hangs. Each such attempt takes seconds.
 const { prototype: pool } = require('kafkajs/src/cluster/brokerPool') as { prototype: BrokerPool };
 const { findConnectedBroker, withBroker } = pool;
 pool.findConnectedBroker = async function (this: BrokerPool): Promise<Broker> {
@@ -71,7 +71,7 @@ pool.withBroker = async function (this: BrokerPool, use: BrokerUse): Promise<unk
   return null;
 };
 
-/** kafkajs stays with a first broker that hangs. So it gets one that responds, or all of them if none does. */
+/** Returns a broker that responds, or all brokers if none does. kafkajs would keep using its first broker even if that broker hangs. */
 async function seedsOf({ brokers, clientId, tls }: KafkaConnection): Promise<string[]> {
   const logger = createLogger('silent', { terminal: false });
   // Brokers tell their versions without a login.
@@ -81,7 +81,7 @@ async function seedsOf({ brokers, clientId, tls }: KafkaConnection): Promise<str
   return found === undefined ? [...brokers] : [found];
 }
 
-/** For what the node's own client does not do, such as consumer groups. It logs nothing. */
+/** Returns a kafkajs client for features that the node's own client lacks, such as consumer groups. It logs nothing. */
 export function kafkajsClient(connection: KafkaConnection, retries = 3): Kafka {
   const { brokers, clientId, tls, sasl } = connection;
   return new kafkajs.Kafka({

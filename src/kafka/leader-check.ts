@@ -1,7 +1,7 @@
 import type { PartitionMetadata } from './connection/topic-metadata.ts';
 
 /**
- * Whether a partition still had its leader after the other replicas were asked. `views` is what those that answered say about the
+ * Whether a partition still had its leader after the other replicas were asked. `views` is what the replicas that answered say about the
  * partition, by node id. See docs/adr/0015-linearizable-reads.md.
  *
  * Under a newer leader no write is acknowledged before `minInsyncReplicas` replicas know that leader. So the old one is still the

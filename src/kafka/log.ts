@@ -37,7 +37,7 @@ export type { ProducerEpoch } from './write/coordinator.ts';
  * - `shutting_down` (only `append`): `drain` was called, and nothing was written.
  */
 export interface Log extends Service {
-  /** undefined: the topic does not exist. */
+  /** Returns undefined if the topic does not exist. */
   describe(): Promise<TopicDescription | undefined>;
 
   /** Succeeds if the topic exists already. Settings that Kafka refuses are left out, except those that decide which records it removes. */
@@ -47,27 +47,27 @@ export interface Log extends Service {
   ends(): Promise<readonly PartitionEnds[]>;
 
   /**
-   * The ends for a linearizable read, one for each partition that the topic has: after every record that was acknowledged before the call,
-   * even if a leader was replaced and does not know it. With `only`, the other ends are undefined, and their partitions need no leader.
-   * Calls at the same time share one question.
+   * Returns the end of each partition for a linearizable read. It lies after every record that was acknowledged before the call, even if a leader
+   * was replaced and does not know it. With `only`, the other ends are undefined, and their partitions need no leader. Concurrent calls share one
+   * request.
    */
   latestEnds(only?: number): Promise<readonly (number | undefined)[]>;
 
   /**
-   * By partition, the offset after the last record that all in-sync replicas have. Unlike the ends, it counts records behind an open
+   * Returns the offset after the last record that all in-sync replicas have, for each partition. Unlike the ends, it counts records behind an open
    * transaction, which cannot be read yet.
    */
   highWatermarks(): Promise<readonly number[]>;
 
-  /** The same for one partition. The others need no leader. */
+  /** Returns the high watermark of one partition. The other partitions need no leader. */
   highWatermark(partition: number): Promise<number>;
 
-  /** By partition, the producer whose open transaction hides records. Partitions are missing if Kafka does not tell. */
+  /** Returns the producer whose open transaction hides records, by partition. A partition is missing if Kafka reports no such producer. */
   transactionHolders(partitions: readonly number[]): Promise<ReadonlyMap<number, TransactionHolder>>;
 
   /**
-   * By partition, the first offset with a timestamp of that partition's time or later; if there is none, the end at the time of the call.
-   * Partitions without a time get no offset, and need no leader. Each leader is asked about all of its partitions at once.
+   * Returns each partition's first offset with a timestamp at or after its time in `timesMs`. If there is none, it returns the partition's end at
+   * the time of the call. Partitions without a time get no offset, and need no leader. Each leader is asked about all of its partitions at once.
    */
   firstOffsetsSince(timesMs: readonly (number | undefined)[]): Promise<readonly (number | undefined)[]>;
 
@@ -84,41 +84,41 @@ export interface Log extends Service {
   submit(partition: number, write: QueuedWrite): void;
 
   /**
-   * Makes this process the only owner of the partition: from then on, Kafka refuses the batches of all earlier ones. Consumers see nothing of
-   * it. Also rejects with `owner_changed` if another process does the same at that moment. See docs/adr/0018-conditional-writes.md.
-   * If the last known owner had another producer id, Kafka does not refuse its batches, and this waits until its lease is over.
+   * Makes this process the only owner of the partition: from then on, Kafka refuses the batches of all earlier owners. Consumers see nothing of the
+   * take-over. Also rejects with `owner_changed` if another process takes over at the same moment. If the last known owner had another producer id,
+   * Kafka does not refuse its batches, so this method waits until its lease is over. See docs/adr/0018-conditional-writes.md.
    */
   takeOver(partition: number, lastProducerId?: number): Promise<Epoch>;
 
-  /** Rejects if Kafka lets this process take no partition over. It changes nothing. */
+  /** Rejects if Kafka does not allow this process to take over partitions. It changes nothing. */
   checkTakeOver(): Promise<void>;
 
   /**
-   * The headers of one record. undefined: there is none at this offset, for example because compaction has removed it, or it has another
-   * key than `key`, because the topic was recreated.
+   * Returns the headers of one record. Returns undefined if the offset has no record, for example after compaction. It also does so if the record's
+   * key is not `key`, which means that the topic was recreated.
    */
   headersAt(partition: number, offset: number, key?: Buffer): Promise<HeaderList | undefined>;
 
   /**
-   * Reads some committed records from `from` towards `to`, without a consumer group, and at least one offset. It delivers whole batches,
-   * which may reach beyond both. undefined: the partition does not have the offset `from`.
+   * Reads some committed records from `from` towards `to` without a consumer group, and advances by at least one offset. It delivers whole batches,
+   * which may reach beyond both limits. Returns undefined if the partition does not have the offset `from`.
    */
   readStretch(request: StretchRequest): Promise<Stretch | undefined>;
 
-  /** The `fingerprintOf` one record; undefined: there is none at this offset. */
+  /** Returns the `fingerprintOf` one record, or undefined if the offset has no record. */
   fingerprintAt(partition: number, offset: number): Promise<string | undefined>;
 
-  /** A `quota_exceeded` while Kafka throttles this client, which explains why something takes too long. Absent: there are no quotas. */
+  /** Returns a `quota_exceeded` error while Kafka throttles this client, to explain a delay. A log without quotas lacks this method. */
   quotaError?(): Throttled | undefined;
 
-  /** The topic whose name is this one's with the suffix. The caller runs and stops it. */
+  /** Returns the topic whose name is this topic's name followed by `suffix`. The caller runs and stops it. */
   beside(suffix: string): Log;
 
-  /** Reads from one place in each partition, in partition order, until stopped; undefined: not that partition. */
+  /** Reads until stopped. `from` has the starting point of each partition, in partition order, or undefined for a partition to skip. */
   read(from: readonly (ReadFrom | undefined)[], handler: ReadHandler): LogReader;
 }
 
-/** Kafka is not unavailable if it only throttles: returns the error that names the quota in that case, and otherwise `error`. */
+/** Returns the error that names the quota if `error` is `log_unavailable` while Kafka throttles this client. Otherwise, it returns `error`. */
 export function blameQuota(log: Pick<Log, 'quotaError'>, error: unknown): unknown {
   const isUnavailable = error instanceof BitacoraError && error.code === 'log_unavailable';
   return (isUnavailable && log.quotaError?.()) || error;
@@ -126,34 +126,34 @@ export function blameQuota(log: Pick<Log, 'quotaError'>, error: unknown): unknow
 
 /** Sends the batches of an owner. A rejection with `anew` means that the epoch has ended; `forget` ends it too. */
 export interface Epoch extends ProducerEpoch, BatchSender {
-  /** The offset after its marker. All records of earlier owners lie before it. */
+  /** The offset after this owner's marker. All records of earlier owners lie before it. */
   readonly end: number;
-  /** Does ahead of `send` what that would have to wait for. Rejects with `owner_changed` if the epoch has ended. */
+  /** Renews the lease in advance, so that `send` need not wait for it. Rejects with `owner_changed` if the epoch has ended. */
   renew?(): Promise<void> | undefined;
 }
 
 export interface StretchRequest {
   readonly partition: number;
   readonly from: number;
-  /** At most the partition's end. */
+  /** The offset at which to stop. It must not exceed the partition's end. */
   readonly to: number;
   onRecords(slices: RecordSlices): Promise<void>;
 }
 
-/** All committed records from `first` up to `next` were delivered. */
+/** The result of `readStretch`. All committed records from `first` up to `next` were delivered. */
 export interface Stretch {
   readonly first: number;
   readonly next: number;
   /** The size of the batches, unpacked. */
   readonly bytes: number;
-  /** Some offsets have nothing any more, so compaction has been there. */
+  /** Whether some offsets have no record any more, which shows that compaction has run there. */
   readonly hasHoles: boolean;
 }
 
 export interface ReadFrom {
   /** The next offset to read. */
   readonly offset: number;
-  /** The leader epoch of the last record before `knownTo`, which shows whether it was truncated since (KIP-320); -1: unknown. */
+  /** The leader epoch of the last record before `knownTo`, or -1 if it is unknown. It reveals whether the log was truncated since (KIP-320). */
   readonly leaderEpoch: number;
   /**
    * Memory may hold records up to here; by default, up to `offset`. A snapshot is written while records are applied, so it has some
@@ -164,21 +164,21 @@ export interface ReadFrom {
 
 export interface TopicDescription {
   readonly topic: string;
-  /** undefined: the cluster has no id. */
+  /** The cluster's id, or undefined if it has none. */
   readonly clusterId: string | undefined;
-  /** Tells the topic from another one of the same name (KIP-516); undefined: the brokers are older than Kafka 2.8. */
+  /** Distinguishes the topic from another one of the same name (KIP-516). It is undefined if the brokers are older than Kafka 2.8. */
   readonly topicId: string | undefined;
   readonly partitions: number;
-  /** For example `compact` or `compact,delete`; undefined: this user may not read the settings, and the others are Kafka's defaults. */
+  /** For example `compact` or `compact,delete`. It is undefined if this user may not read the settings; the other settings then show Kafka's defaults. */
   readonly cleanupPolicy: string | undefined;
   readonly deleteRetentionMs: number;
   readonly maxMessageBytes: number;
   readonly minInsyncReplicas: number;
   readonly replicationFactor: number;
-  /** Negative: no limit. Both count only if the policy has `delete`. Absent: Kafka's default. */
+  /** The two retention limits count only if the policy has `delete`. A negative value means no limit, and an absent one means Kafka's default. */
   readonly retentionMs?: number;
   readonly retentionBytes?: number;
-  /** Absent: Kafka's default. */
+  /** If a compaction lag is absent, Kafka's default applies. */
   readonly minCompactionLagMs?: number;
   readonly maxCompactionLagMs?: number;
 }
@@ -192,7 +192,7 @@ export interface TopicSettings {
    * default, the cluster's settings apply.
    */
   readonly uncompactedBytesMax?: number;
-  /** Every record counts, not only the last one of each key, so Kafka must not remove any. */
+  /** Whether the topic is a journal, in which every record counts and not only the last one of each key. Kafka must then remove none. */
   readonly isJournal?: boolean;
 }
 
@@ -202,17 +202,17 @@ export interface PartitionEnds {
   readonly earliest: number;
   /** The position of a reader that has read everything: the last stable offset. */
   readonly end: number;
-  /** The offset after the last record. It is beyond `end` while a transaction is open. Absent: the same as `end`. */
+  /** The offset after the last record. It is beyond `end` while a transaction is open, and may be absent if it equals `end`. */
   readonly highWatermark?: number;
 }
 
 export interface TransactionHolder {
   readonly producerId: number;
-  /** undefined: this user may not know it, or Kafka has lost track of the transaction. */
+  /** The id is undefined if this user may not see it, or if Kafka has lost track of the transaction. */
   readonly transactionalId: string | undefined;
 }
 
-/** The last value of each header, unless it is null. */
+/** Maps the name of each header to its last value. A header whose last value is null is left out. */
 export interface RecordHeaders extends ReadonlyMap<string, Buffer> {
   /** All headers in their order. It is absent if the map has them all, because no name is repeated and no value is null. */
   readonly list?: HeaderList;
@@ -226,7 +226,7 @@ export function copyOfHeaderList(headers: RecordHeaders): HeaderList {
 /** The node applies a record batch within these limits at once, so that no reader sees only a part of it. */
 export const wholeBatch = { recordsMax: 4_096, headerBytesMax: 128 * 1024 } as const;
 
-/** The headers of a record that has too many to be read. */
+/** Stands in for the headers of a record if they are too large to be read. */
 export const excessiveHeaders: RecordHeaders = new Map();
 
 /**
@@ -246,23 +246,23 @@ export interface RecordSlices {
   readonly keyLengths: Int32Array;
   readonly valueStarts: Float64Array;
   readonly valueLengths: Int32Array;
-  /** Only of records that have headers, by index; undefined: none has. */
+  /** The headers by record index, for the records that have any. It is undefined if no record has headers. */
   readonly headers: ReadonlyMap<number, RecordHeaders> | undefined;
   /** The reader's position after these records. */
   readonly nextOffset: number;
-  /** The leader epoch in which the last of them was appended; -1: unknown. */
+  /** The leader epoch in which the last of these records was appended, or -1 if it is unknown. */
   readonly leaderEpoch: number;
-  /** The producer of their batch. */
+  /** The producer of the batch that holds these records. */
   readonly producerId?: number;
   readonly producerEpoch?: number;
 }
 
 export interface ReadHandler {
-  /** Kafka has just acknowledged these records of this process. `onBatch` gets them too, before or after this. */
+  /** Called when Kafka acknowledges records that this process wrote. `onBatch` gets the same records too, before or after this call. */
   onAppended?(batch: RecordSlices): void;
   /** Called for one batch at a time; the reader waits for the promise. Must not reject. */
   onBatch(batch: RecordSlices): Promise<void>;
-  /** The offsets up to `nextOffset` hold nothing to deliver: control records, or records that were aborted or compacted away. */
+  /** Called when the offsets up to `nextOffset` hold nothing to deliver: control records, or records that were aborted or compacted away. */
   onGap(partition: number, nextOffset: number, leaderEpoch: number): void;
   /** The partition does not have the offset that was asked for: the topic may have been truncated or recreated. The reader keeps trying. */
   onDisturbance(reason: string): void;
@@ -273,7 +273,7 @@ export interface ReadHandler {
 }
 
 export interface LogReader {
-  /** Also reads partitions that were added to the topic: the next ones in partition order. */
+  /** Starts to read partitions that were added to the topic. `from` begins with the first new partition. */
   add(from: readonly (ReadFrom | undefined)[]): void;
   /** The handler is not called after the promise has resolved. */
   stop(): Promise<void>;

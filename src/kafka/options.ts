@@ -2,29 +2,29 @@ import type { ClientCredentials } from '../runtime/client-credentials.ts';
 import type { TokenFunction } from '../runtime/token-source.ts';
 
 export interface KafkaConnection {
-  /** `host:port` of some brokers, which name the others. */
+  /** The `host:port` of the brokers to connect to first. They name the others. */
   readonly brokers: readonly string[];
   readonly clientId: string;
   readonly tls: TlsSettings | undefined;
   readonly sasl: SaslSettings | undefined;
   /** Replaces `sasl` for a broker that may or may not require a login. Called before each connection. */
   readonly login?: () => SaslSettings | undefined;
-  /** Compared with the brokers' `broker.rack`, to read from the nearest replica (KIP-392). Absent: read from the leaders. */
+  /** The client's rack. It is compared with `broker.rack` to read from the nearest replica (KIP-392). Without it, the client reads from the leaders. */
   readonly rack?: string | undefined;
-  /** Compresses the batches that are written. Absent: none. */
+  /** The codec for the batches that are written. By default, they are not compressed. */
   readonly compression?: Compression | undefined;
-  /** Records share a request only up to this size. Absent: `defaultRequestBytesMax`. */
+  /** Records share a request only up to this size. The default is `defaultRequestBytesMax`. */
   readonly requestBytesMax?: number | undefined;
 }
 
 /** Event Hubs closes the connection if a request has more than 1,046,528 bytes. */
 export const defaultRequestBytesMax = 1_000_000;
 
-/** Without zstd, since no package that installs without a compiler on Node.js 20 can compress it. */
+/** The codecs for writing. zstd is missing, because every package that compresses it on Node.js 20 needs a compiler to install. */
 export const compressions = ['none', 'gzip', 'snappy', 'lz4'] as const;
 export type Compression = (typeof compressions)[number];
 
-/** In PEM format. The properties are read for each connection, so they may be getters: do not copy the settings. */
+/** The certificates and the key, in PEM format. The properties are read for each connection, so they may be getters: do not copy the settings. */
 export interface TlsSettings {
   readonly ca?: string;
   readonly cert?: string;

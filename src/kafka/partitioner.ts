@@ -1,6 +1,6 @@
 import { crc32 } from 'node:zlib';
 
-/** Returns the partition of a key; `partitions` is their number. */
+/** Returns the partition of a key. `partitions` is the number of partitions. */
 export type Partitioner = (key: Uint8Array, partitions: number) => number;
 
 export type PartitionerName = 'murmur2' | 'crc32' | 'fnv1a' | 'murmur2-tag';
@@ -11,13 +11,10 @@ const murmur2Partitioner: Partitioner = (key, partitions) => (murmur2(key) & 0x7
 /** The default of librdkafka: CRC-32 (IEEE) of the key. */
 const crc32Partitioner: Partitioner = (key, partitions) => crc32(key) % partitions;
 
-/**
- * The default of sarama (HashPartitioner), and Hash of kafka-go: FNV-1a as an int32, and the absolute value of the remainder, which is not the
- * remainder of the absolute value.
- */
+/** The default of sarama (HashPartitioner), and Hash of kafka-go. It takes FNV-1a as an int32, then the remainder, and then the absolute value. */
 const fnv1aPartitioner: Partitioner = (key, partitions) => Math.abs(fnv1a(key) % partitions);
 
-/** murmur2 of the text between the first { and the next }, as in Redis Cluster, so keys with the same tag share a partition. */
+/** Hashes the text between the first { and the next } with murmur2. As in Redis Cluster, keys with the same tag share a partition. */
 const taggedPartitioner: Partitioner = (key, partitions) => {
   const open = key.indexOf(0x7b);
   const close = open < 0 ? -1 : key.indexOf(0x7d, open + 1);

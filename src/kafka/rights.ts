@@ -2,11 +2,9 @@ import { apis } from './connection/apis.ts';
 import type { Brokers } from './connection/brokers.ts';
 import { kafkaErrors } from './protocol/errors.ts';
 
-/*
- * Finds out what the user of a connection may do, without doing it. A Kafka that does not tell counts as allowing it.
- */
+/** Finds out what the user of a connection may do, without doing it. If Kafka does not report a right, the right counts as granted. */
 
-/** Bits of KIP-430. */
+/** The bit of each right in a topic's authorized operations (KIP-430). */
 const bits = { Read: 3, Write: 4, Create: 5, Describe: 8, DescribeConfigs: 10 } as const;
 export type TopicRight = keyof typeof bits;
 
@@ -15,9 +13,9 @@ const unusedProducerId = Number.MAX_SAFE_INTEGER;
 const validateWithinMs = 5_000;
 
 export interface TopicRights {
-  /** Create is only missing for a topic that does not exist, or that the user cannot see. */
+  /** The rights that the user lacks. Create is only listed for a topic that does not exist, or that the user cannot see. */
   readonly missing: readonly TopicRight[];
-  /** 0: the topic does not exist. undefined: the user may not know. */
+  /** The number of partitions. It is 0 if the topic does not exist, and undefined if the user may not describe it. */
   readonly partitions: number | undefined;
 }
 
@@ -29,19 +27,19 @@ export async function topicRights(brokers: Brokers, name: string): Promise<Topic
   if (topic.errorCode === kafkaErrors.TOPIC_AUTHORIZATION_FAILED.code) return { missing: all, partitions: undefined };
   const partitions = topic.partitions.length;
   const unlisted = all.filter((right) => (topic.topicAuthorizedOperations & (1 << bits[right])) === 0);
-  // The broker has just described the topic. If it does not list that right, it lists none.
+  // The broker has just described the topic. If Describe is missing all the same, this broker does not report rights.
   if (unlisted.includes('Describe')) return { missing: [], partitions };
   const isAbsent = topic.errorCode === kafkaErrors.UNKNOWN_TOPIC_OR_PARTITION.code;
   const lacksCreate = isAbsent && unlisted.includes('Create') && !(await mayCreate(brokers, name));
   return { missing: unlisted.filter((right) => right !== 'Create' || lacksCreate), partitions };
 }
 
-/** `operations` are a topic's in a Metadata response. A broker that does not list Describe for a topic that it describes lists none. */
+/** Whether a topic's authorized `operations` allow reading. If they lack Describe, the broker does not report rights, and reading counts as allowed. */
 export function mayRead(operations: number): boolean {
   return (operations & (1 << bits.Read)) !== 0 || (operations & (1 << bits.Describe)) === 0;
 }
 
-/** Create on the cluster allows it too, which the rights of a topic do not show. */
+/** Whether the user may create the topic. It asks Kafka to validate a creation, because the topic's rights do not show Create on the cluster. */
 async function mayCreate(brokers: Brokers, name: string): Promise<boolean> {
   const connection = await brokers.node((await brokers.metadata(name)).controller);
   // Version 0 has no `validateOnly`, and would create the topic.
@@ -54,7 +52,10 @@ async function mayCreate(brokers: Brokers, name: string): Promise<boolean> {
   return topics[0]?.errorCode !== kafkaErrors.TOPIC_AUTHORIZATION_FAILED.code;
 }
 
-/** InitProducerId would fence the id's producer. EndTxn needs the same right, which Kafka checks before it finds the producer unknown. */
+/**
+ * Whether the user may use the transactional id. InitProducerId would fence the id's producer, so this sends EndTxn for an unknown producer. Kafka
+ * checks the same right for it before it looks up the producer.
+ */
 export async function mayUseTransactionalId(brokers: Brokers, transactionalId: string): Promise<boolean> {
   const request = { transactionalId, producerId: unusedProducerId, producerEpoch: 0, committed: false };
   const { errorCode } = await brokers.ask(apis.endTxn, request);

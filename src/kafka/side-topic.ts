@@ -1,6 +1,6 @@
 import type { TopicSettings } from './log.ts';
 
-// Beside a table's topic there may be one with the suffix `membersSuffix`. It has the heartbeats of nodes, and the agreement of owners.
+// The settings of the side topic, whose name is the table's topic plus `membersSuffix`. It has the heartbeats of nodes and the agreement of owners.
 
 export const sideSettings: TopicSettings = {
   partitions: 1,
@@ -8,7 +8,7 @@ export const sideSettings: TopicSettings = {
   uncompactedBytesMax: 1_048_576,
 };
 
-/** Begins the keys of all records in it that are not heartbeats. */
+/** The prefix of all keys in the side topic, except those of heartbeats. */
 export const sideKeyPrefix = 'bitacora/';
 
 /** `bitacora load --topic` writes a record with this key before its first row, and another after its last. */

@@ -1,6 +1,6 @@
 /**
- * Kafka acknowledges a change to a topic when its controller has it. Brokers learn of it later, and answer from what they knew before
- * until then. So a command waits for them, or the next command might not see its change.
+ * Kafka acknowledges a change to a topic once its controller has it. Brokers learn of the change later, and give outdated answers until then. So a
+ * command waits for the brokers, or the next command might not see its change.
  */
 
 import { setTimeout as sleep } from 'node:timers/promises';
@@ -19,7 +19,7 @@ export type ChangeCheck = (brokers: Brokers, nodeId: number) => Promise<boolean>
 
 export const shownWithinMs = 15_000;
 
-/** These are numbers of the protocol. */
+/** Kafka's protocol defines these numbers. */
 const topicResource = 2;
 const topicSource = 1;
 const operations = { set: 0, delete: 1 } as const;
@@ -61,21 +61,21 @@ export async function untilShown(brokers: Brokers, check: ChangeCheck): Promise<
   const allShow = async (): Promise<boolean> =>
     (await Promise.all((await brokers.nodeIds()).map(shows))).every(Boolean);
   while (leftMs() > 0) {
-    // The change is made, so a failed question must not fail the command.
+    // The change has been made, so a failed check must not fail the command.
     const round = allShow().catch(() => false);
     if (await withDeadline(round, leftMs(), clock)) return true;
-    // The clock's timers do not keep the process alive, and there may be no connection that does.
+    // Use a real timer. The clock's timers do not keep the process alive, and there may be no connection that does.
     await sleep(backoff.nextMs());
   }
   return false;
 }
 
-/** A broker that is down gives the next command no old answer either. */
+/** Whether a broker cannot be asked. There is no need to wait for such a broker, because it cannot give the next command an outdated answer. */
 function cannotBeAsked(error: unknown): boolean {
   return error instanceof WireClientError && (error.kind === 'unreachable' || error.kind === 'unsupported');
 }
 
-/** The topic has the partitions `first` to `last`. These, and any after them, have leaders. */
+/** Returns a check that the topic has the partition `last`, and that all partitions from `first` on have leaders. */
 export function hasPartitions(topic: string, first = 0, last = 0): ChangeCheck {
   return async (brokers, nodeId) => {
     const { errorCode, partitions } = await brokers.metadataFrom(nodeId, topic);
@@ -84,7 +84,7 @@ export function hasPartitions(topic: string, first = 0, last = 0): ChangeCheck {
   };
 }
 
-/** A running client may create a topic of the same name at once. That one has another id. */
+/** Returns a check that the topic is gone. A topic with another id counts as gone, because a running client may recreate it at once. */
 export function isDeleted(topic: string, deletedId: string | undefined): ChangeCheck {
   return async (brokers, nodeId) => {
     const { errorCode, topicId } = await brokers.metadataFrom(nodeId, topic);

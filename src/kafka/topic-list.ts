@@ -7,15 +7,15 @@ import { mayRead } from './rights.ts';
 export interface ListedTopic {
   readonly name: string;
   readonly partitions: number;
-  /** Kafka keeps it for itself. */
+  /** Whether Kafka uses the topic for its own purposes. */
   readonly isInternal: boolean;
-  /** False: Kafka says that this user lacks the right. */
+  /** False if Kafka says that this user may not read the topic. */
   readonly isReadable: boolean;
-  /** undefined: this user may not read the settings. */
+  /** The policy is undefined if this user may not read the settings. */
   cleanupPolicy?: string | undefined;
-  /** The number of offsets. Compaction and transactions leave gaps, so there may be fewer records. undefined: a leader did not tell. */
+  /** The number of offsets, or undefined if a leader did not report it. Compaction and transactions leave gaps, so there may be fewer records. */
   records?: number | undefined;
-  /** The size of one copy on disk. undefined: a leader did not tell, which takes the right Describe on the cluster. */
+  /** The size of one copy on disk, or undefined if a leader did not report it. Asking for it takes the right Describe on the cluster. */
   bytes?: number | undefined;
   /** Why the topic, or a part of it, cannot be read, as text for users. */
   problem?: string | undefined;
@@ -26,7 +26,7 @@ interface Partition {
   readonly index: number;
 }
 
-/** A response of this size is decoded within some milliseconds. */
+/** The most topics or partitions in one request. A response of this size is decoded within some milliseconds. */
 const itemsPerRequest = 1_000;
 const topicResource = 2;
 const [earliest, latest] = [-2, -1];
@@ -34,8 +34,8 @@ const { TOPIC_AUTHORIZATION_FAILED, UNKNOWN_TOPIC_OR_PARTITION, INVALID_TOPIC_EX
 const denied = 'This login may not read the topic. Ask for the rights Read and Describe on it.';
 
 /**
- * All topics that the user may see, by name, or the one that is named if it exists. The number of requests grows by the thousand
- * partitions. Rejects only if no broker lists the topics; any other fault is the `problem` of the topics that it concerns.
+ * Lists all topics that the user may see, sorted by name, or just the topic `only` if it exists. It sends a few requests for every thousand
+ * partitions. Rejects only if no broker lists the topics; any other fault becomes the `problem` of the topics that it concerns.
  */
 export async function listTopics(brokers: Brokers, only?: string): Promise<ListedTopic[]> {
   const question = {
@@ -84,7 +84,7 @@ async function addPolicies(brokers: Brokers, topics: readonly ListedTopic[]): Pr
 
 /** Adds the records and bytes of the partitions that one broker leads. */
 async function addSizes(brokers: Brokers, leader: number, led: readonly Partition[]): Promise<void> {
-  // After a failure, the broker is left alone: each request could take its whole timeout.
+  // After a failure, the broker gets no more requests, because each could take its whole timeout.
   let failure = leader < 0 ? 'it has no leader' : undefined;
   for (const batch of inBatches(led)) {
     let sizes: Awaited<ReturnType<typeof askSizes>> | undefined;

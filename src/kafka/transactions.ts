@@ -8,10 +8,10 @@ import { kafkaErrorOf, kafkaErrors } from './protocol/errors.ts';
 /** A transaction that is neither committed nor aborted yet. */
 export interface OpenTransaction {
   readonly transactionalId: string;
-  /** `Ongoing`; `PrepareCommit` or `PrepareAbort` while Kafka ends it. */
+  /** The state is `Ongoing`, or else `PrepareCommit` or `PrepareAbort` while Kafka ends the transaction. */
   readonly state: string;
   readonly producerId: number;
-  /** In milliseconds since the epoch. */
+  /** When the transaction began, in milliseconds since the epoch. */
   readonly startedMs: number;
   /** How long the transaction may be open before Kafka aborts it. */
   readonly timeoutMs: number;
@@ -54,8 +54,8 @@ export async function openTransactions(
 }
 
 /**
- * By partition of a topic, the producer whose open transaction hides records. The transactional ids may be missing, because seeing them takes
- * another right than reading the topic.
+ * Returns the producer whose open transaction hides records, for each partition that has one. The transactional ids may be missing, because seeing
+ * them takes another right than reading the topic.
  */
 export async function transactionHolders(
   brokers: Brokers,
@@ -98,7 +98,7 @@ export async function abortTransaction(brokers: Brokers, transactionalId: string
     const { errorCode } = await connection.request(apis.initProducerId, request);
     if (errorCode === 0) return;
     const error = kafkaErrorOf(errorCode, `transactional id ${JSON.stringify(transactionalId)}`);
-    // CONCURRENT_TRANSACTIONS: Kafka is ending the transaction.
+    // Kafka answers with the retriable CONCURRENT_TRANSACTIONS while it ends the transaction.
     if (!kafkaErrors[error.error].retriable || clock.monotonicMs() > deadlineMs) throw error;
     await pause(clock, backoff.nextMs());
   }

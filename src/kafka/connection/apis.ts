@@ -62,7 +62,7 @@ export const apis = {
   txnOffsetCommit: txnOffsetCommitApi,
 } as const satisfies Record<string, Api>;
 
-/** FindCoordinator is not among them, because Kafka creates its internal topics at the first one. */
+/** The APIs that change nothing in Kafka. FindCoordinator is left out, because the first such request makes Kafka create its internal topics. */
 const readingApis: ReadonlySet<Api> = new Set<Api>([
   apis.apiVersions,
   apis.describeCluster,
@@ -78,9 +78,9 @@ const readingApis: ReadonlySet<Api> = new Set<Api>([
   apis.saslHandshake,
 ]);
 
-/** Whether the request leaves Kafka as it is. */
+/** Whether the request changes nothing in Kafka. */
 export function onlyReads(api: Api, version: number, body: object): boolean {
   if (api !== apis.metadata) return readingApis.has(api);
-  // Older versions lack the field, and create the topics that they name.
+  // Versions before 4 lack `allowAutoTopicCreation`, and create the topics that they name.
   return version >= 4 && 'allowAutoTopicCreation' in body && body.allowAutoTopicCreation === false;
 }

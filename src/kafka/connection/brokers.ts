@@ -21,13 +21,13 @@ export interface BrokersOptions {
 }
 
 /**
- * What a connection is for. A broker handles the requests of one connection one at a time. A Fetch waits for records, and a
- * Produce or OffsetCommit for replicas, so these have connections of their own: one for each reader, a few for all writers, one for
- * each transactional id, and one for all commits.
+ * The purpose of a connection. A broker handles the requests of one connection one at a time. A Fetch waits for records, and a Produce or
+ * OffsetCommit waits for replicas. So these requests have connections of their own: one for each reader, a few for all writers, one for each
+ * transactional id, and one for all commits.
  */
 export type Purpose = `fetch ${string}` | `produce ${string}` | `transactions ${string}` | 'commits' | 'questions';
 
-/** Partitions that one broker was asked about as their leader. */
+/** The partitions that a request concerns, and the broker that received it as their leader. */
 export interface Led {
   readonly topic: string;
   readonly partitions: readonly number[];
@@ -38,17 +38,17 @@ const connectTimeoutMs = 5_000;
 const loginTimeoutMs = 10_000;
 const requestTimeoutMs = 10_000;
 const answerBytesMax = 128 * 1024 * 1024;
-/** If a broker takes longer to answer a question, the next one is asked as well. */
+/** If a broker takes longer than this to answer, the next broker is asked as well. */
 const patienceMs = 1_000;
-/** The list of all topics may have tens of megabytes. Asking several brokers for it would slow all of them down. */
+/** Replaces `patienceMs` for the list of all topics. The list may have tens of megabytes, so asking several brokers would slow all of them down. */
 const listPatienceMs = 5_000;
 const listTimeoutMs = 30_000;
-/** For so long a broker that did not answer is asked after all others. */
+/** A broker that did not answer is asked last for this long. */
 const avoidMs = 30_000;
-/** If a leader takes longer, it may hang: a Fetch waits half a second for records. */
+/** A leader that takes longer than this may be hanging. A healthy one holds a Fetch for at most half a second. */
 const leaderPatienceMs = 1_500;
 const lookAgainMs = 1_000;
-/** The first version that can be asked not to create the topic. */
+/** The first version of the Metadata request that can tell Kafka not to create the topic. */
 const metadataVersionMin = 4;
 const coordinatorKeyTypes = { group: 0, transaction: 1 } as const;
 const addressPattern = /^(?:\[([^\]]+)\]|([^:]+)):(\d{1,5})$/;
@@ -65,9 +65,9 @@ export class Brokers {
   readonly #bootstrap: readonly BrokerAddress[];
   readonly #connectionOptions: ConnectionOptions;
   readonly #logger: Logger;
-  /** By node id. */
+  /** The addresses of the brokers, by node id. */
   readonly #addresses = new Map<number, BrokerAddress>();
-  /** By purpose and address. */
+  /** The connections that are open or opening, by purpose and address. */
   readonly #connections = new Map<string, Promise<BrokerConnection>>();
   readonly #topics = new Map<string, KnownTopic>();
   readonly #metadataRequests = new Map<string, Promise<TopicMetadata>>();
@@ -131,12 +131,12 @@ export class Brokers {
     return this.#connection(address, purpose);
   }
 
-  /** What brokers have said about the topic so far. */
+  /** Returns the cached metadata of the topic, without a request. */
   known(topic: string): TopicMetadata | undefined {
     return this.#topics.get(topic)?.metadata;
   }
 
-  /** Asks about the topic. Callers at the same time share one request. */
+  /** Fetches the topic's metadata. Concurrent callers share one request. */
   metadata(topic: string): Promise<TopicMetadata> {
     let request = this.#metadataRequests.get(topic);
     if (request === undefined) {
@@ -146,14 +146,14 @@ export class Brokers {
     return request;
   }
 
-  /** What this one broker says about the topic, old as it may be. */
+  /** Fetches the topic's metadata from one broker, whose answer may be out of date. */
   async metadataFrom(nodeId: number, topic: string): Promise<TopicMetadata> {
     return this.#metadataBy(await this.node(nodeId), topic);
   }
 
   /**
-   * Waits for a leader that may hang. While its answer is overdue, other brokers are asked who leads; rejects with
-   * NOT_LEADER_OR_FOLLOWER once another leader was elected.
+   * Waits for the answer of a leader that may hang. While the answer is overdue, it asks other brokers who leads. Rejects with
+   * NOT_LEADER_OR_FOLLOWER once another leader has been elected.
    */
   fromLeader<T>(answer: Promise<T>, { topic, partitions, leader }: Led): Promise<T> {
     return new Promise((resolve, reject) => {
@@ -200,7 +200,7 @@ export class Brokers {
     return found.nodeId;
   }
 
-  /** Closes the connections for `purpose`, with whatever is under way on them. */
+  /** Closes the connections for `purpose` at once. Their pending requests fail. */
   end(purpose: Purpose): void {
     for (const key of this.#connections.keys()) if (key.startsWith(`${purpose} `)) this.#drop(key, { atOnce: true });
   }
@@ -219,7 +219,7 @@ export class Brokers {
       return this.#metadataBy(connection, topic);
     };
     let metadata = await this.#askAny(ask);
-    // A broker that has just started may not have heard of the topic yet: two have to say that it does not exist.
+    // Two brokers must agree that the topic does not exist, because one that has just started may not have heard of it yet.
     const isUnknown = metadata.errorCode === kafkaErrors.UNKNOWN_TOPIC_OR_PARTITION.code;
     if (isUnknown) metadata = await this.#askAny(ask, { last: answeredBy });
     return metadata.errorCode === 0 ? this.#topics.get(topic)!.metadata : metadata;
@@ -231,7 +231,7 @@ export class Brokers {
     }
     const question = { topics: [{ name: topic }], allowAutoTopicCreation: false };
     const response = await connection.request(apis.metadata, question);
-    // The address of a broker that is not named any more is kept: it may be away for a moment only.
+    // Keep the addresses of brokers that the response no longer lists, because they may be down only briefly.
     for (const broker of response.brokers) this.#learnAddress(broker);
     const metadata = topicMetadata(topic, response);
     if (metadata.errorCode !== 0) return metadata;
@@ -243,8 +243,8 @@ export class Brokers {
   }
 
   /**
-   * The first answer counts. A broker that fails or takes its time gives way to the next one. `answerPatienceMs` replaces the usual patience
-   * once a broker is connected.
+   * Returns the first answer from any broker. If a broker fails or is slow, the next one is asked. `answerPatienceMs` replaces `patienceMs` once a
+   * broker is connected.
    */
   #askAny<T>(
     ask: (connection: BrokerConnection) => Promise<T>,
@@ -304,7 +304,7 @@ export class Brokers {
     });
   }
 
-  /** Brokers known by id first, then those of the configuration; at the end those that did not answer lately. */
+  /** Returns the addresses in the order in which to ask them: known brokers, configured brokers, `last`, and brokers that recently did not answer. */
   #candidates(last?: BrokerAddress): BrokerAddress[] {
     const nowMs = this.clock.monotonicMs();
     const all = [...this.#addresses.values(), ...this.#bootstrap];
@@ -340,7 +340,7 @@ export class Brokers {
     if (opened !== undefined) {
       const connection = await opened;
       if (connection.isFresh) return connection;
-      // Another caller may have replaced it already.
+      // Another caller may have replaced the connection already.
       if (this.#connections.get(key) === opened) this.#drop(key, { atOnce: false });
       return this.#fresh(key, this.#connections.get(key), address);
     }
@@ -355,7 +355,7 @@ export class Brokers {
       throw closed();
     } catch (error) {
       if (this.#connections.get(key) === opening) this.#connections.delete(key);
-      // Callers log only the first cause of an outage, which is often a closed connection.
+      // Log a refused login here, because callers log only the first cause of an outage, which is often a closed connection.
       const isRefused = error instanceof WireClientError && error.kind === 'login-refused';
       if (isRefused && this.#loggedIn.delete(hostPort(address))) {
         this.#logger.error(
@@ -366,13 +366,13 @@ export class Brokers {
     }
   }
 
-  /** Requests under way are still answered, unless the connection is to end at once. */
+  /** Forgets a connection and closes it. Unless `atOnce` is set, its pending requests are answered first. */
   #drop(key: string, { atOnce }: { atOnce: boolean }): void {
     const opened = this.#connections.get(key);
     this.#connections.delete(key);
     opened?.then(
       (connection) => (atOnce ? connection.close() : connection.closeWhenIdle()),
-      // Whoever opened the connection was told.
+      // The caller that opened the connection has received this error already.
       () => undefined,
     );
   }
@@ -386,7 +386,7 @@ export class Brokers {
   }
 }
 
-/** A broker that refuses tells more than those that cannot be reached. */
+/** Returns the most informative error. A broker's refusal says more than a failure to reach another broker. */
 function mostTelling(errors: readonly WireClientError[]): WireClientError {
   for (const kind of ['login-refused', 'unsupported', 'malformed', 'timed-out'] as const) {
     const error = errors.find((candidate) => candidate.kind === kind);

@@ -20,7 +20,7 @@ export type WireClientErrorKind =
   | 'login-refused'
   | 'unsupported';
 
-/** There is no answer from a broker. Errors that a broker returns are `KafkaError`s. */
+/** A request got no usable answer from a broker. Errors that a broker returns are `KafkaError`s. */
 export class WireClientError extends Error {
   readonly kind: WireClientErrorKind;
 
@@ -31,7 +31,7 @@ export class WireClientError extends Error {
   }
 }
 
-/** The codes of Node.js. */
+/** Matches the error codes that Node.js gives to TLS failures. */
 const tlsFault = /^(CERT_|ERR_TLS_|ERR_SSL_|UNABLE_TO_|DEPTH_ZERO_|SELF_SIGNED_|HOSTNAME_MISMATCH)/;
 
 export function isTlsFault(error: unknown): boolean {
@@ -57,7 +57,7 @@ const refusals: ReadonlySet<KafkaErrorName> = new Set([
   'INVALID_CONFIG',
 ]);
 
-/** `log_rejected` if Kafka refused, `log_unavailable` if a retry may help. `what` completes "Cannot ...": "create topic x". */
+/** Converts an error to `log_rejected` if Kafka refused, or to `log_unavailable` if a retry may help. `what` is the action, such as "create topic x". */
 export function asLogError(error: unknown, what: string): BitacoraError {
   if (error instanceof BitacoraError) return error;
   const isAnswer = error instanceof KafkaError;

@@ -26,15 +26,15 @@ export interface ConnectionOptions {
   /** Requests that could change Kafka are refused before they are sent. */
   readonly isReadOnly?: boolean | undefined;
   readonly clock: Clock;
-  /** TCP and TLS. */
+  /** The time limit for the TCP and TLS handshakes. */
   readonly connectTimeoutMs: number;
-  /** ApiVersions and the login. */
+  /** The time limit for the ApiVersions request and the login together. */
   readonly loginTimeoutMs: number;
-  /** The default for each request. */
+  /** The default time limit for each request. */
   readonly requestTimeoutMs: number;
   /** The connection is closed when a larger answer is announced. */
   readonly answerBytesMax: number;
-  /** Is told when the broker asks to wait because of a quota, and returns how long to wait. Absent: as long as it asks. */
+  /** Called when the broker asks the client to wait because of a quota. Returns how long to wait. By default, the client waits as long as asked. */
   readonly onThrottle?: (api: Api, throttleTimeMs: number) => number;
 }
 
@@ -68,13 +68,13 @@ interface Range {
   readonly max: number;
 }
 
-/** Ends the message of a connection that was closed between the TLS handshake and the first response. */
+/** This hint ends the error message if a connection was closed between the TLS handshake and the first response. */
 export const afterHandshakeHint = '; it may require a client certificate (KAFKA_SSL_CERT_FILE)';
 
 const keepAliveMs = 60_000;
 const readBytes = 64 * 1024;
 const apiVersionsKey = 18;
-/** Shows in the broker's metrics (KIP-511). */
+/** The broker shows this name and version in its metrics (KIP-511). */
 const software = { clientSoftwareName: 'bitacora', clientSoftwareVersion: 'unknown' };
 const correlationIdMax = 0x7fff_ffff;
 
@@ -91,12 +91,12 @@ export class BrokerConnection {
   readonly #options: ConnectionOptions;
   readonly #pool: BufferPool;
   readonly #frames: FrameReader;
-  /** In the order of writing. */
+  /** The unanswered requests, in the order in which they are written. */
   readonly #pending: Pending[] = [];
   #served: ReadonlyMap<number, Range> = new Map();
   #correlationId = 0;
   #written = 0;
-  /** By the monotonic clock. */
+  /** When bytes last arrived, by the monotonic clock. */
   #receivedAtMs = 0;
   #failure: WireClientError | undefined;
   #refuseOpening: ((error: WireClientError) => void) | undefined;
@@ -164,12 +164,12 @@ export class BrokerConnection {
     return this.#failure !== undefined;
   }
 
-  /** False: open another connection for new requests. */
+  /** Whether the connection may take new requests. If not, the caller must open another one. */
   get isFresh(): boolean {
     return !this.isClosed && !this.#endsWhenIdle && this.#options.clock.monotonicMs() < this.#freshUntilMs;
   }
 
-  /** How many requests were handed to the socket: this tells "not sent" from "unknown". */
+  /** How many requests were handed to the socket. Callers use it to tell a request that was not sent from one whose outcome is unknown. */
   get written(): number {
     return this.#written;
   }
@@ -179,7 +179,7 @@ export class BrokerConnection {
     return this.#throttledUntilMs;
   }
 
-  /** The version that is used for `api`; undefined: the broker serves none that is known here. */
+  /** Returns the version to use for `api`, or undefined if the broker and this client have no version in common. */
   version(api: Api, versionMax = Number.POSITIVE_INFINITY): number | undefined {
     const served = this.#served.get(api.request.apiKey);
     if (served === undefined) return undefined;
@@ -244,7 +244,7 @@ export class BrokerConnection {
     this.#fail('closed', 'this node closed the connection');
   }
 
-  /** Returns a function that cancels the timeout. */
+  /** Fails the connection after `timeoutMs`. Returns a function that cancels the timeout. */
   #failAfter(timeoutMs: number, isLarge: boolean, message: string): () => void {
     const { clock } = this.#options;
     const check = (): void => {
@@ -268,7 +268,7 @@ export class BrokerConnection {
     });
   }
 
-  /** A broker that does not know version 3 says so in version 0 (KIP-511). */
+  /** Asks which API versions the broker serves. A broker that does not know ApiVersions 3 refuses it in the format of version 0 (KIP-511). */
   async #learnVersions(): Promise<void> {
     const { loginTimeoutMs: timeoutMs } = this.#options;
     for (const max of [3, 0]) {
@@ -294,7 +294,7 @@ export class BrokerConnection {
     if (errorCode === kafkaErrors.UNSUPPORTED_SASL_MECHANISM.code) {
       throw new WireClientError('login-refused', `the broker supports ${mechanisms.join(', ')}, not ${name}`);
     }
-    // This broker requires no login. Another one, which did, was here before.
+    // The broker requires no login. The credentials are from an earlier broker at this address that did.
     if (login !== undefined && errorCode === kafkaErrors.ILLEGAL_SASL_STATE.code) return;
     refuseLogin(errorCode, null);
     const send = async (message: Buffer): Promise<Buffer> => {
@@ -319,7 +319,7 @@ export class BrokerConnection {
     const { clock, onThrottle } = this.#options;
     const waitMs = onThrottle?.(api, throttleTimeMs) ?? throttleTimeMs;
     this.#throttledUntilMs = clock.monotonicMs() + waitMs;
-    // The broker will not read from this connection yet when the wait ends.
+    // The wait was shortened, so the broker will still ignore this connection when it ends. New requests then need a new connection.
     if (waitMs < throttleTimeMs) this.#freshUntilMs = Math.min(this.#freshUntilMs, this.#throttledUntilMs);
   }
 
@@ -334,14 +334,14 @@ export class BrokerConnection {
     this.#socket.uncork();
   }
 
-  /** An error thrown from here would end the process. */
+  /** Handles the frames that have arrived. It catches all errors, because an error thrown into the socket's callback would end the process. */
   #take(frames: () => Buffer[], isPooled: boolean): void {
     this.#receivedAtMs = this.#options.clock.monotonicMs();
     try {
       for (const frame of frames()) if (!this.isClosed) this.#answer(frame, isPooled);
     } catch (error) {
       const asked = this.#pending[0]?.api.request.name.replace(/Request$/, '');
-      // Before the connection is open, a huge length is the beginning of another protocol.
+      // Until the connection is open, a huge length means that the peer speaks another protocol.
       if (error instanceof TooLargeError && this.#isOpen && asked !== undefined)
         this.#fail('too-large', `the response to ${asked} is too large for this client: ${error.message}`, error);
       else this.#fail('malformed', `this is not an answer of Kafka: ${rootMessage(error)}${this.#hint()}`, error);
@@ -372,7 +372,7 @@ export class BrokerConnection {
     if (this.#endsWhenIdle && this.#pending.length === 0) this.close();
   }
 
-  /** Which setting may be why the connection has ended. A broker tells its versions without a login, but not without TLS. */
+  /** Returns a hint at the setting that may have ended the connection. A broker answers ApiVersions without a login, but not without TLS. */
   #hint(): string {
     const { tls, sasl } = this.#options;
     if (this.#isOpen) return this.#isServed || sasl ? '' : '; it may require a login (KAFKA_SASL_MECHANISM)';
@@ -386,7 +386,7 @@ export class BrokerConnection {
     return isTlsFault(error) ? 'login-refused' : 'unreachable';
   }
 
-  /** Later failures follow from the first. */
+  /** Closes the connection and rejects all pending requests. Only the first failure counts, because later ones are its consequences. */
   #fail(kind: WireClientErrorKind, reason: string, cause?: unknown): void {
     if (this.#failure !== undefined) return;
     const { host, port } = this.address;
@@ -402,7 +402,7 @@ export class BrokerConnection {
   }
 }
 
-/** Throws a `WireClientError` if there is nothing to try, for example with an unreadable certificate. */
+/** Opens the socket. Throws a `WireClientError` if connecting cannot even begin, for example because a certificate is unreadable. */
 function dial({ host, port }: BrokerAddress, tls: TlsSettings | undefined, onread: OnReadOpts): Socket {
   try {
     if (tls === undefined) return connect({ host, port, onread });

@@ -10,10 +10,10 @@ import { afterHandshakeHint, BrokerConnection } from './connection.ts';
 
 /** How a broker's demands differ from the settings of a connection. Neither text ends with a period. */
 export interface Diagnosis {
-  /** Such as "Kafka at HOST:PORT requires TLS". */
+  /** The mismatch, such as "Kafka at HOST:PORT requires TLS". */
   readonly problem: string;
   readonly advice: string;
-  /** A proxy whose broker is down looks the same, so waiting may help. */
+  /** Whether waiting may help, because a proxy whose broker is down shows the same symptom. */
   readonly mayPass: boolean;
 }
 
@@ -30,7 +30,7 @@ const limits = {
 const orFile = 'or name a client.properties in KAFKA_CONFIG_FILE';
 const clientCertificate = 'set KAFKA_SSL_CERT_FILE and KAFKA_SSL_KEY_FILE to one that it trusts';
 
-/** By the codes of Node.js. Each shows that the broker speaks TLS. */
+/** The diagnoses for the TLS error codes of Node.js. Each of these errors shows that the broker speaks TLS. */
 const tlsFindings: readonly (readonly [code: RegExp, problem: string, advice: string])[] = [
   [/ALTNAME|HOSTNAME_MISMATCH/, 'has a certificate for another name', 'use a name from it in BROKER_LIST'],
   [
@@ -47,8 +47,9 @@ const tlsFindings: readonly (readonly [code: RegExp, problem: string, advice: st
 ];
 
 /**
- * Finds out why a connection has failed. A broker that lacks TLS or a login just closes the connection, so this asks the configured brokers
- * what they demand. It sends no password or token. undefined: they cannot be reached, or demand nothing that the settings lack.
+ * Finds out why a connection has failed. A broker just closes the connection of a client that lacks TLS or a login, so this function asks the
+ * configured brokers what they require. It sends no password or token. Returns undefined if the brokers cannot be reached, or if the settings meet
+ * their requirements.
  */
 export async function diagnose(connection: KafkaConnection, clock: Clock): Promise<Diagnosis | undefined> {
   const found = connection.brokers.slice(0, brokersMax).map(async (broker) => {
@@ -83,11 +84,11 @@ function tlsFinding(error: WireClientError): Finding {
   const { code = '' } = (error.cause ?? {}) as NodeJS.ErrnoException;
   const [, problem, advice] = tlsFindings.find(([pattern]) => pattern.test(code)) ?? [];
   if (problem === undefined) return undefined;
-  // OpenSSL's text of an alert is for its developers.
+  // Leave out OpenSSL's text for an alert, because it means nothing to users.
   return [code.includes('ALERT') ? problem : `${problem} (${rootMessage(error)})`, advice!];
 }
 
-/** A broker lists its mechanisms when it is asked for one that it lacks. Closes the connection. */
+/** Compares the configured mechanism with the broker's, and closes the connection. A broker lists its mechanisms when asked for an unknown one. */
 async function loginFinding(connection: BrokerConnection, mechanism: string | undefined): Promise<Finding> {
   const answer = await connection.request(apis.saslHandshake, { mechanism: 'NONE' }).catch(() => undefined);
   connection.close();

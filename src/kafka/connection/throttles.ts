@@ -6,8 +6,8 @@ import type { Api } from '../protocol/schema.ts';
 import { apis } from './apis.ts';
 
 /**
- * The quotas that can delay each kind of request. Kafka does not say which one did; `request_percentage` applies to all, and asks for a
- * second at most. Longer waits than `waitMsMax` are cut, so that a quota that was raised takes effect.
+ * The quotas that can delay each kind of request. Kafka does not say which quota caused a delay. `request_percentage` applies to all kinds, and
+ * asks for a second at most. Waits are shortened to `waitMsMax`, so that a raised quota takes effect.
  */
 const kinds = {
   writes: { quota: 'producer_byte_rate or request_percentage', waitMsMax: 300_000 },
@@ -18,16 +18,16 @@ const kinds = {
 export type ThrottleKind = keyof typeof kinds;
 
 const allKinds = Object.keys(kinds) as readonly ThrottleKind[];
-/** A client that stays at its quota is throttled again and again, with short breaks. */
+/** A throttle still counts as current for this long after its end, because a client at its quota is throttled repeatedly, with short breaks. */
 const breakMsMax = 2_000;
 /** A throttle is logged if there was none of its kind for this long. */
 const logAgainAfterMs = 600_000;
 
 /** A request was not sent, because the broker has asked this client to wait. */
 export class Throttled extends BitacoraError {
-  /** By the monotonic clock. */
+  /** When the throttle ends, by the monotonic clock. */
   readonly untilMs: number;
-  /** Names the quota, as a part of a sentence. */
+  /** A clause for messages that names the exceeded quota. */
   readonly reason: string;
 
   constructor(kind: ThrottleKind, untilMs: number, nowMs: number) {
@@ -38,7 +38,7 @@ export class Throttled extends BitacoraError {
   }
 }
 
-/** What brokers have said of this client's quotas (KIP-219). Each connection waits by itself; this logs, counts and explains. */
+/** Logs, counts and explains the throttles that brokers impose on this client (KIP-219). Each connection does its own waiting. */
 export class Throttles {
   readonly #clock: Clock;
   readonly #logger: Logger;
@@ -49,7 +49,7 @@ export class Throttles {
     this.#logger = logger;
   }
 
-  /** A broker's answer to a request of this API had a `throttle_time_ms`. Returns how long to wait. */
+  /** Records that a broker's answer to a request of `api` had a `throttle_time_ms`. Returns how long to wait. */
   note(api: Api, throttleTimeMs: number): number {
     const kind = api === apis.produce ? 'writes' : api === apis.fetch ? 'reads' : 'requests';
     const seen = this.#seen[kind];
@@ -64,7 +64,7 @@ export class Throttles {
     return waitMs;
   }
 
-  /** The error for work that a quota has delayed for too long; undefined if none of these kinds is throttled. */
+  /** Returns the error for work that a quota has delayed for too long, or undefined if none of the kinds in `among` is throttled. */
   current(among: readonly ThrottleKind[] = allKinds): Throttled | undefined {
     const nowMs = this.#clock.monotonicMs();
     const kind = among.find((each) => nowMs < this.#seen[each].untilMs + breakMsMax);

@@ -4,26 +4,26 @@ import { type MessageValue, noUuid } from '../protocol/schema.ts';
 
 export interface TopicMetadata {
   readonly topic: string;
-  /** 0, or why the broker tells nothing about the topic; `partitions` is empty then. */
+  /** Kafka's error code for the topic. Unless it is 0, `partitions` is empty. */
   readonly errorCode: number;
-  /** undefined: the broker is older than topic ids (KIP-516). */
+  /** The topic's id, or undefined if the broker is too old to have topic ids (KIP-516). */
   readonly topicId: string | undefined;
   readonly clusterId: string | undefined;
   /** How many brokers the cluster has. */
   readonly brokers: number;
   /** The broker to send changes of topics to: the controller, or one that forwards them. */
   readonly controller: number;
-  /** In partition order. */
+  /** The partitions, ordered by their number. */
   readonly partitions: readonly PartitionMetadata[];
 }
 
 export interface PartitionMetadata {
   readonly partition: number;
-  /** A node id; -1: the partition has no leader. */
+  /** The leader's node id, or -1 if the partition has no leader. */
   readonly leader: number;
-  /** Grows by every election; -1: the broker is older than Kafka 2.1 and does not tell. */
+  /** The leader epoch rises with every election. It is -1 if the broker is older than Kafka 2.1 and does not report it. */
   readonly leaderEpoch: number;
-  /** Node ids. */
+  /** The node ids of the replicas. */
   readonly replicas: readonly number[];
   readonly inSync: readonly number[];
 }
@@ -52,10 +52,10 @@ export function topicMetadata(topic: string, response: MessageValue<typeof metad
   };
 }
 
-/** If no broker has named the newer leader for so long, epochs did go back: the cluster's metadata was restored. */
+/** If brokers report only older leader epochs for this long, the client accepts them, because the cluster's metadata must have been restored. */
 const newerForgottenMs = 10_000;
 
-/** What is known of one topic. A broker that lags behind the others neither brings back a deposed leader nor hides added partitions. */
+/** The newest known metadata of one topic. An answer from a lagging broker neither brings back a deposed leader nor hides added partitions. */
 export class KnownTopic {
   metadata: TopicMetadata;
   #toldAtMs: number;

@@ -7,7 +7,7 @@ interface Range {
   readonly producerEpoch: number | undefined;
 }
 
-/** If the reader is this many batches behind, it is stuck, and memory waits for it. */
+/** The most batches of a partition that are applied ahead of the reader. A reader that is further behind is stuck, and later batches wait for it. */
 const rangesMax = 1_000;
 
 /**
@@ -15,10 +15,10 @@ const rangesMax = 1_000;
  * can put other records in their place. The reader would not notice that, because it has not read them.
  */
 export class AppliedAhead {
-  /** By partition, in the order of their offsets. */
+  /** The offset ranges of the applied batches, by partition and in order. */
   readonly #ranges = new Map<number, Range[]>();
 
-  /** Returns false if the records must wait for the reader. */
+  /** Notes a batch that is about to be applied ahead of the reader. Returns false if the batch must wait for the reader instead. */
   add({ partition, offsets, nextOffset, producerId, producerEpoch }: RecordSlices): boolean {
     const ranges = this.#ranges.get(partition) ?? [];
     if (ranges.length >= rangesMax) return false;
@@ -27,7 +27,7 @@ export class AppliedAhead {
     return true;
   }
 
-  /** Judges what the reader has found before `nextOffset`: records, or without `producer` nothing. */
+  /** Compares what the reader found before `nextOffset` with the batches that were applied ahead. Without `producer`, the reader found a gap. */
   judge(
     partition: number,
     nextOffset: number,

@@ -4,22 +4,22 @@ import { AppliedAhead } from './applied-ahead.ts';
 import type { Lineage } from './lineage.ts';
 import type { TopicFinderOptions } from './topic-finder.ts';
 
-/** The follower, as the handler of its reader sees it. */
+/** The parts of the follower that the handler of its reader uses. */
 interface Following {
   /** Aborted when the follower stops. */
   readonly signal: AbortSignal;
-  /** By partition, why its next batch cannot be read. The handler keeps it up to date. */
+  /** Maps a partition to the reason why its next batch cannot be read. The handler keeps the map up to date. */
   readonly unreadable: Map<number, string>;
   /** Whether the handler's lineage is still the one that is followed. */
   isFollowed(): boolean;
   caughtUp(): void;
-  /** Looks at the ends of the topic at once. */
+  /** Makes the follower check the ends of the topic at once. */
   look(): void;
-  /** Looks at the description of the topic too. */
+  /** Makes the follower check the ends and the description of the topic at once. */
   inspect(): void;
 }
 
-/** A batch of this size is followed by a turn of the event loop, so that a replay does not starve requests. */
+/** After a batch of this many records, the handler yields to the event loop, so that a replay does not starve requests. */
 const yieldRecords = 1_000;
 
 /** Applies what a reader delivers to memory, each record once, and moves the positions of the lineage. */
@@ -50,7 +50,7 @@ export function applyingHandler(
     lineage.lose(reason);
     following.look();
   };
-  // A stop may end `prepare` early. Neither those records nor later ones are applied then.
+  // A stop may end `prepare` early. In that case, neither the unprepared records nor later ones are applied.
   const isCutShort = (): boolean => memory.prepare !== undefined && signal.aborted;
   const ahead = new AppliedAhead();
   const isNew = (partition: number, nextOffset: number, leaderEpoch: number, records?: RecordSlices): boolean => {

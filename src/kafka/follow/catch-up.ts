@@ -2,16 +2,16 @@ import { withCommas } from '../../runtime/with-commas.ts';
 
 /** How much a node has read of what was in the topic when it started to read. */
 export interface CatchUpProgress {
-  /** In offsets. Compaction leaves gaps, so there may be fewer records. */
+  /** Progress counts offsets. Compaction leaves gaps, so there may be fewer records. */
   readonly offsetsDone: number;
   readonly offsetsTotal: number;
   readonly percent: number;
   readonly offsetsPerSecond: number;
-  /** undefined until there is a rate to estimate it from. */
+  /** The estimated time left, or undefined until there is a rate to estimate it from. */
   readonly remainingMs: number | undefined;
 }
 
-/** `reading the topic: 1,200,000 of 2,000,000 offsets (60 %), 450,000/s, 2 s left`. */
+/** Returns a text such as `reading the topic: 1,200,000 of 2,000,000 offsets (60 %), 450,000/s, 2 s left`. */
 export function progressText(progress: CatchUpProgress): string {
   const { offsetsDone, offsetsTotal, percent, offsetsPerSecond, remainingMs } = progress;
   const remaining = remainingMs === undefined ? '' : `, ${withCommas(Math.ceil(remainingMs / 1000))} s left`;
@@ -29,9 +29,9 @@ export class CatchUp {
   readonly #startedMs: number;
   readonly #behind: Set<number>;
 
-  /** `starts` and `targets` by partition. */
+  /** `starts` and `targets` hold the first offset to read and the end to reach, by partition. */
   constructor(starts: readonly number[], targets: readonly number[], startedMs: number) {
-    // Copies, because the caller's positions change.
+    // Copy the arrays, because the caller changes its positions.
     this.#starts = [...starts];
     this.#targets = [...targets];
     this.#startedMs = startedMs;
@@ -39,7 +39,7 @@ export class CatchUp {
     for (const [partition, start] of starts.entries()) this.advance(partition, start);
   }
 
-  /** The next partition, which was added to the topic. */
+  /** Starts to track a partition that was added to the topic. It gets the next partition number. */
   add(start: number, target: number): void {
     const partition = this.#targets.push(target) - 1;
     this.#starts.push(start);

@@ -11,11 +11,11 @@ import { TopicFinder, type TopicFinderOptions } from './topic-finder.ts';
 import { deleted, inspectTopic, reasonOf, type TopicNeeds, topicFaults, unfit, type Verdict } from './topic-guard.ts';
 
 export interface FollowerOptions extends TopicFinderOptions {
-  /** Create the topic again if somebody deletes it: nothing in it is missed. */
+  /** Whether to create the topic again if somebody deletes it. Set this for a topic whose records can be lost without harm. */
   readonly recreates?: boolean;
-  /** Absent: the topic must be compacted or a journal, and is read again if its beginning moves. */
+  /** Whether Kafka may delete old records. Without a rule, the topic must be compacted or a journal, and is read again if its first offset moves. */
   readonly retention?: RetentionRule;
-  /** The topic cannot be used as it is, and never could since the start. Absent: the follower waits until somebody changes it. */
+  /** Called if the topic is unusable from the start. Without this callback, the follower waits until somebody fixes the topic. */
   readonly onFatal?: (error: FatalError) => void;
 }
 
@@ -26,28 +26,28 @@ export interface PartitionStatus {
   /** Where the partition ended when Kafka was last asked. */
   readonly end: number;
   readonly lag: number;
-  /** How many offsets after the end an open transaction hides. Absent: none. */
+  /** How many offsets after the end an open transaction hides. It is absent if none are hidden. */
   readonly blocked?: number;
 }
 
 export interface FollowerStatus {
   /**
    * - `connecting`: Kafka has not answered yet.
-   * - `degraded`: the same, but memory shows what was kept of the topic.
+   * - `degraded`: Kafka has not answered yet, and memory holds a snapshot of the topic.
    * - `refused`: the topic is not as it must be, and only a person can change that; what is in memory stays.
    */
   readonly state: 'connecting' | 'degraded' | 'catching-up' | 'serving' | 'refused';
-  /** Why the state is not `serving`, or which writes reads do not show, as text for users. */
+  /** Why the state is not `serving`, or which writes are hidden from reads, as text for users. */
   readonly reason: string | undefined;
   readonly partitions: readonly PartitionStatus[];
   readonly lagMs: number;
   /** Whether Kafka answered the last question. */
   readonly logAnswers: boolean;
-  /** Only while catching up. */
+  /** It is defined only while the node is catching up. */
   readonly progress: CatchUpProgress | undefined;
-  /** When values vanish. Absent: they do not, as far as is known. */
+  /** When Kafka deletes old values. It is absent if no such limit is known. */
   readonly retention?: Retention;
-  /** How many offsets open transactions hide, however short these are. It is absent if they hide none. */
+  /** How many offsets open transactions hide, including transactions that have only just begun. It is absent if they hide none. */
   readonly hiddenOffsets?: number;
 }
 
@@ -57,8 +57,8 @@ const inspectEveryMs = 60_000;
 const retryRefusedMs = 30_000;
 
 /**
- * Keeps memory equal to a topic: finds or creates the topic, reads every partition, checks that the topic stays the one that was
- * read, and starts over when it is another one.
+ * Keeps memory equal to a topic. It finds or creates the topic and reads every partition. It also checks that the topic is still the one that was
+ * read, and starts over if it is not.
  */
 export class Follower implements Service {
   readonly name = 'topic follower';
@@ -67,7 +67,7 @@ export class Follower implements Service {
   readonly #stopping = new AbortController();
   readonly #finder: TopicFinder;
   readonly #openTransactions: OpenTransactions;
-  /** By partition, why its next batch cannot be read. */
+  /** Maps a partition to the reason why its next batch cannot be read. */
   readonly #unreadable = new Map<number, string>();
   #lineage: Lineage | undefined;
   #reader: LogReader | undefined;
@@ -75,13 +75,13 @@ export class Follower implements Service {
   /** The topic's settings when they were last accepted. */
   #accepted: TopicDescription | undefined;
   #isResuming = false;
-  /** Memory has what was kept of the topic, and Kafka has not answered since the start. */
+  /** The state is `resumed` while memory holds a snapshot of the topic and Kafka has not answered since the start. */
   #early: 'untried' | 'resumed' | 'over' = 'untried';
-  /** The topic is read again, after a first time. */
+  /** Whether the topic is being read again after memory was dropped. */
   #isRepeating = false;
-  /** Aborted when the next look at the topic is due at once. */
+  /** Aborting this controller makes the follower check the topic at once. */
   #alarm = new AbortController();
-  /** When the topic's description is looked at next, not only its ends. */
+  /** When the follower next checks the topic's description in addition to its ends. */
   #inspectAtMs = 0;
   #done: Promise<void> = Promise.resolve();
 
@@ -102,7 +102,7 @@ export class Follower implements Service {
     await this.#done;
   }
 
-  /** Memory cannot be trusted any more: nothing further is applied or read. */
+  /** Stops reading and applying for good. Call this when memory can no longer be trusted. */
   giveUp(reason: string): void {
     this.#lineage = undefined;
     this.#early = 'over';
@@ -111,24 +111,24 @@ export class Follower implements Service {
     this.#alarm.abort();
   }
 
-  /** Looks at the topic at once: somebody has seen partitions that this node does not read yet. */
+  /** Checks the topic at once. Call this when there are signs of partitions that this node does not read yet. */
   look(): void {
     this.#alarm.abort();
   }
 
-  /** The topic that is being read; undefined until Kafka has answered, and while the topic changes. */
+  /** The state of the topic that is being read. It is undefined until Kafka has answered, and while the follower starts over. */
   get lineage(): Lineage | undefined {
     return this.#lineage;
   }
 
-  /** Whether Kafka has not answered since the start, and memory has what was kept of the topic. */
+  /** Whether memory holds a snapshot of the topic and Kafka has not answered since the start. */
   get isEarly(): boolean {
     return this.#early === 'resumed';
   }
 
-  /** Why the topic cannot be used, for a person; undefined when it can. */
+  /** Why the topic cannot be used, as text for users. It is undefined if the topic can be used. */
   get refusal(): string | undefined {
-    // A node that cannot catch up would acknowledge writes that it never shows.
+    // Refuse writes if an unreadable batch keeps the node from catching up, because it would acknowledge writes that it never shows.
     return this.#refusal ?? (this.#lineage?.hasCaughtUp === false ? this.#whyUnreadable : undefined);
   }
 
@@ -175,7 +175,7 @@ export class Follower implements Service {
     while (!signal.aborted) {
       let lineage: Lineage | undefined;
       try {
-        // Whoever deletes a topic that is in use does not want it back.
+        // By default, create the topic only at the start: a user who deletes a topic in use does not want it back.
         lineage = await this.#open(isFirst || recreates, isFirst);
       } catch (error) {
         if (signal.aborted) return;
@@ -206,7 +206,7 @@ export class Follower implements Service {
     }
   }
 
-  /** Finds or creates the topic; undefined once stopped. Rejects if the topic cannot be used as it is. */
+  /** Finds or creates the topic. Returns undefined once the follower has stopped. Rejects if the topic cannot be used as it is. */
   async #open(mayCreate: boolean, mayResume: boolean): Promise<Lineage | undefined> {
     const { settings, memory, clock, logger } = this.#options;
     const { signal } = this.#stopping;
@@ -217,10 +217,10 @@ export class Follower implements Service {
     const faults = settings.isJournal || this.#options.narrow ? [] : topicFaults(opening.topic, settings);
     for (const { problem, advice } of faults) logger.warn(`${problem} ${advice}`);
     this.#accept(opening.topic);
-    // A table may be ready before the first regular look.
+    // Check for open transactions now, because a table may be ready before the first regular check.
     void this.#openTransactions.look(opening.ends);
     this.#isResuming = mayResume && memory.resume !== undefined;
-    // A disk that hangs does not keep a node from stopping.
+    // Stop waiting on an abort, so that a hanging disk does not keep the node from stopping.
     const resumed = this.#isResuming ? await unlessAborted(memory.resume!(opening, signal), signal) : undefined;
     this.#isResuming = false;
     if (this.isEarly && resumed === undefined && !signal.aborted) {
@@ -232,7 +232,7 @@ export class Follower implements Service {
     return signal.aborted ? undefined : new Lineage(opening, resumed, clock);
   }
 
-  /** Logs when values vanish, at the start and whenever that changes. */
+  /** Remembers the topic's settings. If Kafka deletes old values, it logs that at the start and whenever the retention changes. */
   #accept(topic: TopicDescription): void {
     const { logger } = this.#options;
     const [before, notice] = [this.#accepted && retentionNotice(this.#accepted), retentionNotice(topic)];
@@ -276,7 +276,7 @@ export class Follower implements Service {
     memory.caughtUp?.();
   }
 
-  /** Looks at the topic every two seconds, until it has to be read again (the reason) or the follower has stopped (undefined). */
+  /** Checks the topic every two seconds. Returns the reason once the topic has to be read again, or undefined once the follower has stopped. */
   async #watch(lineage: Lineage): Promise<string | undefined> {
     const { clock, logger } = this.#options;
     const { signal } = this.#stopping;
@@ -298,18 +298,18 @@ export class Follower implements Service {
     return undefined;
   }
 
-  /** Returns why the topic has to be read again; undefined if it has not. */
+  /** Checks the topic once. Returns the reason if the topic has to be read again, and otherwise undefined. */
   async #look(lineage: Lineage, inspects: boolean): Promise<string | undefined> {
     const { log, clock, settings, recreates = false } = this.#options;
     const { isJournal } = settings;
     try {
-      // Before the question: the same topic cannot end below the positions of that time.
+      // Copy the positions before asking for the ends. An unchanged topic cannot end below these earlier positions.
       const positions = [...lineage.positions];
       const at = momentNow(clock);
       const ends = await this.#finder.ends();
       this.#finder.logAnswers = true;
       this.#finder.available();
-      // If somebody shortens the retention while the node is behind, tombstones go that it counts on.
+      // Check the retention again: if somebody has shortened it while the node was behind, Kafka may have removed unread tombstones.
       if (lineage.isOutOfTouch) {
         const { deleteRetentionMs = Number.POSITIVE_INFINITY } = (await log.describe()) ?? {};
         lineage.setRetention(Math.min(lineage.deleteRetentionMs, deleteRetentionMs));
@@ -328,7 +328,7 @@ export class Follower implements Service {
       const verdict = await this.#inspect(lineage, positions, ends);
       if (verdict.kind === 'rebuild') return verdict.reason;
       if (verdict.kind === 'refuse') this.#refuse(verdict.reason);
-      // Whatever was wrong with the topic may have cost records.
+      // The topic was refused until now and may have lost records meanwhile, so read it again.
       else if (this.#refusal !== undefined) return 'the topic can be used again';
       else {
         if (ends.length > positions.length) this.#widen(lineage, ends);
@@ -345,11 +345,11 @@ export class Follower implements Service {
     }
   }
 
-  /** Makes memory begin where the partitions do. If Kafka has deleted records that were not read yet, reading continues after them. */
+  /** Drops the records from memory that Kafka has deleted. If some deleted records were not read yet, reading continues after them. */
   async #dropDeleted(lineage: Lineage, ends: readonly PartitionEnds[]): Promise<void> {
     const { log, memory, logger } = this.#options;
     const { logStarts, positions } = lineage;
-    // A new leader may name an earlier start for a while.
+    // Never move a start back, because a new leader may report an earlier one for a while.
     const starts = logStarts.map((start, partition) => Math.max(start, ends[partition]?.earliest ?? 0));
     if (starts.every((start, partition) => start === logStarts[partition])) return;
     const isOver = (): boolean =>
@@ -378,7 +378,7 @@ export class Follower implements Service {
     this.#reader?.add(this.#read(lineage.add(ends), partitions));
   }
 
-  /** `from` begins with the partition `first`. */
+  /** Returns `from` with undefined for each partition that this node does not read. `from[0]` belongs to the partition `first`. */
   #read(from: readonly ReadFrom[], first = 0): readonly (ReadFrom | undefined)[] {
     const { reads } = this.#options;
     return reads === undefined ? from : from.map((each, i) => (reads(first + i) ? each : undefined));

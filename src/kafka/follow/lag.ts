@@ -3,7 +3,7 @@ interface Sighting {
   readonly end: number;
 }
 
-/** Ends of one partition that have not been reached, oldest first, at least `gapMs` apart. */
+/** The ends of one partition that the node has not reached yet, oldest first and at least `gapMs` apart. */
 interface Ahead {
   sightings: Sighting[];
   gapMs: number;
@@ -12,14 +12,14 @@ interface Ahead {
 const sightingsMax = 256;
 
 /**
- * How far each partition is behind Kafka in time: for how long an end that was seen has not been reached. While Kafka is down no new
- * ends are seen, so a node that had caught up has no lag and stays ready for reads.
+ * Measures the lag of each partition in time: how long ago the node saw an end that it has not reached yet. While Kafka is down, the node sees no
+ * new ends. So a node that had caught up has no lag, and stays ready for reads.
  */
 export class Lag {
   readonly #ahead: Ahead[] = [];
   readonly #ends: number[] = [];
 
-  /** Kafka said that `partition` ends at `end`. */
+  /** Records that Kafka has reported `end` as the end of `partition`. */
   sighted(partition: number, end: number, atMs: number): void {
     this.#ends[partition] = end;
     this.#ahead[partition] ??= { sightings: [], gapMs: 0 };
@@ -28,12 +28,12 @@ export class Lag {
     if (newest !== undefined && (end <= newest.end || atMs - newest.atMs < ahead.gapMs)) return;
     ahead.sightings.push({ atMs, end });
     if (ahead.sightings.length <= sightingsMax) return;
-    // After a long time behind, half as many sightings are precise enough.
+    // Drop every second sighting. After a long lag, the remaining ones are precise enough.
     ahead.sightings = ahead.sightings.filter((_, i) => i % 2 === 0);
     ahead.gapMs = (2 * (atMs - ahead.sightings[0]!.atMs)) / sightingsMax;
   }
 
-  /** The position of `partition` is now `position`. */
+  /** Forgets the ends of `partition` that `position` has reached. */
   advance(partition: number, position: number): void {
     const ahead = this.#ahead[partition];
     if (ahead === undefined) return;
@@ -43,7 +43,7 @@ export class Lag {
     if (ahead.sightings.length === 0) ahead.gapMs = 0;
   }
 
-  /** The last end seen. */
+  /** Returns the last end that Kafka reported for the partition. */
   end(partition: number): number | undefined {
     return this.#ends[partition];
   }

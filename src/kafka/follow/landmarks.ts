@@ -8,7 +8,7 @@ interface Stored {
   readonly version: 1;
   readonly trusted: readonly Landmark[];
   readonly latest: readonly Landmark[];
-  /** By partition, the highest record timestamp; -1: there is no record. */
+  /** The highest record timestamp of each partition, or -1 if it has no record. */
   readonly newestMs: readonly number[];
 }
 
@@ -20,10 +20,10 @@ interface Stored {
 export class Landmarks {
   #trusted: readonly Landmark[];
   readonly #latest: Map<number, Landmark>;
-  /** As it was when the text was made. */
+  /** The highest record timestamp of each partition at the time when `toText` stored the landmarks. */
   readonly newestMs: readonly number[];
 
-  /** Continues from a text of `toText`. */
+  /** Restores the landmarks from `text`, which `toText` has produced. */
   constructor(text?: string) {
     const { trusted = [], latest = [], newestMs = [] } = parse(text) ?? {};
     this.#trusted = trusted;
@@ -35,7 +35,7 @@ export class Landmarks {
     return [...this.#latest.values()];
   }
 
-  /** Takes the last record of a batch that was fetched. */
+  /** Makes the last record of a fetched batch the latest landmark of its partition. */
   read({ partition, count, buffer, offsets, timestampsMs, producerId = -1, ...at }: RecordSlices): void {
     if (count === 0) return;
     const i = count - 1;
@@ -44,11 +44,11 @@ export class Landmarks {
     const [key, value] = [slice(at.keyStarts, at.keyLengths), slice(at.valueStarts, at.valueLengths)];
     const fingerprint = fingerprintOf({ key, value, timestampMs: timestampsMs[i]!, producerId });
     this.#latest.set(partition, [partition, offsets[i]!, fingerprint]);
-    // Memory has nothing of an earlier topic yet.
+    // The first landmark can be trusted at once, because memory holds nothing of an earlier topic.
     if (this.#trusted.length === 0) this.#trusted = this.latest;
   }
 
-  /** The topic was found to be the same after these were the `latest`. */
+  /** Marks landmarks as trusted. Call this when a check that began after they were read has found the topic unchanged. */
   trust(landmarks: readonly Landmark[]): void {
     if (landmarks.length > 0) this.#trusted = landmarks;
   }
@@ -59,8 +59,8 @@ export class Landmarks {
 }
 
 /**
- * Compares a text of `Landmarks.toText` with the topic. `same`: no record differs, and a trusted one is still there. `unknown`: compaction or
- * retention has removed them, or Kafka does not answer.
+ * Compares the landmarks in `text` with the topic. Returns `same` if no record differs and a trusted one still exists, and `other` if a record
+ * differs. Returns `unknown` if compaction or retention has removed the trusted records, or if Kafka does not answer.
  */
 export async function recognize(
   text: string | undefined,
@@ -82,7 +82,7 @@ export async function recognize(
   return isFound ? 'same' : 'unknown';
 }
 
-/** undefined: the text is not of this version. */
+/** Returns undefined if the text is missing, damaged or of another version. */
 function parse(text: string | undefined): Stored | undefined {
   const isLandmark = (each: unknown): boolean =>
     Array.isArray(each) &&

@@ -5,7 +5,7 @@ import { Lag } from './lag.ts';
 import { Landmarks } from './landmarks.ts';
 import type { KnownTopic, Witness } from './topic-guard.ts';
 
-/** A time by both clocks: the machine's can be set, and the monotonic one may stand still while the machine sleeps. */
+/** A time by the wall clock and by the monotonic clock. The wall clock can be set, and the monotonic one may stop while the machine sleeps. */
 export interface Moment {
   readonly wallMs: number;
   readonly monotonicMs: number;
@@ -15,7 +15,7 @@ export function momentNow(clock: Clock): Moment {
   return { wallMs: clock.nowMs(), monotonicMs: clock.monotonicMs() };
 }
 
-/** By the clock that shows more time: the machine may have slept, or its wall clock was set. */
+/** Returns the age of a moment by the clock that shows more time, because the machine may have slept or its wall clock may have been set. */
 export function ageMsOf({ wallMs, monotonicMs }: Moment, clock: Clock): number {
   return Math.max(clock.monotonicMs() - monotonicMs, Math.abs(clock.nowMs() - wallMs));
 }
@@ -25,7 +25,7 @@ export interface ResumePoint {
   readonly from: readonly Required<ReadFrom>[];
   /** When memory last held everything that the topic did, in milliseconds since the epoch. */
   readonly caughtUpAtMs: number;
-  /** The `landmarksText` of that time. */
+  /** The `landmarksText` that was saved with these positions. */
   readonly landmarks?: string | undefined;
 }
 
@@ -36,25 +36,25 @@ export interface Opening {
   readonly at: Moment;
 }
 
-/** A topic whose tombstones last less than this would be read again and again by a node that lags a little. */
+/** A node rereads a topic only after lagging for at least this long. Otherwise, a short delete.retention.ms would cause constant rereading. */
 const retentionFloorMs = 60_000;
 
 /**
- * What is known of a topic while it is being read: how far, how current memory is, and by what the topic can be recognized. When
- * the topic has to be read from its beginning again, a new lineage takes the place of this one.
+ * The state of one pass over a topic: how far it has been read, how current memory is, and how to recognize the topic. When the topic has to be
+ * read from its beginning again, a new lineage replaces this one.
  */
 export class Lineage {
   readonly topic: TopicDescription;
   #logStarts: readonly number[];
-  /** From where each partition is read. */
+  /** Where reading begins in each partition. */
   readonly from: readonly ReadFrom[];
-  /** undefined: the topic has an id. */
+  /** Only a topic without an id has landmarks. */
   readonly landmarks: Landmarks | undefined;
   readonly #clock: Clock;
   readonly #openedAt: Moment;
   readonly #positions: number[];
   readonly #leaderEpochs: number[];
-  /** The highest record timestamp of each partition; -1 before the first record. */
+  /** The highest record timestamp of each partition, or -1 before its first record. */
   readonly #newestMs: number[];
   readonly #catchUp: CatchUp;
   readonly #lag = new Lag();
@@ -86,17 +86,17 @@ export class Lineage {
     this.sight(ends, at);
   }
 
-  /** By partition, where the topic began when memory was last made equal to it. The array is replaced when it changes. */
+  /** The first offset of each partition when memory last matched it. The array is replaced when it changes. */
   get logStarts(): readonly number[] {
     return this.#logStarts;
   }
 
-  /** Memory has dropped all records before these offsets. */
+  /** Records that memory has dropped all records before these offsets. */
   droppedBefore(starts: readonly number[]): void {
     this.#logStarts = starts;
   }
 
-  /** Where a new reader continues. It leaves out what Kafka has deleted unread. */
+  /** Where a new reader continues in each partition. It skips the records that Kafka deleted before they were read. */
   get unread(): readonly ReadFrom[] {
     return this.#positions.map((position, partition) => {
       const start = this.#logStarts[partition]!;
@@ -106,7 +106,7 @@ export class Lineage {
     });
   }
 
-  /** Takes in partitions that were added to the topic. Returns from where to read them. */
+  /** Starts to track the partitions that were added to the topic. Returns where to begin reading them. */
   add(ends: readonly PartitionEnds[]): readonly ReadFrom[] {
     return ends.slice(this.#positions.length).map(({ earliest, end }) => {
       this.#logStarts = [...this.#logStarts, earliest];
@@ -118,17 +118,17 @@ export class Lineage {
     });
   }
 
-  /** By partition, the next offset to apply. The array changes as records are applied. */
+  /** The next offset to apply in each partition. The array changes as records are applied. */
   get positions(): readonly number[] {
     return this.#positions;
   }
 
-  /** By partition, the leader epoch of the last record; -1 if unknown. The array changes as records are applied. */
+  /** The leader epoch of each partition's last record, or -1 if it is unknown. The array changes as records are applied. */
   get leaderEpochs(): readonly number[] {
     return this.#leaderEpochs;
   }
 
-  /** How long the topic keeps tombstones, as last heard. */
+  /** How long the topic keeps tombstones, as Kafka last reported. */
   get deleteRetentionMs(): number {
     return this.#deleteRetentionMs;
   }
@@ -151,7 +151,7 @@ export class Lineage {
     return this.#catchUp.progress(this.#positions, this.#clock.monotonicMs());
   }
 
-  /** For how long an end that was seen has not been reached. */
+  /** How long ago the node saw the oldest end that it has not reached yet. */
   get lagMs(): number {
     return this.#lag.ms(this.#clock.monotonicMs());
   }
@@ -163,14 +163,14 @@ export class Lineage {
     return Math.floor(this.#clock.nowMs() - this.#msSince(isLater ? caughtUp : this.#openedAt));
   }
 
-  /** Records have been applied. */
+  /** Notes the newest timestamp among records that have been applied. */
   applied({ partition, count, timestampsMs }: RecordSlices): void {
     let newestMs = this.#newestMs[partition] ?? -1;
     for (let i = 0; i < count; i += 1) if (timestampsMs[i]! > newestMs) newestMs = timestampsMs[i]!;
     this.#newestMs[partition] = newestMs;
   }
 
-  /** Nothing below `position` is left to apply. Returns false if that was known. */
+  /** Moves the partition's position forward to `position`. Returns false if it was there or further already. */
   advance(partition: number, position: number, leaderEpoch: number): boolean {
     // Records that are applied when Kafka acknowledges them get their leader epoch later, from the reader.
     this.#leaderEpochs[partition] = Math.max(leaderEpoch, this.#leaderEpochs[partition] ?? -1);
@@ -181,14 +181,14 @@ export class Lineage {
     return true;
   }
 
-  /** Kafka was asked at `at` where the partitions end. */
+  /** Records the ends of the partitions. `at` is when Kafka was asked for them. */
   sight(ends: readonly PartitionEnds[], at: Moment): void {
     for (const { partition, end } of ends) {
       this.#lag.sighted(partition, end, at.monotonicMs);
       this.#lag.advance(partition, this.#positions[partition] ?? 0);
     }
     if (this.#catchUp.done && this.#lag.ms(at.monotonicMs) === 0) {
-      // Every end seen earlier has been reached. If this one has not, what is missing may be as old as the last look.
+      // All earlier ends have been reached. If the newest ends have not, memory was last known to be complete at the previous check.
       const isAtEnd = ends.every(({ partition, end }) => end <= (this.#positions[partition] ?? 0));
       const completeAt = isAtEnd ? at : this.#sightedAt;
       if (completeAt !== undefined) this.#caughtUp = { ...completeAt, positions: [...this.#positions] };
@@ -202,8 +202,8 @@ export class Lineage {
   }
 
   /**
-   * Why memory may hold keys that were deleted meanwhile; undefined if it cannot. A node that was behind for longer than the topic
-   * keeps tombstones may have missed some, even if it has caught up since. `ends` by partition.
+   * Returns the reason if memory may hold keys that have since been deleted, and otherwise undefined. A node that was behind for longer than the
+   * topic keeps tombstones may have missed some, even if it has caught up since. `ends` has the end of each partition.
    */
   cutOff(ends: readonly number[]): string | undefined {
     if (this.#caughtUp === undefined || !this.isOutOfTouch) return undefined;
@@ -217,7 +217,7 @@ export class Lineage {
     this.#deleteRetentionMs = deleteRetentionMs;
   }
 
-  /** The reader found out that the topic no longer holds what was read. */
+  /** Records that the topic no longer holds what was read, as the reader has found out. */
   lose(reason: string): void {
     this.#loss = reason;
   }
@@ -226,12 +226,12 @@ export class Lineage {
     return this.#loss;
   }
 
-  /** By what the topic can be recognized. `positions` are from before Kafka was asked. */
+  /** Returns the facts by which `inspectTopic` recognizes the topic. `positions` must be from before Kafka was asked about it. */
   known(positions: readonly number[]): KnownTopic {
     return { topic: this.topic, positions, logStarts: this.#logStarts, witnesses: this.#witnesses };
   }
 
-  /** What a snapshot needs to `recognize` the topic; undefined: it has an id. */
+  /** The text that a snapshot needs to `recognize` the topic, or undefined if the topic has an id. */
   get landmarksText(): string | undefined {
     return this.landmarks?.toText(this.#newestMs);
   }
@@ -245,19 +245,19 @@ export class Lineage {
     return this.takesWitnesses && this.#witnesses.length === 0;
   }
 
-  /** By partition, one millisecond after its newest record: the first offset since then is where the partition ends now. */
+  /** The time one millisecond after the newest record of each partition. The first offset since that time is the partition's current end. */
   get witnessTimesMs(): (number | undefined)[] {
     return this.#newestMs.map((newestMs) => (newestMs < 0 ? undefined : newestMs + 1));
   }
 
-  /** `offsets` are the first ones since `timesMs`, by partition. */
+  /** Stores a witness for each partition: its time in `timesMs`, and the first offset since that time in `offsets`. */
   witness(timesMs: readonly (number | undefined)[], offsets: readonly (number | undefined)[]): void {
     this.#witnesses = timesMs.map((timestampMs, partition) =>
       timestampMs === undefined ? undefined : { timestampMs, offset: offsets[partition] ?? 0 },
     );
   }
 
-  /** By the clock that says more. */
+  /** Returns the time since a moment, by the clock that shows more. */
   #msSince({ wallMs, monotonicMs }: Moment): number {
     return Math.max(this.#clock.monotonicMs() - monotonicMs, this.#clock.nowMs() - wallMs);
   }

@@ -14,11 +14,11 @@ interface Blocked {
   /** How many offsets the transaction hides. */
   readonly offsets: number;
   readonly sinceMs: number;
-  /** undefined: the transaction has not been open for long. */
+  /** The producer of the transaction. It is undefined until the transaction has been open for `longMs`. */
   readonly holder: Partial<TransactionHolder> | undefined;
 }
 
-/** Most transactions are shorter, unless their producer has died. */
+/** A transaction counts as stuck after this long. Most transactions are shorter, unless their producer has died. */
 const longMs = 5_000;
 
 /**
@@ -76,13 +76,13 @@ export class OpenTransactions {
     return [...this.#blocked.values()].reduce((sum, { offsets }) => sum + offsets, 0);
   }
 
-  /** Which writes reads do not show, and why, as text for users; undefined if they show everything. */
+  /** Explains to users which writes an open transaction hides from reads. It is undefined if reads show everything. */
   get reason(): string | undefined {
     for (const [partition, { holder }] of this.#blocked) if (holder !== undefined) return this.reasonFor(partition);
     return undefined;
   }
 
-  /** The same for one partition. */
+  /** Explains to users which writes to the partition an open transaction hides. Returns undefined if it hides none. */
   reasonFor(partition: number): string | undefined {
     const { end, holder } = this.#blocked.get(partition) ?? {};
     if (holder === undefined) return undefined;

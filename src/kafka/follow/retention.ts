@@ -9,7 +9,7 @@ export interface Retention {
 /** Whether a table may use a topic from which Kafka deletes old records. */
 export interface RetentionRule {
   readonly isAllowed: boolean;
-  /** What a user sets to allow it. Absent: nothing does. */
+  /** The setting by which a user can allow such a topic. It is absent if there is no such setting. */
   readonly option?: string;
 }
 
@@ -36,14 +36,14 @@ export function policiesOf({ cleanupPolicy = '' }: TopicDescription): string[] {
   return cleanupPolicy.toLowerCase().match(/[^\s,]+/g) ?? [];
 }
 
-/** undefined: Kafka deletes no record because of its age or the size of its partition, or this user may not read the settings. */
+/** Returns the topic's retention limits, or undefined if it has none or this user may not read its settings. */
 export function retentionOf(description: TopicDescription): Retention | undefined {
   const { retentionMs: ms = defaultRetentionMs, retentionBytes: bytes = -1 } = description;
   if (!policiesOf(description).includes('delete') || (ms < 0 && bytes < 0)) return undefined;
   return { ...(ms >= 0 && { ms }), ...(bytes >= 0 && { bytes }) };
 }
 
-/** For example `cleanup.policy=delete, retention.ms=604800000`. */
+/** Returns a text such as `cleanup.policy=delete, retention.ms=604800000`. */
 export function retentionSettings({ cleanupPolicy }: TopicDescription, { ms, bytes }: Retention): string {
   const limits = [
     ms === undefined ? '' : `, retention.ms=${ms}`,
@@ -52,7 +52,7 @@ export function retentionSettings({ cleanupPolicy }: TopicDescription, { ms, byt
   return `cleanup.policy=${cleanupPolicy}${limits.join('')}`;
 }
 
-/** For example `a value vanishes once nobody has written it for 7 days`. */
+/** Returns a text such as `a value vanishes once nobody has written it for 7 days`. */
 export function retentionEffect({ ms, bytes }: Retention): string {
   const limits = [
     ...(ms === undefined ? [] : [`nobody has written it for ${inUnits(ms, timeUnits)}`]),

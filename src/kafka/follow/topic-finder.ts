@@ -9,16 +9,16 @@ export interface TopicFinderOptions {
   readonly log: Log;
   /** How the topic is created if it does not exist. */
   readonly settings: TopicSettings;
-  /** Why a missing topic is not created, for a person; undefined: it is. Absent: it always is. */
+  /** Returns why a missing topic must not be created, as text for users, or undefined if it may be. Without this callback, it is always created. */
   readonly whyNotCreate?: (() => Promise<string | undefined>) | undefined;
   /**
-   * Why the topic is neither opened nor created for the first time yet; undefined: it may be. It is asked whenever Kafka has said whether
-   * the topic exists, and may reject with `log_unavailable`.
+   * Returns why the first opening or creation of the topic has to wait, or undefined if it can go ahead. It is called whenever Kafka has said
+   * whether the topic exists, and may reject with `log_unavailable`.
    */
   readonly whyWait?: ((exists: boolean) => Promise<string | undefined>) | undefined;
-  /** Which partitions to read. The others are taken for empty. Absent: all. */
+  /** Selects the partitions to read. The others count as empty. By default, all are read. */
   readonly reads?: ((partition: number) => boolean) | undefined;
-  /** Where reading begins, if that may be later than the topic does. Then no setting of the topic is a fault. */
+  /** Returns the ends with a later start, to read only a part of the topic. If this is set, the follower does not warn about the topic's settings. */
   readonly narrow?: ((ends: readonly PartitionEnds[]) => Promise<readonly PartitionEnds[]>) | undefined;
   readonly memory: TopicMemory;
   readonly clock: Clock;
@@ -33,7 +33,7 @@ export class TopicFinder {
   logAnswers = false;
   readonly #options: TopicFinderOptions;
   readonly #signal: AbortSignal;
-  /** What is not available, which has been logged. */
+  /** The current outage, which has been logged already. */
   #missing: { readonly what: 'Kafka' | 'the topic'; readonly why: string } | undefined;
 
   constructor(options: TopicFinderOptions, signal: AbortSignal) {
@@ -46,7 +46,10 @@ export class TopicFinder {
     return this.#missing?.what === 'the topic' ? this.#missing.why : undefined;
   }
 
-  /** Asks until Kafka answers, with growing pauses. Calls `meanwhile` whenever only a snapshot could answer reads. Returns undefined once stopped. */
+  /**
+   * Finds or creates the topic, and retries with growing pauses. Calls `meanwhile` after each attempt that leaves only a snapshot to answer reads.
+   * Returns undefined once stopped.
+   */
   async find(mayCreate: boolean, isFirst: boolean, meanwhile: () => Promise<void>): Promise<Opening | undefined> {
     const { log, memory, settings, whyNotCreate, clock, logger } = this.#options;
     const whyWait = isFirst ? this.#options.whyWait : undefined;
@@ -63,11 +66,11 @@ export class TopicFinder {
           await pause(clock, waitMs, signal);
           continue;
         }
-        // The ends come after that question, since they must include all that was waited for.
+        // Ask for the ends after `whyWait`, so that they include all records that it waited for.
         const found = await unlessAborted(this.#describeWithEnds(), signal);
         if (signal.aborted) break;
         this.logAnswers = true;
-        // The topic was created or deleted since `whyWait` answered, so that has to answer again.
+        // The topic was created or deleted since `whyWait` answered, so ask `whyWait` again.
         if (whyWait !== undefined && exists !== (found !== undefined)) continue;
         if (found !== undefined) {
           this.available();
@@ -106,7 +109,7 @@ export class TopicFinder {
     return ends.map((each) => (reads(each.partition) ? each : { partition: each.partition, earliest: 0, end: 0 }));
   }
 
-  /** A deposed leader that does not know it names an old end. So an end below the position counts only if the other replicas agree. */
+  /** Returns `ends` after confirming each end below its position with the other replicas. A leader that was deposed unawares reports an old end. */
   async confirmed(ends: readonly PartitionEnds[], positions: readonly number[]): Promise<readonly PartitionEnds[]> {
     const isShort = ({ partition, end }: PartitionEnds): boolean => end < (positions[partition] ?? 0);
     const short = ends.filter(isShort);
@@ -115,11 +118,11 @@ export class TopicFinder {
     return ends.map((each) => (isShort(each) ? { ...each, end: latest[each.partition] ?? each.end } : each));
   }
 
-  /** One line for each outage, however long it lasts. */
+  /** Logs an outage. It warns once, however long the outage lasts. */
   unavailable(what: 'Kafka' | 'the topic', why: string): void {
     const { log, logger } = this.#options;
     const line = `${what} is not available: ${why}`;
-    // A throttle is no outage, and has a line of its own.
+    // A throttle is not an outage, and `Throttles` logs it.
     const isThrottle = what === 'Kafka' && log.quotaError?.() !== undefined;
     if (isThrottle || this.#missing?.what === what) logger.debug(line);
     else logger.warn(line);

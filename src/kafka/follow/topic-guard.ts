@@ -21,7 +21,7 @@ export interface KnownTopic {
   readonly witnesses: readonly (Witness | undefined)[];
 }
 
-/** The topic that has the name now. */
+/** The topic that Kafka has under the same name now. */
 export interface FoundTopic {
   readonly description: TopicDescription | undefined;
   readonly ends: readonly PartitionEnds[];
@@ -36,19 +36,19 @@ export type Verdict =
   /** Only a person can fix the topic. */
   | { readonly kind: 'refuse'; readonly reason: string };
 
-/** What a reader needs of a topic. By default, it must be compacted and keep its beginning. */
+/** The requirements of a reader for its topic. By default, the topic must be compacted and keep its beginning. */
 export interface TopicNeeds {
   /** See `TopicSettings`. */
   readonly isJournal?: boolean | undefined;
-  /** The reader is a table, which drops what Kafka deletes. */
+  /** This is set if the reader is a table that drops the records that Kafka deletes. */
   readonly retention?: RetentionRule | undefined;
 }
 
-/** A setting that a person should change, in sentences. */
+/** A setting that a user should change. Both texts are whole sentences. */
 export interface TopicFault {
   readonly problem: string;
   readonly advice: string;
-  /** Absent: the setting is only a risk. */
+  /** Whether the setting makes writes fail already. Otherwise, it is only a risk. */
   readonly failsNow?: boolean;
 }
 
@@ -56,7 +56,7 @@ const hourMs = 3_600_000;
 const dayMs = 24 * hourMs;
 const quickCompactionMs = 60_000;
 
-/** Why a topic cannot be served at all; undefined when it can. */
+/** Returns why a topic cannot be served at all, or undefined if it can be. */
 export function unfit(
   description: TopicDescription,
   { isJournal, retention: rule }: TopicNeeds = {},
@@ -178,7 +178,7 @@ export function inspectTopic(
   }
   const reason = unfit(description, needs);
   if (reason !== undefined) return { kind: 'refuse', reason };
-  // With the topic's id, fewer partitions only mean that the broker has not heard of new ones yet.
+  // If the topic has the same id, fewer partitions only mean that the broker has not heard of the new ones yet.
   if (description.partitions < positions.length && topicId === undefined) {
     return rebuild(`${name} was recreated: it has ${description.partitions} partitions and had ${positions.length}`);
   }
@@ -187,7 +187,7 @@ export function inspectTopic(
     if (end < position) return rebuild(`partition ${partition} ends at offset ${end} and was read up to ${position}`);
     if (needs.retention !== undefined) continue;
     if (earliest > position) return rebuild(`partition ${partition} begins at offset ${earliest}, after ${position}`);
-    // Members of a journal have applied what was deleted, and keep its effect.
+    // The nodes that follow a journal have applied the deleted records and keep their effect, so they need no rebuild.
     if (!needs.isJournal && earliest > (logStarts[partition] ?? earliest)) {
       return rebuild(`the records of partition ${partition} before offset ${earliest} were deleted`);
     }

@@ -1,33 +1,33 @@
 import type { RecordSlices } from '../log.ts';
 import type { Lineage, Opening, ResumePoint } from './lineage.ts';
 
-/** What a topic is read into. Nothing is called after the follower has stopped. */
+/** The in-memory state that a follower reads a topic into. No method is called after the follower has stopped. */
 export interface TopicMemory {
-  /** Fills memory with what was kept of the topic, if that may be used. undefined: memory is empty; read from the beginning. */
+  /** Fills memory from a usable snapshot. Returns undefined if memory stays empty, and the topic must be read from its beginning. */
   resume?(opening: Opening, signal: AbortSignal): Promise<ResumePoint | undefined>;
   /**
-   * The same, at a start at which Kafka does not answer. Returns what the topic was like then. `resume` is called later, and decides
-   * whether memory may stay.
+   * Fills memory from a snapshot if Kafka does not answer at the start. Returns the state of the topic at the time of the snapshot. `resume` is
+   * called later, and decides whether memory may stay.
    */
   resumeEarly?(signal: AbortSignal): Promise<(Opening & { readonly resumed: ResumePoint }) | undefined>;
-  /** Why a topic that does not exist must not be created, for a person: memory was kept, and nobody else has it. undefined: it may be. */
+  /** Returns why a missing topic must not be created, as text for users: a snapshot has the only copy of its data. Returns undefined if it may be. */
   whyNotCreate?(): Promise<string | undefined>;
-  /** Memory is empty, and the topic will be read from its beginning. */
+  /** Called when memory is empty and the topic is about to be read from its beginning. */
   startOver?(opening: Opening): void;
-  /** Gets what `apply` needs for these records, if that takes time. The reader waits for it. Never rejects. */
+  /** Loads anything that `apply` needs for these records and that takes time. The reader waits for it. Never rejects. */
   prepare?: ((records: RecordSlices) => Promise<unknown> | undefined) | undefined;
   apply(records: RecordSlices, lineage: Lineage): void;
-  /** Apply the records that this process writes as soon as Kafka acknowledges them, if nothing before them is missing. */
+  /** Whether to apply this process's writes as soon as Kafka acknowledges them, provided that all earlier records have been applied. */
   readonly appliesOwnWrites?: boolean;
-  /** Nothing below `position` is left to apply. */
+  /** Called when all records of the partition below `position` have been applied. */
   advanced?(partition: number, position: number): void;
-  /** Everything has been applied that the topic held when reading started. */
+  /** Called when all records have been applied that the topic held when reading started. */
   caughtUp?(): void;
   /**
    * Kafka has deleted the records before `starts`. Drops them, and then calls `lineage.droppedBefore`, unless the lineage has ended meanwhile.
    * Never rejects. Needed with `FollowerOptions.retention`.
    */
   dropBefore?(starts: readonly number[], lineage: Lineage): Promise<void>;
-  /** The topic is another one, or has lost records: forget everything. */
+  /** Drops everything from memory, because the topic was replaced or has lost records. */
   clear(reason: string): void;
 }

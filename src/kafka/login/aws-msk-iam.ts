@@ -8,7 +8,7 @@ const signerPackage = 'aws-msk-iam-sasl-signer-js';
 
 interface Signed {
   readonly token: string;
-  /** Milliseconds since the epoch. */
+  /** When the token expires, in milliseconds since the epoch. */
   readonly expiryTime: number;
 }
 
@@ -21,7 +21,7 @@ interface Signer {
   }): Promise<Signed>;
 }
 
-/** Amazon MSK takes a signed URL as an OAUTHBEARER token. */
+/** Returns the IAM login for Amazon MSK, which takes a signed URL as an OAUTHBEARER token. */
 export function awsMskIam(login: AwsLogin, clock: Clock): SaslMechanism {
   return bearerMechanism(new TokenSource('the AWS signer', () => sign(login), clock));
 }

@@ -4,7 +4,7 @@ import { TokenError } from '../../runtime/token-source.ts';
 import { WireClientError } from '../connection/client-error.ts';
 import { lifetimeUsed, type SaslMechanism } from './mechanism.ts';
 
-/** A private class of kafkajs, which logs one connection in, at first and before each session ends. */
+/** A private class of kafkajs. It logs one connection in when the connection opens, and again before each session ends. */
 interface Authenticator {
   readonly connection: {
     readonly sasl: Mechanism;
@@ -12,7 +12,7 @@ interface Authenticator {
     reauthenticationThreshold: number;
     disconnect(): Promise<unknown>;
   };
-  /** In milliseconds. */
+  /** The lifetime of the session in milliseconds. */
   readonly sessionLifetime: string;
   authenticate(): Promise<void>;
 }
@@ -20,7 +20,7 @@ interface Authenticator {
 /** kafkajs passes SASL messages with their length before them. */
 const lengthBytes = 4;
 
-/** The program that uses this library may have kafkajs clients of its own, which stay as they are. */
+/** The mechanisms that this module has made. The patch below leaves other kafkajs clients of the embedding program unchanged. */
 const ours = new WeakSet<Mechanism>();
 
 const { prototype } = createRequire(import.meta.url)('kafkajs/src/broker/saslAuthenticator') as {
@@ -34,11 +34,11 @@ prototype.authenticate = async function (this: Authenticator) {
   try {
     await authenticate.call(this);
   } catch (error) {
-    // kafkajs would keep a connection whose login is half done, which the broker refuses for good.
+    // kafkajs would keep a half-authenticated connection, on which the broker refuses every request.
     await connection.disconnect();
     throw asKafkajsError(error as Error, isRepeat);
   }
-  // By default it logs in again for each request in the last 10 s of a session, but a broker allows that only once a second.
+  // By default, kafkajs logs in again for each request in the last 10 s of a session, but a broker allows only one login a second.
   connection.reauthenticationThreshold = Math.ceil(Number(this.sessionLifetime) * (1 - lifetimeUsed));
 };
 

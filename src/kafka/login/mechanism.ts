@@ -5,7 +5,7 @@ export type SaslSend = (message: Buffer) => Promise<Buffer>;
 
 /** One way to log in, for the node's client and for kafkajs. */
 export interface SaslMechanism {
-  /** As in Kafka's SaslHandshake. */
+  /** The mechanism's name in Kafka's SaslHandshake request. */
   readonly name: string;
   /** Logs one connection in at `broker` (`host:port`). Rejects with what `send` rejects with, or with a `WireClientError`. */
   authenticate(send: SaslSend, broker: string): Promise<void>;
@@ -13,5 +13,5 @@ export interface SaslMechanism {
   keepFresh?(logger: Logger): () => void;
 }
 
-/** A broker closes a connection when its login's lifetime is over (KIP-368), so a client logs in again after this part of it. */
+/** A client logs in again after this fraction of a login's lifetime, because the broker closes the connection at its end (KIP-368). */
 export const lifetimeUsed = 0.85;

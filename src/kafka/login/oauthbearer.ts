@@ -10,7 +10,7 @@ import type { SaslMechanism, SaslSend } from './mechanism.ts';
 const separator = '\x01';
 const refusalCharactersMax = 500;
 
-/** RFC 7628, with Kafka's extensions (KIP-342). */
+/** Returns the OAUTHBEARER mechanism of RFC 7628, with Kafka's extensions (KIP-342). */
 export function oauthBearer(login: OAuthLogin, clock: Clock): SaslMechanism {
   return bearerMechanism(tokensOf(login, clock), login.extensions);
 }
@@ -18,7 +18,7 @@ export function oauthBearer(login: OAuthLogin, clock: Clock): SaslMechanism {
 export function bearerMechanism(tokens: TokenSource, extensions: SaslExtensions = {}): SaslMechanism {
   const pairs = Object.entries(extensions).map(([name, value]) => `${name}=${value}`);
   let hasLoggedIn = false;
-  // Settings that have worked are right, so after that a refusal may pass with the next token.
+  // Once a login has worked, the settings are right. A later refusal counts as temporary, because the next token may be accepted.
   const refusalKind = () => (hasLoggedIn ? 'unreachable' : 'login-refused');
   return {
     name: 'OAUTHBEARER',
@@ -40,7 +40,7 @@ export function bearerMechanism(tokens: TokenSource, extensions: SaslExtensions 
   };
 }
 
-/** undefined: the broker accepts the message. */
+/** Sends the message. Returns the broker's reason for refusing it, or undefined if the broker accepts it. */
 async function refusalOf(message: Buffer, send: SaslSend): Promise<string | undefined> {
   try {
     const answer = await send(message);

@@ -17,7 +17,7 @@ import type { SaslMechanism, SaslSend } from './mechanism.ts';
 /** OWASP recommends 600,000. A server that asks for many more would keep this process busy. */
 const iterationsMax = 1_000_000;
 
-/** RFC 5802. The broker has to prove that it knows the password too. */
+/** Returns the SCRAM mechanism of RFC 5802. The broker has to prove that it knows the password too. */
 export function scram(hash: ScramHash, login: PasswordLogin): SaslMechanism {
   return { name: `SCRAM-SHA-${hash.slice('sha'.length)}`, authenticate: (send) => exchange(hash, login, send) };
 }

@@ -13,7 +13,7 @@ export const mechanismName: OptionType<SaslSettings['mechanism']> = {
       : undefined,
 };
 
-/** Unlike the URL of a service, it may end in a slash or have a query. */
+/** The type of a token endpoint's URL. Unlike the URL of a service, it may end in a slash or have a query. */
 export const tokenUrl: OptionType<string> = {
   label: 'URL that begins with https:// or http://, without a user name',
   placeholder: 'URL',
@@ -33,7 +33,7 @@ export const extensionList: OptionType<SaslExtensions> = {
   },
 };
 
-/** For settings that a program passes. Throws a `TypeError`. */
+/** Checks the SASL settings that a program passes to the library. Throws a `TypeError` if they are invalid. */
 export function checkLogin(sasl: SaslSettings): void {
   const fault = faultOf({ ...sasl });
   if (fault !== undefined) throw new TypeError(fault);
@@ -65,7 +65,7 @@ function isText(value: unknown): value is string {
   return typeof value === 'string' && value !== '';
 }
 
-/** RFC 7628, section 3.1. */
+/** Whether a name and a value form a valid extension (RFC 7628, section 3.1). */
 function isExtension([name = '', value]: readonly string[]): boolean {
   return /^[A-Za-z]+$/.test(name) && name !== 'auth' && typeof value === 'string' && /^[\x20-\x7e]+$/.test(value);
 }

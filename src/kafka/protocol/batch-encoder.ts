@@ -11,7 +11,7 @@ export interface EncodableRecord {
   /** null deletes the key (a tombstone). */
   readonly value: Buffer | null;
   readonly headers?: Headers | undefined;
-  /** Ignored if the topic has message.timestamp.type=LogAppendTime. */
+  /** Kafka ignores this timestamp if the topic has message.timestamp.type=LogAppendTime. */
   readonly timestampMs: number;
 }
 
@@ -36,7 +36,7 @@ export class BatchEncoder {
   #buffer = Buffer.allocUnsafeSlow(firstBytes);
   #usedBytes = 0;
 
-  /** Takes at least one record. The result is valid until the next call. */
+  /** Encodes a batch of at least one record. The result is valid until the next call. */
   encode(records: readonly EncodableRecord[], producer: BatchProducer): Buffer {
     this.clear();
     return this.add(records, producer);
@@ -91,7 +91,7 @@ export function recordsBytesMax(records: readonly EncodableRecord[]): number {
   return bytes;
 }
 
-/** The most that the record takes in a batch. */
+/** Returns the most bytes that the record can take in a batch. */
 export function recordBytesMax({ key, value, headers }: EncodableRecord): number {
   let bytes = recordOverheadBytes + (key === null ? 0 : key.length) + (value === null ? 0 : value.length);
   if (headers !== undefined) {
@@ -101,7 +101,7 @@ export function recordBytesMax({ key, value, headers }: EncodableRecord): number
   return bytes;
 }
 
-/** The bytes after the record's length. */
+/** Returns the encoded size of a record without its length field. */
 function recordBytes(record: EncodableRecord, timestampDelta: number, index: number): number {
   const { key, value, headers } = record;
   const bytes =
@@ -148,7 +148,7 @@ function writeNullable(buffer: Buffer, value: Buffer | null, start: number): num
   return at + value.length;
 }
 
-/** Exact, since no two timestamps are 2^52 ms apart. */
+/** Returns the zigzag encoding of a value. It is exact, because no two timestamps are 2^52 ms apart. */
 function zigzag(value: number): number {
   return value >= 0 ? value * 2 : -value * 2 - 1;
 }

@@ -1,6 +1,6 @@
 import type { Clock } from '../../runtime/clock.ts';
 
-/** Smaller buffers are cheap to allocate. */
+/** Buffers below this size are not pooled, because they are cheap to allocate. */
 const pooledBytesMin = 64 * 1024;
 const idleMs = 10_000;
 
@@ -11,10 +11,10 @@ const idleMs = 10_000;
 export class BufferPool {
   readonly #idleBytesMax: number;
   readonly #clock: Clock;
-  /** Oldest first; their sizes are powers of two. */
+  /** The idle buffers, oldest first. Their sizes are powers of two. */
   #idle: Buffer[] = [];
   #idleBytes = 0;
-  /** The memory of small buffers belongs to others too: Node.js cuts them from one block. */
+  /** The memory that this pool has allocated. Only that is reused, because Node.js cuts small buffers from a shared block. */
   readonly #own = new WeakSet<ArrayBufferLike>();
   #cancelClear: () => void = () => undefined;
 
@@ -28,7 +28,7 @@ export class BufferPool {
     return this.#idleBytes;
   }
 
-  /** An idle buffer cut to `bytes`, or else a new one of `newBytes`. Its content is undefined. */
+  /** Returns an idle buffer cut to `bytes`, or else a new one of `newBytes`. Its content is arbitrary. */
   take(bytes: number, newBytes = bytes): Buffer {
     const size = sizeFor(bytes);
     const index = this.#idle.findLastIndex((buffer) => buffer.length === size);

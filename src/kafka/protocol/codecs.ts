@@ -44,13 +44,13 @@ const gunzip = promisify<Buffer, zlib.ZlibOptions, Buffer>(zlib.gunzip);
 /** Deflate cannot compress better than this. */
 const gzipMaxGrowth = 1_032;
 const gzipTrailerBytes = 4;
-/** Up to here, decompressing takes less time than handing the input to a thread. */
+/** Input up to this size is decompressed on the main thread, which is faster than handing it to another thread. */
 const gzipHereMax = 4 * 1024;
 
 async function decompressGzip(compressed: Buffer, maxBytes: number): Promise<Buffer> {
   // Zlib accepts neither 0 nor Infinity.
   const maxOutputLength = Math.min(Math.max(maxBytes, 1), constants.MAX_LENGTH);
-  // One chunk for the whole result: zlib would join several in another buffer, which takes twice the memory.
+  // Ask for the whole result in one chunk. zlib would join several chunks in another buffer, which takes twice the memory.
   const declared =
     compressed.length < gzipTrailerBytes ? 0 : compressed.readUInt32LE(compressed.length - gzipTrailerBytes);
   const chunkSize = Math.max(
@@ -117,7 +117,7 @@ function declaredSnappyBytes(block: Buffer): number {
   throw corrupt('snappy: the declared length is invalid');
 }
 
-/** Both LZ4 and Zstandard have such frames of other programs, which readers skip. */
+/** The magic numbers of skippable frames. Both LZ4 and Zstandard let other programs add such frames. */
 const skippableMagics = { first: 0x184d2a50, last: 0x184d2a5f };
 
 const lz4Magic = 0x184d2204;
@@ -137,7 +137,7 @@ function decompressLz4(compressed: Buffer, maxBytes: number): Buffer {
   return output.toBuffer();
 }
 
-/** The library has no limit for whole frames, so this function reads the frame and the library only its blocks. */
+/** Decompresses one frame. The library cannot limit the output of a whole frame, so this function parses the frame and passes it single blocks. */
 function decompressLz4Frame(input: Cursor, output: BoundedOutput): void {
   const flags = input.take(1).readUInt8();
   const version = flags >> 6;
@@ -198,19 +198,19 @@ const zstdDecoder = new ZSTDDecoder();
 async function decompressZstd(compressed: Buffer, maxBytes: number): Promise<Buffer> {
   const possibleBytes = possibleZstdBytes(compressed, maxBytes);
   if (possibleBytes === 0) return Buffer.alloc(0);
-  // One block more than allowed, to tell a damaged frame from one that is too large.
+  // Leave room for one block more than allowed, to tell a damaged frame from one that is too large.
   const roomBytes = Math.min(possibleBytes, maxBytes + zstdMaxBlockBytes);
   if (compressed.length + roomBytes > zstdMemoryBytes) throw tooLarge('zstd', zstdMemoryBytes);
 
   await zstdDecoder.init();
   const output = new BoundedOutput('zstd', maxBytes);
-  // Stops after `roomBytes`. Returns no bytes on any error, such as too little room.
+  // The decoder stops after `roomBytes`. It returns no bytes on any error, such as too little room.
   output.push(Buffer.from(zstdDecoder.decode(compressed, roomBytes).buffer));
   if (output.lengthBytes > 0) return output.toBuffer();
   throw possibleBytes > roomBytes ? tooLarge('zstd', maxBytes) : corrupt('zstd: a frame is damaged');
 }
 
-/** An upper limit of the output, from the headers of the blocks. Nothing in the frames can raise it. */
+/** Returns an upper limit for the size of the output, computed from the block headers. No content of the frames can exceed it. */
 function possibleZstdBytes(compressed: Buffer, maxBytes: number): number {
   const input = new Cursor('zstd', compressed);
   let bytes = 0;
@@ -242,7 +242,7 @@ function possibleZstdFrameBytes(input: Cursor, maxBytes: number): number {
     const type = (header >> 1) & 0x03;
     const size = header >> 3;
     if (type === 3 || size > zstdMaxBlockBytes) throw corrupt('zstd: invalid block header');
-    // Raw blocks contain all their bytes, repeated ones a single byte, compressed ones up to `size`.
+    // A raw or compressed block has `size` bytes of input. A run-length block (type 1) has a single byte.
     input.take(type === 1 ? 1 : size);
     bytes += type === 2 ? zstdMaxBlockBytes : size;
   }
@@ -267,7 +267,7 @@ function declaredZstdBytes(field: Buffer): number {
   }
 }
 
-/** Reads input that may end anywhere. */
+/** Reads from a buffer, and throws a `CodecError` if the input ends early. */
 class Cursor {
   readonly #codec: Codec;
   readonly #bytes: Buffer;

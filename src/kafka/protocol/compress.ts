@@ -22,7 +22,7 @@ const compressors: Readonly<Record<WritableCodec, Compressor>> = {
   lz4: { here: (plain) => lz4().compressFrameSync(plain), inThread: (plain) => lz4().compressFrame(plain) },
 };
 
-/** Larger input goes to a thread, so that reads do not wait for it. */
+/** Input above this size is compressed in another thread, so that reads do not wait for it. */
 const hereBytesMax = 16 * 1024;
 
 /** Compresses the records of a batch. They must not change until it resolves. */

@@ -146,7 +146,7 @@ const namesByCode: ReadonlyMap<number, KafkaErrorName> = new Map(
   Object.entries(kafkaErrors).map(([name, { code }]) => [code, name as KafkaErrorName]),
 );
 
-/** undefined: the code is from a later version of Kafka. */
+/** Returns the name of an error code, or undefined if the code is from a later version of Kafka. */
 export function kafkaErrorName(code: number): KafkaErrorName | undefined {
   return namesByCode.get(code);
 }

@@ -4,9 +4,9 @@ import { includesVersion, type Message, type MessageInput, type MessageValue } f
 import { TooLargeError, WireError, WireReader, WireWriter } from './wire.ts';
 
 const lengthBytes = 4;
-/** Fewer would mean a system call for every few bytes. */
+/** The least room that is added for the next read. Less would mean a system call for every few bytes. */
 const roomBytesMin = 64 * 1024;
-/** Text of another protocol, read as a length, gives this number or more. */
+/** Text of another protocol gives at least this number if it is read as a frame's length. */
 const textLengthMin = 0x2000_0000;
 const noBytes = Buffer.alloc(0);
 
@@ -17,10 +17,10 @@ const noBytes = Buffer.alloc(0);
 export class FrameReader {
   readonly #frameBytesMax: () => number;
   readonly #pool: BufferPool | undefined;
-  /** The frame that has begun, its length included. */
+  /** The bytes of the incomplete frame, including its length field. */
   #held: Buffer = noBytes;
   #heldBytes = 0;
-  /** Bytes of the frame that has begun, or of its length until that is known. */
+  /** The size of the incomplete frame, or of its length field until that has arrived. */
   #neededBytes = lengthBytes;
 
   /**
@@ -42,7 +42,7 @@ export class FrameReader {
     return this.#neededBytes - this.#heldBytes;
   }
 
-  /** Memory of the frame that has begun. */
+  /** How much memory the incomplete frame holds. */
   get heldBytes(): number {
     return this.#held.length;
   }
@@ -73,7 +73,7 @@ export class FrameReader {
     return frames;
   }
 
-  /** Where to read the rest of the frame that has begun, which saves copying it; undefined: there is none. */
+  /** Returns the memory into which to read the rest of the incomplete frame, which saves a copy. Returns undefined if no frame's length is known yet. */
   room(): Buffer | undefined {
     if (this.#heldBytes < lengthBytes) return undefined;
     if (this.#heldBytes === this.#held.length) this.#grow(this.#heldBytes + roomBytesMin);
@@ -93,7 +93,7 @@ export class FrameReader {
   }
 
   #grow(bytesMin: number): void {
-    // Each step leaves garbage, so the last step is large. The system provides the memory only when it is written to.
+    // Each growth leaves garbage, so allocate the whole frame once an eighth of it is needed. The system provides memory only when it is written to.
     const isLast = bytesMin * 8 >= this.#neededBytes;
     const bytes = isLast ? this.#neededBytes : Math.max(bytesMin, this.#held.length * 2);
     const larger = this.#pool?.take(this.#neededBytes, bytes) ?? Buffer.allocUnsafe(bytes);
@@ -188,7 +188,7 @@ function finish(writer: WireWriter, message: Message, value: unknown, version: n
   return writer.finishParts();
 }
 
-/** ApiVersions has none in its response header, so that a client can read it whatever versions the broker knows (KIP-511). */
+/** Whether the response header has tagged fields. That of ApiVersions has none, so that any client can read it (KIP-511). */
 function hasTags(response: Message, version: number): boolean {
   return response.apiKey !== apiVersionsKey && includesVersion(response.flexible, version);
 }

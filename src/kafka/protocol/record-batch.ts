@@ -49,26 +49,23 @@ export interface BatchHeader {
   readonly bytes: number;
   readonly leaderEpoch: number;
   readonly attributes: number;
-  /** undefined: not compressed. */
+  /** The codec, or undefined if the batch is not compressed. */
   readonly codec: Codec | undefined;
   readonly isLogAppendTime: boolean;
   readonly isTransactional: boolean;
   readonly isControl: boolean;
-  /** The base timestamp says when tombstones and markers may be removed (KIP-534). */
+  /** Whether the base timestamp is the time when tombstones and markers may be removed (KIP-534). */
   readonly hasDeleteHorizon: boolean;
   readonly baseTimestampMs: number;
   readonly maxTimestampMs: number;
-  /** -1: the producer is not idempotent. */
+  /** The producer's id, or -1 if the producer is not idempotent. */
   readonly producerId: number;
   readonly producerEpoch: number;
   readonly baseSequence: number;
   readonly count: number;
 }
 
-/**
- * The size of the batch at `offset` according to its length field, which is not checked; undefined: the field is cut
- * short.
- */
+/** Returns the size of the batch at `offset` according to its unchecked length field, or undefined if that field is cut short. */
 export function announcedBytes(buffer: Buffer, offset: number): number | undefined {
   if (buffer.length - offset < batchPrefixBytes) return undefined;
   return buffer.readInt32BE(offset + at.batchLength) + batchPrefixBytes;
@@ -124,8 +121,8 @@ export function readHeader(buffer: Buffer, offset = 0): BatchHeader {
 }
 
 /**
- * The last offset of the batch at `offset`; undefined where `readHeader` throws. It allocates nothing, since a replay
- * calls it for tens of thousands of batches in each response.
+ * Returns the last offset of the batch at `offset`, or undefined if `readHeader` would throw. It allocates nothing, since a replay calls it for
+ * tens of thousands of batches in each response.
  */
 export function lastOffsetAt(buffer: Buffer, offset: number): number | undefined {
   const bytes = announcedBytes(buffer, offset);
@@ -181,14 +178,14 @@ export async function recordBytes(
 }
 
 /**
- * Longer headers of one record are not read, and nobody checks them: a compressed record of 61 KB may have 30 million headers, which would
- * take seconds.
+ * The headers of a record are neither read nor checked if they exceed this size. A compressed record of 61 KB may have 30 million headers, which
+ * would take seconds.
  */
 export const headerBytesMax = 256 * 1024;
 
 /** Where a record is in the bytes of its batch. A length of -1 means null. One object is reused for all records. */
 export interface RecordSpan {
-  /** Includes the record's length field. */
+  /** Where the record begins, including its length field. */
   start: number;
   end: number;
   offsetDelta: number;
@@ -197,7 +194,7 @@ export interface RecordSpan {
   keyLength: number;
   valueStart: number;
   valueLength: number;
-  /** The position of the number of headers. */
+  /** Where the record's headers begin, starting with their count. */
   headersStart: number;
 }
 
@@ -249,7 +246,7 @@ function skipNullable(reader: WireReader): number {
   return length;
 }
 
-/** Consumers stop at headers that they cannot read, so these are checked as well. */
+/** Checks and skips the headers of a record. They must be checked, because consumers stop at headers that they cannot read. */
 function skipHeaders(reader: WireReader): void {
   const count = reader.varint();
   if (count < 0) throw new WireError(`a record has ${count} headers`);
@@ -263,7 +260,7 @@ export interface NewRecord {
   readonly key: Buffer | null;
   readonly value: Buffer | null;
   readonly headers?: ReadonlyArray<readonly [name: string, value: Buffer | null]>;
-  /** In place of `headers`: their bytes in another record, the number of headers included. */
+  /** The encoded headers of another record, including their count. They replace `headers`. */
   readonly headerBytes?: Buffer;
   readonly timestampMs: number;
   /** By default records are numbered without gaps. */
@@ -272,7 +269,7 @@ export interface NewRecord {
 
 export interface NewBatch {
   readonly baseOffset?: number;
-  /** By default the offset of the last record. */
+  /** The batch's last offset, relative to its base. It defaults to that of the last record. */
   readonly lastOffsetDelta?: number;
   readonly leaderEpoch?: number;
   readonly producerId?: number;

@@ -10,12 +10,12 @@ interface Codec<T> {
 }
 
 export interface Field<T> {
-  /** As in Kafka's definitions: `int32`, `string`, `[]string`, `struct`, `[]struct` and so on. */
+  /** The type's name in Kafka's definitions: `int32`, `string`, `[]string`, `struct`, `[]struct` and so on. */
   readonly type: string;
   readonly versions: Versions;
   /** Versions in which the field may be null. */
   readonly nullable: Versions;
-  /** Number of a tagged field (KIP-482); undefined: the field has a fixed place. */
+  /** The number of a tagged field (KIP-482), or undefined if the field has a fixed place. */
   readonly tag: number | undefined;
   /** The value if the version does not have the field, or the sender left it out. */
   readonly default: T;
@@ -63,7 +63,7 @@ interface VersionRange {
   readonly to: number;
 }
 
-/** Parsed once, since every request needs some. */
+/** Caches the parsed version ranges, because every request needs some. */
 const knownRanges = new Map<Versions, VersionRange>();
 
 export function versionRange(versions: Versions): VersionRange {
@@ -185,7 +185,7 @@ function writeNull(writer: WireWriter, form: LengthForm, isNullable: boolean, wh
   form.write(writer, -1);
 }
 
-/** Kafka's limit, even where the compact form could have longer strings. */
+/** Kafka's limit for the length of a string. It also applies to the compact form, which could encode longer strings. */
 const stringBytesMax = 0x7fff;
 
 export const string = withNull<string>('string', '', (_version, flexible, isNullable) => {
@@ -229,7 +229,7 @@ function bytesLike(type: string, write: (writer: WireWriter, value: Buffer) => v
 }
 
 export const bytes = bytesLike('bytes', (writer, value) => writer.bytes(value));
-/** Record batches: see `record-batch.ts`. Not copied, since they may have megabytes. */
+/** The field type for record batches (see `record-batch.ts`). They are not copied, since they may have megabytes. */
 export const records = bytesLike('records', (writer, value) => writer.sharedBytes(value));
 
 /** An array of a primitive type: `arrayOf(int32)('0+')`. */
@@ -370,7 +370,7 @@ function defaultsOf<F extends Fields>(fields: F): Decoded<F> {
   const value: Record<string, unknown> = {};
   for (const name in fields) {
     const preset = fields[name]!.default;
-    // A new array for each value, since callers may add to it. Structures are shared and frozen.
+    // Each value gets a new array, since callers may add to it. Structures are shared and frozen.
     value[name] = Array.isArray(preset) ? [] : preset;
   }
   return value as Decoded<F>;
@@ -381,7 +381,7 @@ export interface MessageOptions {
   readonly flexible: Versions;
   /** Overrides the limit of `WireReader`. */
   readonly elementsMax?: number;
-  /** Some clients send more than the fields: librdkafka's MetadataRequest 12 does. */
+  /** Whether to ignore bytes after the last field. Some clients send them, such as librdkafka in MetadataRequest 12. */
   readonly ignoresRest?: boolean;
 }
 
@@ -399,8 +399,8 @@ interface ApiOptions {
 }
 
 /**
- * The list of all topics has seven elements for a partition with three replicas, so this is enough for 570,000 partitions. A Fetch response of
- * 50 MiB may list 670,000 aborted transactions.
+ * The most array elements in a response. The list of all topics has seven elements for a partition with three replicas, so this is enough for
+ * 570,000 partitions. A Fetch response of 50 MiB may list 670,000 aborted transactions.
  */
 export const responseElementsMax = 4_000_000;
 

@@ -2,8 +2,8 @@ import { createHash, createHmac, pbkdf2, timingSafeEqual } from 'node:crypto';
 import { promisify } from 'node:util';
 
 /**
- * What client and server compute for SCRAM (RFC 5802; RFC 7677 for SHA-256). Names and passwords are used as UTF-8
- * without SASLprep, like in Kafka.
+ * The hashes for SCRAM (RFC 5802; RFC 7677 for SHA-256). This file has the computations that client and server share. As in Kafka, names and
+ * passwords are used as UTF-8 without SASLprep.
  */
 export type ScramHash = 'sha256' | 'sha512';
 
@@ -54,7 +54,7 @@ export function escapedName(name: string): string {
   return name.replaceAll('=', '=3D').replaceAll(',', '=2C');
 }
 
-/** undefined: the name has an invalid escape. */
+/** Reverses `escapedName`. Returns undefined if the name has an invalid escape. */
 export function unescapedName(name: string): string | undefined {
   return /=(?!2C|3D)/.test(name) ? undefined : name.replaceAll('=2C', ',').replaceAll('=3D', '=');
 }

@@ -12,15 +12,15 @@ export type UnpackedRecords =
   | { readonly records: Uint8Array<ArrayBuffer> }
   | { readonly reason: CodecError['reason']; readonly message: string };
 
-/** Up to these sizes, unpacking takes about as long as exchanging messages with a thread, and holds the event loop for a few milliseconds. */
+/** Batches up to these sizes are unpacked on the main thread. That takes a few milliseconds, about as long as exchanging messages with a thread. */
 const packedHereMax = 128 * 1024;
 const unpackedHereMax = 1024 * 1024;
 
 let thread: Worker | undefined;
-/** The last call. They take turns, so that results do not pile up. */
+/** The latest request to the thread. Requests run one at a time, so that results do not pile up. */
 let turn: Promise<unknown> = Promise.resolve();
 
-/** Like `decompress`, but another thread unpacks what would hold the event loop for long. For gzip, Node.js has threads of its own. */
+/** Like `decompress`, but large batches are unpacked in another thread, so that they do not block the event loop. Node.js does that itself for gzip. */
 export async function unpack(codec: Codec, packed: Buffer, bytesMax: number): Promise<Buffer> {
   if (codec === 'gzip') return decompress(codec, packed, bytesMax);
   if (packed.length <= packedHereMax) {
@@ -34,7 +34,7 @@ export async function unpack(codec: Codec, packed: Buffer, bytesMax: number): Pr
   const unpacked = turn.then(() => unpackInThread({ codec, packed: new Uint8Array(packed), bytesMax }));
   turn = unpacked.catch(() => {});
   const answer = await unpacked.catch(() => undefined);
-  // Where there is no thread, as in a program whose files were packed into one.
+  // Unpack here if the thread cannot run, as in a program that was bundled into one file.
   if (answer === undefined) return decompress(codec, packed, bytesMax);
   if ('records' in answer) return Buffer.from(answer.records.buffer);
   throw new CodecError(answer.reason, answer.message);
@@ -42,7 +42,7 @@ export async function unpack(codec: Codec, packed: Buffer, bytesMax: number): Pr
 
 /** Rejects if the thread fails. The next call starts another. */
 async function unpackInThread(request: PackedRecords): Promise<UnpackedRecords> {
-  // It needs no loader or debugger that this process may have.
+  // The thread gets an empty `execArgv`, because it needs neither the loader nor the debugger of this process.
   const hasEnded = thread === undefined || thread.threadId < 0;
   if (hasEnded) thread = new Worker(packageFile('dist/kafka/protocol/unpacking-thread.js'), { execArgv: [] });
   const worker = thread!;
@@ -57,7 +57,7 @@ async function unpackInThread(request: PackedRecords): Promise<UnpackedRecords> 
     throw error;
   } finally {
     for (const event of ['message', 'error', 'exit']) worker.removeAllListeners(event);
-    // An idle thread does not keep the process running, and nobody needs to hear of its end.
+    // An idle thread must not keep the process running, and its errors can be ignored.
     worker.on('error', () => {}).unref();
   }
 }

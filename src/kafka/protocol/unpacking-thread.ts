@@ -7,7 +7,7 @@ const port = parentPort!;
 
 port.on('message', async ({ codec, packed, bytesMax }: PackedRecords) => {
   try {
-    // A copy, because the memory of native libraries cannot go to another thread.
+    // Copy the result, because the memory of native libraries cannot be transferred to another thread.
     const records = new Uint8Array(await decompress(codec, Buffer.from(packed.buffer), bytesMax));
     port.postMessage({ records } satisfies UnpackedRecords, [records.buffer]);
   } catch (error) {

@@ -51,7 +51,7 @@ export class WireReader {
     return this.buffer.readInt32BE(this.#take(4));
   }
 
-  /** Exact up to 2^53, which no real offset, timestamp or producer id exceeds. */
+  /** Reads a 64-bit integer. It is exact up to 2^53, which no real offset, timestamp or producer id exceeds. */
   int64(): number {
     const at = this.#take(8);
     return this.buffer.readInt32BE(at) * 0x1_0000_0000 + this.buffer.readUInt32BE(at + 4);
@@ -65,7 +65,7 @@ export class WireReader {
     return this.int8() !== 0;
   }
 
-  /** In lower case, with dashes. */
+  /** Reads a UUID, and returns it in lower case with dashes. */
   uuid(): string {
     const at = this.#take(16);
     const hex = this.buffer.toString('hex', at, at + 16);
@@ -90,13 +90,13 @@ export class WireReader {
     return this.#longUvarint();
   }
 
-  /** Zigzag, 32 bits. */
+  /** Reads a zigzag-encoded integer of 32 bits. */
   varint(): number {
     const value = this.uvarint();
     return (value >>> 1) ^ -(value & 1);
   }
 
-  /** Zigzag, 64 bits; exact like `int64`. */
+  /** Reads a zigzag-encoded integer of 64 bits. It is exact up to 2^53. */
   varlong(): number {
     const byte = this.at < this.end ? this.buffer[this.at]! : 0x80;
     if (byte < 0x80) {
@@ -145,7 +145,7 @@ export class WireReader {
   }
 
   #longVarlong(): number {
-    // Two halves, since bitwise operators work on 32 bits.
+    // Build the value in two halves, since bitwise operators work on 32 bits.
     let low = 0;
     let high = 0;
     for (let shift = 0; shift < 70; shift += 7) {
@@ -178,13 +178,13 @@ export class WireReader {
 }
 
 const firstBytes = 256;
-/** Copying fewer bytes is faster than another part. */
+/** `sharedBytes` copies buffers below this size, because that is faster than sending another part. */
 const sharedBytesMin = 4_096;
 const int64Limit = 2 ** 63;
 
 /**
- * Writes a 64-bit integer. Throws a `RangeError` for fractions and numbers out of range. 2^63 is written as the largest
- * integer, which is how `int64` reads that.
+ * Writes a 64-bit integer. Throws a `RangeError` for fractions and numbers out of range. 2^63 is written as 2^63 - 1, because `int64` rounds that
+ * largest integer up to 2^63.
  */
 export function writeInt64(buffer: Buffer, value: number, at: number): void {
   if (!Number.isInteger(value) || value > int64Limit || value < -int64Limit) {
@@ -203,7 +203,7 @@ export function writeInt64(buffer: Buffer, value: number, at: number): void {
 /** Writes Kafka's primitive types into a growing buffer. */
 export class WireWriter {
   #buffer: Buffer;
-  /** The end of the written bytes, and the start of those that belong to no part yet. */
+  /** `#at` is the end of the written bytes. `#partStart` is the start of the bytes that belong to no part yet. */
   #at = 0;
   #partStart = 0;
   /** Complete parts, in order. Large buffers are not copied. */
@@ -282,7 +282,7 @@ export class WireWriter {
   }
 
   varlong(value: number): void {
-    // Above 2^52, twice the value is not exact.
+    // Use BigInt from 2^52 on, where the zigzag value would not be exact as a number.
     if (Math.abs(value) < 2 ** 52) this.uvarint(value >= 0 ? value * 2 : -value * 2 - 1);
     else this.#bigVarlong(value);
   }
@@ -322,7 +322,7 @@ export class WireWriter {
   }
 
   #bigVarlong(value: number): void {
-    // Like `writeInt64`.
+    // Write 2^63 as the largest 64-bit integer, as `writeInt64` does.
     const whole = value === int64Limit ? BigInt(value) - 1n : BigInt(value);
     let rest = BigInt.asUintN(64, (whole << 1n) ^ (whole >> 63n));
     while (rest >= 0x80n) {
@@ -337,7 +337,7 @@ export class WireWriter {
     this.#buffer[at] = value;
   }
 
-  /** Returns where to write. It may replace the buffer, so call it first. */
+  /** Reserves `bytes` bytes and returns where to write them. It may replace `#buffer`, so call it before reading that field. */
   #grow(bytes: number): number {
     const at = this.#at;
     if (at + bytes > this.#buffer.length) return this.#replace(bytes);
@@ -345,7 +345,7 @@ export class WireWriter {
     return at;
   }
 
-  /** Moves only the bytes that belong to no part yet. */
+  /** Switches to a larger buffer, and copies only the bytes that belong to no part yet. Returns where to write. */
   #replace(bytes: number): number {
     const unfinished = this.#at - this.#partStart;
     const larger = Buffer.allocUnsafe(Math.max(unfinished + bytes, this.#buffer.length * 2));

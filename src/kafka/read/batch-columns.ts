@@ -2,9 +2,9 @@ import { excessiveHeaders, type RecordHeaders, type RecordSlices, wholeBatch } f
 import { type BatchHeader, headerBytesMax } from '../protocol/record-batch.ts';
 import { WireError, WireReader } from '../protocol/wire.ts';
 
-/** Columns of this size stay in a processor's cache. */
+/** The most records in a slice. Columns of this size stay in a processor's cache. */
 export const { recordsMax: sliceRecordsMax } = wholeBatch;
-/** A slice ends behind the record that reaches this, because headers take much longer to read than other bytes. */
+/** A slice ends after the record with which its headers reach this size, because headers take much longer to read than other bytes. */
 const { headerBytesMax: sliceHeaderBytesMax } = wholeBatch;
 
 const noBytes = Buffer.alloc(0);
@@ -32,7 +32,7 @@ export class BatchColumns {
   #lastEnd = 0;
   #partition = 0;
   #bytes: Buffer = noBytes;
-  /** Reads the longer numbers. */
+  /** Reads the varints that have more than two bytes. */
   #reader = new WireReader(noBytes);
   #at = 0;
   #left = 0;
@@ -44,10 +44,10 @@ export class BatchColumns {
   #producerId = -1;
   #producerEpoch = -1;
   #baseTimestampMs = 0;
-  /** The timestamp of all records; NaN: each has its own. */
+  /** The timestamp that all records of the batch share, or NaN if each has its own. */
   #appendTimeMs = Number.NaN;
 
-  /** `bytes` are the records of the batch, unpacked. */
+  /** Starts to read a batch. `bytes` has its unpacked records. */
   start(partition: number, bytes: Buffer, header: BatchHeader, position: number): void {
     this.#partition = partition;
     this.#bytes = bytes;
@@ -75,7 +75,7 @@ export class BatchColumns {
     this.#at = 0;
   }
 
-  /** The next records; undefined: there are no more. Throws a `WireError` if they do not match the batch's header. */
+  /** Returns the next records, or undefined if there are no more. Throws a `WireError` if they do not match the batch's header. */
   next(): RecordSlices | undefined {
     this.#headers = undefined;
     const count = this.#fill();
@@ -124,7 +124,7 @@ export class BatchColumns {
     let headerBytes = 0;
     while (left > 0 && count < sliceRecordsMax && headerBytes < sliceHeaderBytesMax) {
       left -= 1;
-      // Zigzag encoding: twice the value, or twice its complement plus one. Bounds first: a read beyond them is slow.
+      // Zigzag encoding stores twice the value, or twice its complement plus one. Check the bounds first, because a read beyond them is slow.
       let raw = at < bytesEnd ? bytes[at]! : 0x80;
       if (raw < 0x80) at += 1;
       else if (at + 1 < bytesEnd && bytes[at + 1]! < 0x80) {
@@ -241,7 +241,7 @@ export class BatchColumns {
     return count;
   }
 
-  /** Producers such as Debezium give all records the same headers, which then share one object. */
+  /** Reads a record's headers, and reuses the previous object if the bytes are equal. Producers such as Debezium give all records the same headers. */
   #headersAt(reader: WireReader): RecordHeaders | undefined {
     const { at, end } = reader;
     const bytes = this.#bytes;

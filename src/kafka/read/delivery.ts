@@ -21,7 +21,7 @@ export interface FetchedPartition {
   readonly filter: TransactionFilter;
 }
 
-/** `records` is undefined if there is nothing in the batch to deliver. */
+/** A batch with its unpacked records. `records` is undefined if the batch has nothing to deliver. */
 interface OpenedBatch {
   readonly batch: FetchedBatch;
   readonly records: Buffer | undefined;
@@ -31,7 +31,7 @@ export interface DeliveryOptions {
   readonly topic: string;
   readonly handler: ReadHandler;
   readonly clock: Clock;
-  /** Of one batch, unpacked. */
+  /** The most bytes to which one batch may unpack. */
   readonly unpackedBytesMax: number;
   /** The handler is not called after an abort. */
   readonly signal: AbortSignal;
@@ -48,7 +48,7 @@ export class Delivery {
     this.#options = options;
   }
 
-  /** Rejects with an `UnreadableBatchError` when a batch cannot be read; the cursor is before it then. */
+  /** Delivers the batches of one partition. Rejects with an `UnreadableBatchError` if a batch cannot be read, and leaves the cursor before that batch. */
   async deliver(fetched: FetchedPartition): Promise<void> {
     const { cursor, fromOffset, found } = fetched;
     const { signal } = this.#options;
@@ -62,7 +62,7 @@ export class Delivery {
       const opened = await upcoming;
       if (signal.aborted) return;
       upcoming = this.#open(fetched, batches.next().value);
-      // The next round, if there is one, awaits it.
+      // Avoid an unhandled rejection. The next iteration, if there is one, awaits the promise and gets the error.
       upcoming.catch(() => {});
       await this.#inTurn(() => this.#handOn(cursor, opened!));
       if (signal.aborted) return;
@@ -73,7 +73,7 @@ export class Delivery {
     }
   }
 
-  /** Moves the cursor across a gap, unless it has left the offset `from`, or a new leader has yet to confirm what was read. */
+  /** Moves the cursor across a gap. It does nothing if the cursor has left the offset `from`, or a new leader has yet to confirm what was read. */
   skip(cursor: PartitionCursor, from: number, to: number): Promise<void> {
     const { handler, signal } = this.#options;
     return this.#inTurn(async () => {
@@ -143,7 +143,7 @@ export class Delivery {
     await this.#yieldWhenDue();
   }
 
-  /** A response may have many tiny batches. */
+  /** Yields to the event loop every `turnMs`, because a response may have many tiny batches. */
   async #yieldWhenDue(): Promise<void> {
     const { clock } = this.#options;
     if (clock.monotonicMs() - this.#yieldedAtMs < turnMs) return;

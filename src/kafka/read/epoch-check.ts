@@ -4,17 +4,17 @@ import { kafkaErrors } from '../protocol/errors.ts';
 import type { PartitionCursor } from './partition-cursor.ts';
 
 export interface EpochFindings {
-  /** Why the log no longer holds what was read; undefined: it does, as far as the leader answered. */
+  /** Why the log no longer holds what was read. It is undefined if the leader's answers show no loss. */
   readonly lostBecause: string | undefined;
   readonly failed: readonly { readonly cursor: PartitionCursor; readonly errorCode: number }[];
 }
 
-/** Before this version only brokers may ask. Such old brokers leave truncation undetected. */
+/** Before this version of OffsetForLeaderEpoch, only brokers may send the request. With such old brokers, truncation goes undetected. */
 const versionMin = 3;
 const consumerReplicaId = -1;
 
 /**
- * Asks the leader where the records end of the epoch in which each partition was last read (KIP-320). If that is below the position,
+ * Detects truncation (KIP-320). For each partition, it asks the leader where the epoch of the last read record ends. If that is below the position,
  * or the leader does not know the epoch, records were cut off after they were read, and others may have taken their offsets.
  */
 export async function checkEpochs(

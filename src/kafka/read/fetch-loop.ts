@@ -20,12 +20,12 @@ import type { Stalls } from './stalls.ts';
 import { TransactionFilter } from './transaction-filter.ts';
 import { UnreadableBatchError } from './unreadable-batch.ts';
 
-/** What the loops of all brokers share. */
+/** The state and callbacks that the fetch loops of all brokers share. */
 export interface FetchContext {
   readonly brokers: Brokers;
   readonly topic: string;
   readonly connection: Purpose;
-  /** undefined: brokers are asked by the topic's name. */
+  /** Returns the topic's id. If that is undefined, requests identify the topic by its name. */
   readonly topicId: () => string | undefined;
   readonly isolation: IsolationLevel;
   readonly delivery: Delivery;
@@ -36,11 +36,11 @@ export interface FetchContext {
   readonly clock: Clock;
   /** Ends the loops. */
   readonly signal: AbortSignal;
-  /** Another broker may lead now. */
+  /** Makes the reader look up the leaders again, because one may have changed. */
   readonly seekLeaders: () => void;
-  /** A leader that was sought has answered. */
+  /** Called when a partition's leader answers after earlier misses. */
   readonly foundLeader: () => void;
-  /** Another loop may fetch a partition that this one held. */
+  /** Called when a loop has released a partition that another loop may now fetch. */
   readonly released: () => void;
   readonly fetched: (nodeId: number, bytes: number) => void;
   readonly failed: () => void;
@@ -55,7 +55,7 @@ type AnsweredPartition = Answer['responses'][number]['partitions'][number];
 interface Fetched {
   readonly held: HeldAnswer<Answer>;
   readonly selection: Selection;
-  /** The answer leaves out the partitions without news. */
+  /** Whether the answer belongs to a session, and so leaves out the unchanged partitions. */
   readonly isIncremental: boolean;
 }
 
@@ -68,36 +68,36 @@ interface Selection {
 
 const nothing = selectionOf([]);
 const mebibyte = 1024 * 1024;
-/** Below the broker's own limit of an answer (`fetch.max.bytes`, 55 MiB). */
+/** The size limit of one answer. It is below the broker's own limit (`fetch.max.bytes`, 55 MiB). */
 const fetchBytesMax = 50 * mebibyte;
-/** More is not faster: see docs/adr/0013-direct-log-reader.md. */
+/** The size limit for one partition in an answer. A higher limit is not faster: see docs/adr/0013-direct-log-reader.md. */
 const partitionBytesMax = 4 * mebibyte;
 const fetchWaitMs = 500;
-/** Without a byte of the answer. The broker's disk may be busy. */
+/** A Fetch fails after this long without a byte of the answer. The limit is generous, because the broker's disk may be busy. */
 const fetchTimeoutMs = 30_000;
-/** Later versions name topics by id (KIP-516). */
+/** The last version of Fetch that identifies topics by name. Later versions use ids (KIP-516). */
 const namesUpTo = 12;
 const throttleMsMax = 30_000;
-/** Between empty answers of a broker that does not wait as it was asked to. */
+/** The least time between empty Fetches, in case a broker answers at once instead of waiting for records. */
 const idlePauseMs = 50;
-/** After an answer with nothing but this process's own batches. Fetching each by itself would double the cost of a batch. */
+/** The pause after an answer that has only this process's own batches. Fetching each of them separately would double the cost of a batch. */
 const ownPauseMs = 5;
-/** Leaders change without trouble now and then, so only repeated misses are logged. */
+/** Leader changes are routine, so an outage is logged only after this many misses in a row. */
 const missesMin = 3;
-/** If a follower takes longer to answer, its Fetch is given up as soon as a partition has left it. */
+/** After this long without an answer from a follower, its Fetch is abandoned as soon as one of its partitions moves to another broker. */
 const followerPatienceMs = 1_500;
 const lookAgainMs = 100;
 const consumerReplicaId = -1;
 const noRecords = Buffer.alloc(0);
 
-/** The broker has dropped the session, for example to make room for another one. */
+/** These errors mean that the broker has dropped the session, for example to make room for another one. */
 const sessionErrors = new Set<number>([
   kafkaErrors.FETCH_SESSION_ID_NOT_FOUND.code,
   kafkaErrors.INVALID_FETCH_SESSION_EPOCH.code,
   kafkaErrors.FETCH_SESSION_TOPIC_ID_ERROR.code,
 ]);
 
-/** The broker does not lead the partition, or does not know yet that it does. */
+/** These errors mean that the broker does not lead the partition, or does not know yet that it does. */
 const leaderErrors = new Set<number>([
   kafkaErrors.NOT_LEADER_OR_FOLLOWER.code,
   kafkaErrors.LEADER_NOT_AVAILABLE.code,
@@ -118,48 +118,48 @@ const leaderErrors = new Set<number>([
 export class FetchLoop {
   readonly #context: FetchContext;
   readonly #nodeId: number;
-  /** In the order of the next request. Partitions that had records go to the end, so that no large batch waits for ever. */
+  /** The cursors, in the order of the next request. Partitions that had records move to the end, so that no large batch waits for ever. */
   #cursors: readonly PartitionCursor[];
   readonly #backoff = new Backoff(250, 2_000);
   readonly #session = new FetchSession();
-  /** The ends of the partitions that are not fetched up to them yet. Within a session, the broker does not repeat an end. */
+  /** The end of each partition that has not been fetched up to its end yet. Within a session, the broker does not repeat an end. */
   readonly #ends = new Map<PartitionCursor, number>();
   /** The connection of the last Fetch. */
   #connection: BrokerConnection | undefined;
   #selected = nothing;
-  /** In the Fetch under way, or in its answer. */
+  /** The partitions of the Fetch that is under way, or whose answer has just arrived. */
   #fetching = nothing;
   #delivering = nothing;
-  /** Exists only while the loop may pause. */
+  /** Aborting this controller ends the loop's pause. It exists only while the loop may be pausing. */
   #wake: AbortController | undefined;
   #wakes = 0;
   #isOver = false;
-  /** The latest Fetch failed. Records of the one before may still be delivered, which does not end the outage. */
+  /** Whether the latest Fetch failed. Records of the previous Fetch may still be delivered, which does not end the outage. */
   #isFailing = false;
   /** No request is sent before this time, by the monotonic clock. */
   #notBeforeMs = Number.NEGATIVE_INFINITY;
 
-  /** `cursors` are those of all partitions, whoever leads them. */
+  /** `cursors` has the cursors of all partitions, including those that other brokers lead. */
   constructor(context: FetchContext, nodeId: number, cursors: readonly PartitionCursor[]) {
     this.#context = context;
     this.#nodeId = nodeId;
     this.#cursors = cursors;
   }
 
-  /** Partitions were added to the topic. */
+  /** Adds the cursors of partitions that were added to the topic. */
   add(cursors: readonly PartitionCursor[]): void {
     this.#cursors = [...this.#cursors, ...cursors];
   }
 
-  /** Something has changed that the loop may be waiting for. */
+  /** Ends the loop's pause. Call this when something has changed that the loop may be waiting for. */
   wake(): void {
-    // Without a reason, each call would make a DOMException with a stack trace.
+    // Pass a reason, because otherwise each abort would create a DOMException with a stack trace.
     this.#wake?.abort('woken');
     this.#wake = undefined;
     this.#wakes += 1;
   }
 
-  /** Ends when nothing is fetched from the broker any more, or the reader stops. Rejects when the handler did. */
+  /** Fetches until the broker has no partition left to serve, or the reader stops. Rejects if the handler rejects. */
   async run(): Promise<void> {
     try {
       let fetched = await this.#fetch();
@@ -168,7 +168,7 @@ export class FetchLoop {
         this.#fetching = nothing;
         const partitions = await this.#take(fetched);
         this.#pauseAfterOwn(partitions);
-        // Under way while this answer is delivered. It never rejects.
+        // The next Fetch runs while this answer is delivered. It never rejects.
         const next = this.#fetch();
         for (const each of partitions) await this.#deliver(each);
         fetched.held.release();
@@ -193,7 +193,7 @@ export class FetchLoop {
     this.#notBeforeMs = Math.max(this.#notBeforeMs, clock.monotonicMs() + ownPauseMs);
   }
 
-  /** Retries until there is an answer; undefined when nothing is fetched from the broker any more, or the reader stops. */
+  /** Retries until there is an answer. Returns undefined if the broker has no partition left to serve, or the reader stops. */
   async #fetch(): Promise<Fetched | undefined> {
     const { signal } = this.#context;
     while (!signal.aborted && !this.#isOver && this.#cursors.some((cursor) => this.#concerns(cursor))) {
@@ -238,7 +238,7 @@ export class FetchLoop {
     seekLeaders();
   }
 
-  /** What is to be fetched from the broker, or this loop still holds. */
+  /** Whether the partition is to be fetched from this broker, or this loop still holds it. */
   #concerns(cursor: PartitionCursor): boolean {
     return cursor.source === this.#nodeId || cursor.holder === this;
   }
@@ -247,7 +247,7 @@ export class FetchLoop {
     return this.#cursors.filter((cursor) => this.#concerns(cursor));
   }
 
-  /** undefined: there is nothing to fetch at the moment. Rejects when the broker did not answer. */
+  /** Sends one Fetch. Returns undefined if there is nothing to fetch at the moment. Rejects if the broker does not answer. */
   async #fetchOnce(): Promise<Fetched | undefined> {
     const { clock, signal, brokers, topic, connection: purpose, topicId, isolation, near, fetched } = this.#context;
     const quietMs = this.#notBeforeMs - clock.monotonicMs();
@@ -289,7 +289,7 @@ export class FetchLoop {
       { timeoutMs: fetchTimeoutMs, isLarge: true, ...(id === undefined ? { versionMax: namesUpTo } : {}) },
     );
     const held = await this.#fromSource(answer, selection).catch((error) => {
-      // So that no late answer brings records that another leader has delivered by then.
+      // Close the connection, so that no late answer brings records that another leader has delivered by then.
       connection.close();
       throw error;
     });
@@ -313,7 +313,7 @@ export class FetchLoop {
     throw kafkaErrorOf(errorCode, `broker ${this.#nodeId} answered ${nameOf(errorCode)}`);
   }
 
-  /** Rejects once another broker is to be asked for what this one does not answer for. */
+  /** Waits for `answer`. Rejects if the answer is overdue and one of its partitions has moved to another broker. */
   #fromSource<T>(answer: Promise<T>, { cursors, partitions }: Selection = selectionOf(this.#concerned())): Promise<T> {
     const { brokers, topic, clock } = this.#context;
     const nodeId = this.#nodeId;
@@ -338,7 +338,7 @@ export class FetchLoop {
     return source === this.#nodeId && (holder === undefined || holder === this) && readyAtMs <= nowMs;
   }
 
-  /** What can be fetched now; undefined: epochs must be checked first. It allocates nothing while the partitions stay the same. */
+  /** Returns the partitions to fetch now, or undefined if epochs must be checked first. It allocates nothing while the partitions stay the same. */
   #select({ skipsUnchecked = false } = {}): Selection | undefined {
     const nowMs = this.#context.clock.monotonicMs();
     const { cursors } = this.#selected;
@@ -357,11 +357,11 @@ export class FetchLoop {
     return this.#selected;
   }
 
-  /** A new leader has to confirm what was read before. */
+  /** Asks a new leader to confirm that it still has the records that were read before. */
   async #checkEpochs(): Promise<void> {
     const { brokers, topic, clock, lost } = this.#context;
     const nowMs = clock.monotonicMs();
-    // Only after delivery is it known how far the partition was read.
+    // Skip partitions that are being delivered, because their positions are not final yet.
     const unchecked = this.#cursors.filter(
       (cursor) => this.#isFree(cursor, nowMs) && cursor.isUnchecked && !this.#delivering.members.has(cursor),
     );
@@ -373,7 +373,7 @@ export class FetchLoop {
     if (lostBecause !== undefined) lost(lostBecause);
   }
 
-  /** Finds by the batch headers what there is to deliver, and where the next Fetch of each partition begins. */
+  /** Reads the batch headers of an answer to find the batches to deliver, and where the next Fetch of each partition begins. */
   async #take({ held, selection, isIncremental }: Fetched): Promise<FetchedPartition[]> {
     const fetched: FetchedPartition[] = [];
     const { topic, topicId, clock, outages, stalls } = this.#context;
@@ -396,7 +396,7 @@ export class FetchLoop {
       else if (answered.preferredReadReplica >= 0 && !answered.records?.length) {
         this.#redirected(asked, answered.preferredReadReplica);
       } else this.#takePartition(cursor, answered, { isFirst: cursor.partition === first, fetched });
-      // One partition may have tens of thousands of tiny batches.
+      // Yield regularly, because one partition may have tens of thousands of tiny batches.
       if (clock.monotonicMs() - turnSinceMs < turnMs) continue;
       await yieldToEventLoop();
       turnSinceMs = clock.monotonicMs();
@@ -443,14 +443,14 @@ export class FetchLoop {
       found = { ...found, fault: { reason: 'format', offset: fromOffset, detail } };
     }
     if (found.count === 0 && found.fault === undefined) {
-      // Bytes without a whole batch: there was no room beside other partitions.
+      // A partial batch means that the other partitions left no room in the answer.
       if (bytes.length > 0) return;
       this.#recovered(cursor);
       if (fromOffset < end) stalls.note(cursor);
       return;
     }
     cursor.fetchOffset = found.nextOffset;
-    // Nothing beyond an unreadable batch is of use.
+    // Stop fetching the partition, because nothing after an unreadable batch can be used.
     if (found.fault !== undefined) cursor.readyAtMs = Number.POSITIVE_INFINITY;
     const filter = new TransactionFilter(isolation === 'read_committed' ? abortedTransactions : null);
     fetched.push({ cursor, fromOffset, records: bytes, found, filter });
@@ -464,7 +464,7 @@ export class FetchLoop {
       this.#recovered(cursor);
     } catch (error) {
       if (!(error instanceof UnreadableBatchError)) throw error;
-      // The leader's copy may be sound.
+      // If a follower sent the unreadable batch, try the leader, whose copy may be intact.
       if (cursor.follower === this.#nodeId) near.leave(cursor, error.message);
       else unreadable(cursor, error);
       cursor.retryLater(clock.monotonicMs());
@@ -477,12 +477,12 @@ export class FetchLoop {
     if (!this.#isFailing) this.#context.outages.resumed(cursor.partition);
   }
 
-  /** The broker answered for this partition with an error. */
+  /** Handles an error code that the broker returned for one partition. */
   #refused(cursor: PartitionCursor, errorCode: number): void {
     const { clock, outages, seekLeaders, outOfRange, unreadable, near, topic } = this.#context;
     const { partition, fetchOffset: offset } = cursor;
     const reason = `broker ${this.#nodeId} answered ${nameOf(errorCode)} for partition ${partition}`;
-    // A follower's errors say nothing about the topic: it may lack offsets that the leader has. Elections are no fault of it.
+    // A follower's errors say nothing about the topic, because it may lack offsets that the leader has. An election is not the follower's fault.
     const isElection = errorCode === kafkaErrors.FENCED_LEADER_EPOCH.code;
     if (cursor.follower === this.#nodeId && !isElection) near.leave(cursor, `it answered ${nameOf(errorCode)}`);
     if (near.hasLeft(cursor, this.#nodeId) && !isElection) {
@@ -506,7 +506,7 @@ export class FetchLoop {
     cursor.retryLater(clock.monotonicMs());
   }
 
-  /** Until a partition that was put off can be fetched again. */
+  /** Returns the time until a postponed partition can be fetched again, and at most `fetchWaitMs`. */
   #waitMs(): number {
     const nowMs = this.#context.clock.monotonicMs();
     const waits = this.#cursors
@@ -516,7 +516,7 @@ export class FetchLoop {
     return Math.min(fetchWaitMs, ...waits);
   }
 
-  /** Lets other loops fetch what this one neither fetches nor delivers any more. */
+  /** Releases the partitions that this loop neither fetches nor delivers any more, so that other loops can fetch them. */
   #release(selection: Selection): void {
     if (selection === this.#fetching || selection === this.#delivering) return;
     const [fetching, delivering] = [this.#fetching.members, this.#delivering.members];

@@ -1,6 +1,6 @@
 import type { PartitionCursor } from './partition-cursor.ts';
 
-/** What the broker was last told about a partition. */
+/** The offset and leader epoch that the client last sent to the broker for a partition. */
 export interface Asked {
   readonly cursor: PartitionCursor;
   readonly fetchOffset: number;
@@ -15,7 +15,7 @@ export interface SessionRequest {
   readonly forgotten: number[];
 }
 
-/** A broker has room for a limited number of sessions, and with fewer partitions one saves nothing. */
+/** A session is only opened for at least this many partitions. With fewer it saves nothing, and a broker has room for a limited number of sessions. */
 const partitionsMin = 8;
 const opening = 0;
 const sessionless = -1;
@@ -28,7 +28,7 @@ const epochMax = 0x7fff_ffff;
 export class FetchSession {
   #id = 0;
   #epoch = opening;
-  /** By partition. */
+  /** The values last sent to the broker, by partition. */
   #asked: (Asked | undefined)[] = [];
   #cursors: readonly PartitionCursor[] = [];
 
@@ -64,7 +64,7 @@ export class FetchSession {
     return { sessionId: this.#id, sessionEpoch, named, forgotten };
   }
 
-  /** The broker has answered without an error. `sessionId` is 0 if it keeps no session. */
+  /** Advances the session after an answer without an error. `sessionId` is 0 if the broker keeps no session. */
   answered(sessionId: number): void {
     this.#id = sessionId;
     this.#epoch = sessionId === 0 ? opening : (this.#epoch % epochMax) + 1;

@@ -8,16 +8,16 @@ export interface FetchedBatch {
   readonly header: BatchHeader;
 }
 
-/** One partition's part of an answer, by the headers of its batches alone. */
+/** A summary of one partition's part of an answer, made from its batch headers alone. */
 export interface FetchedBatches {
   readonly count: number;
-  /** Lazy: an answer may have several hundred thousand batches, whose headers would take more memory than the answer. */
+  /** The batches are parsed lazily. An answer may have several hundred thousand, whose headers would take more memory than the answer. */
   readonly batches: Iterable<FetchedBatch>;
   /** Where the next Fetch begins. */
   readonly nextOffset: number;
-  /** What follows the last batch and is none. */
+  /** The fault, if the bytes after the last good batch are not a valid batch. */
   readonly fault: BatchFault | undefined;
-  /** There are bytes but no whole batch, because it did not fit in the answer. */
+  /** Whether the answer has bytes but no whole batch, because the first batch did not fit. */
   readonly isCut: boolean;
 }
 
@@ -27,7 +27,7 @@ export interface BatchFault {
   readonly detail: string;
 }
 
-/** Where the format version is, in all formats. */
+/** The position of the format version in a batch. It is the same in all formats. */
 const magicAt = 16;
 
 /** Finds the batches from the position on. The last one may be cut off, because brokers limit the bytes of an answer. */

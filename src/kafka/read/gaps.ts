@@ -17,7 +17,7 @@ export interface EmptyRange {
 }
 
 const topicResource = 2;
-/** The first versions of ListOffsets that know these places. */
+/** The first versions of ListOffsets that support these entries of `places`. */
 const versionsMin = { newest: 7, earliestLocal: 8 } as const;
 /** The topic settings that turn tiered storage on. */
 const tieringSettings = ['remote.storage.enable', 'confluent.tier.enable', 'redpanda.remote.read'];
@@ -25,11 +25,14 @@ const tieringSettings = ['remote.storage.enable', 'confluent.tier.enable', 'redp
 export interface GapOptions {
   /** Sends a Fetch of uncommitted records at the range's offset. Returns the offset at which its first batch begins, if it brings one. */
   readonly nextBatchOffset: () => Promise<number | undefined>;
-  /** The range has stayed empty for long. Then a topic without tiered storage may have a gap from a time when it was compacted. */
+  /** Whether the range has stayed empty for long. If so, even an uncompacted topic without tiered storage may have a gap, from earlier compaction. */
   readonly hasWaited?: boolean;
 }
 
-/** Whether the range really has no batch. Providers store old records in different ways, so it looks for three signs of the opposite. */
+/**
+ * Whether the range really has no batch. Providers store old records in different ways, so this checks three signs that records exist: the topic's
+ * settings, the first local offset, and the offset of the newest record.
+ */
 export async function isGap(
   brokers: Brokers,
   { topic, led, offset, end }: EmptyRange,
@@ -46,7 +49,8 @@ export async function isGap(
   if (offset < (await offsetOf('earliestLocal'))) return false;
   const newest = await offsetOf('newest');
   if (newest < end) return newest < offset;
-  // A record has just arrived, or is in an open transaction. So a Fetch must bring a batch, which shows what the range holds.
+  // The newest record lies beyond the range: it has just arrived, or is in an open transaction. So a Fetch must bring a batch, and its offset shows
+  // whether the range is empty.
   return ((await nextBatchOffset()) ?? offset) >= end;
 }
 

@@ -22,10 +22,10 @@ export interface CommittedPosition {
 }
 
 const commitEveryMs = 5_000;
-/** Brokers forget offsets after `offsets.retention.minutes`, by default a week. */
+/** Unchanged offsets are committed again this often, because brokers forget them after `offsets.retention.minutes`, by default a week. */
 const commitAgainMs = 30 * 60_000;
 const commitWithinMs = 10_000;
-/** The node is no member of the group. */
+/** This generation id tells Kafka that the node is not a member of the group. */
 const noGeneration = -1;
 
 /**
@@ -34,7 +34,7 @@ const noGeneration = -1;
  */
 export class GroupOffsets {
   readonly #options: GroupOffsetsOptions;
-  /** By partition. */
+  /** The last committed offset of each partition. */
   #committed: ReadonlyMap<number, number> = new Map();
   #committedAtMs = Number.NEGATIVE_INFINITY;
   #coordinator: number | undefined;
@@ -53,7 +53,7 @@ export class GroupOffsets {
     }
   }
 
-  /** Never rejects: the next commit makes up for one that failed. */
+  /** Commits the positions that have changed. Never rejects, because the next commit makes up for one that failed. */
   async commit(): Promise<void> {
     const { brokers, groupId, clock, logger } = this.#options;
     const positions = this.#options.positions();

@@ -3,7 +3,7 @@ import type { Brokers } from '../connection/brokers.ts';
 import type { PartitionMetadata } from '../connection/topic-metadata.ts';
 import { KafkaError, kafkaErrorOf, kafkaErrors } from '../protocol/errors.ts';
 
-/** Timestamps by which ListOffsets means a place (KIP-79, KIP-734, KIP-405). */
+/** The special timestamps that ask ListOffsets for a place in the log instead of a time (KIP-79, KIP-734, KIP-405). */
 export const places = { latest: -1, earliest: -2, newest: -3, earliestLocal: -4 } as const;
 /** The end for a reader of committed records is the last stable offset: see docs/adr/0003-read-committed-ends.md. */
 export const readCommitted = 1;

@@ -10,10 +10,10 @@ export interface NearReplicasOptions {
   readonly brokers: Brokers;
   readonly topic: string;
   readonly rack: string | undefined;
-  /** The reader's connections. Those for the checks end with them. */
+  /** The purpose of the reader's connections. The connections for checks have it as their prefix, so that they are closed together. */
   readonly connection: `fetch ${string}`;
   readonly cursors: readonly PartitionCursor[];
-  /** Some partition is to be fetched from another broker. */
+  /** Called when a partition has to be fetched from another broker. */
   readonly moved: () => void;
   readonly seekLeaders: () => void;
   readonly clock: Clock;
@@ -35,13 +35,13 @@ interface Failure {
   readonly retryAtMs: number;
 }
 
-/** A sound follower learns of the leader's high watermark within `replica.fetch.wait.max.ms`, 500 ms by default. */
+/** How often followers are checked. A healthy one learns the leader's high watermark within `replica.fetch.wait.max.ms`, 500 ms by default. */
 const checkEveryMs = 1_000;
 const answerWithinMs = 1_500;
 const avoidMs = 10_000;
-/** By then the leaders have named their followers, if they ever will. */
+/** If no leader has named a follower after this long, none will, and the node logs advice about the rack. */
 const adviseAfterMs = 10_000;
-/** Later versions name topics by id (KIP-516). */
+/** The last version of Fetch that identifies topics by name. Later versions use ids (KIP-516). */
 const namesUpTo = 12;
 const latest = -1;
 const consumerReplicaId = -1;
@@ -61,13 +61,13 @@ export class NearReplicas {
     this.#options = options;
   }
 
-  /** The rack to name in a Fetch of these partitions. With a rack, the leader would name a failed follower again, and send no records. */
+  /** Returns the rack for a Fetch of these partitions. It is empty after a follower has failed, or the leader would name it again and send no records. */
   rackFor(cursors: readonly PartitionCursor[]): string {
     const avoids = this.#failures.size > 0 && cursors.some((cursor) => this.#failures.has(cursor));
     return avoids ? '' : (this.#options.rack ?? '');
   }
 
-  /** The leader has named a follower instead of sending records. */
+  /** Reads the partition from the follower that its leader has named instead of sending records. */
   follow(cursor: PartitionCursor, nodeId: number): void {
     const { topic, logger, moved } = this.#options;
     if (!this.#wasRedirected)
@@ -119,17 +119,17 @@ export class NearReplicas {
     }
   }
 
-  /** The follower that has to show that it has reached the mark; undefined: none has to. */
+  /** Returns the follower that must be checked against the mark, or undefined if no check is needed. */
   #doubted({ cursor, leaderEpoch, end }: Mark): number | undefined {
     if (leaderEpoch !== cursor.leaderEpoch) return undefined;
     if (cursor.follower !== undefined && cursor.position < end) return cursor.follower;
     const failure = this.#failures.get(cursor);
-    // A batch that even the leader cannot deliver would only be fetched from both in turn.
+    // If even the leader cannot deliver a batch, do not retry the follower: the reader would only alternate between the two.
     if (failure === undefined || cursor.unreadable !== undefined) return undefined;
     return failure.retryAtMs <= this.#options.clock.monotonicMs() ? failure.nodeId : undefined;
   }
 
-  /** A failed follower that leads now, or has lost the partition, cannot be named again. */
+  /** Forgets failed followers that are now the leader or no longer a replica, because the leader cannot name them again. */
   #forgetRemoved(): void {
     const { brokers, topic } = this.#options;
     for (const [cursor, { nodeId }] of this.#failures) {
@@ -144,13 +144,13 @@ export class NearReplicas {
     logger.info(`reading topic "${topic}" from the nearest replicas again`);
   }
 
-  /** Asks the leaders where the partitions end that have a follower, sound or not. */
+  /** Asks the leaders for the ends of all partitions that have a follower, whether healthy or failed. */
   async #mark(): Promise<Mark[]> {
     const { cursors, clock, seekLeaders } = this.#options;
     const watched = cursors.filter((cursor) => cursor.follower !== undefined || this.#failures.has(cursor));
     const asked = [...byBroker(watched, ({ leader }) => leader)].map(async ([leader, led]) => {
       const marks = await withDeadline(this.#marksAt(leader, led), answerWithinMs, clock).catch(() => undefined);
-      // A follower that is cut off does not notice an election.
+      // Look up the leaders again, because a follower that is cut off does not notice an election.
       if (marks?.length !== led.length) seekLeaders();
       return marks ?? [];
     });
@@ -182,7 +182,7 @@ export class NearReplicas {
       if (answered === undefined) throw new Error(`it did not answer within ${answerWithinMs} ms`);
       faults = answered;
     } catch (error) {
-      // A follower that delivers records is only busy, and a quota holds up the leader's answers too.
+      // Blame only followers that made no progress. Blame none during a throttle, which delays the leader's answers too.
       if (this.#options.brokers.throttles.current(['reads']) !== undefined) return;
       const stalled = marks.filter(({ cursor, position }) => cursor.position === position);
       faults = new Map(stalled.map((mark) => [mark, (error as Error).message]));
@@ -194,7 +194,7 @@ export class NearReplicas {
     }
   }
 
-  /** Followers tell consumers their high watermark only in the answer to a Fetch. A broker that throttles tells nothing. */
+  /** Checks a follower against the marks with a Fetch, the only request that tells consumers its high watermark. A throttled Fetch gives no verdict. */
   async #faultsAt(nodeId: number, marks: readonly Mark[]): Promise<Map<Mark, string | undefined>> {
     const { brokers, topic, connection: purpose } = this.#options;
     const partitions = marks.map(({ cursor: { partition }, leaderEpoch, end }) => {
@@ -218,7 +218,7 @@ export class NearReplicas {
     return faults;
   }
 
-  /** Kafka ignores a rack that it cannot use, and only the bill would show that. */
+  /** Warns if the configured rack has no effect. Kafka silently ignores a rack that it cannot use, and only the bill for traffic would show that. */
   async #advise(rack: string): Promise<void> {
     const { brokers, topic, cursors, logger, signal } = this.#options;
     const question = { topics: [], allowAutoTopicCreation: false };
@@ -251,7 +251,7 @@ function faultOf(answer: { errorCode: number; highWatermark: number }, end: numb
   return lags ? `it lags behind the leader, which has reached offset ${end}` : `it answered ${name}`;
 }
 
-/** Leaves out the items without a broker. */
+/** Groups items by their broker, and leaves out the items without one. */
 function byBroker<T>(items: readonly T[], brokerOf: (item: T) => number | undefined): Map<number, T[]> {
   const groups = new Map<number, T[]>();
   for (const item of items) {

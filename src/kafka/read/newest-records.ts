@@ -26,7 +26,7 @@ export interface TopicSample {
   readonly description: TopicDescription;
   /** Committed records, the newest first. */
   readonly records: readonly SampledRecord[];
-  /** Why some records could not be read. undefined: all could. */
+  /** Why some records could not be read, or undefined if all were read. */
   readonly problem: string | undefined;
 }
 
@@ -36,27 +36,27 @@ export type SampleOptions = Pick<TopicReaderOptions, 'brokers' | 'topic' | 'logg
 };
 
 const partitionsMax = 8;
-/** The partitions share this number. A sample has at most as many tombstones again. */
+/** The number of values in a sample, shared among its partitions. A sample may have the same number of tombstones in addition. */
 const valuesMax = 200;
 const bytesMax = 16 * 1024 * 1024;
 const readWithinMs = 15_000;
-/** If the end of the log has only tombstones and aborted records, a second read begins this many times further back. */
+/** If the end of the log has only tombstones and aborted records, a second read covers this many times as many offsets. */
 const widening = 50;
 
-/** Reads a few of the newest records of the largest partitions, without a consumer group. undefined: the topic does not exist. */
+/** Reads a few of the newest records of the largest partitions, without a consumer group. Returns undefined if the topic does not exist. */
 export async function newestRecords(options: SampleOptions): Promise<TopicSample | undefined> {
   const admin = new TopicAdmin(options);
   const description = await admin.describe();
   if (description === undefined) return undefined;
   const bySize = (await admin.ends()).toSorted((a, b) => b.end - b.earliest - (a.end - a.earliest));
-  // A reader would try forever, but this rejects if the login may not read the topic.
+  // This call rejects if the login may not read the topic. A reader would retry forever instead.
   await admin.fingerprintAt(bySize[0]!.partition, bySize[0]!.end);
   const chosen = bySize.filter(({ earliest, end }) => end > earliest).slice(0, partitionsMax);
   if (chosen.length === 0) return { description, records: [], problem: undefined };
   const share = Math.ceil(valuesMax / chosen.length);
   let tails = await readTails(options, description, chosen, share, share);
   if (tails.isCut) {
-    // Large records have filled the sample before the newest ones came.
+    // Large records filled the sample before the newest ones were read, so read again with fewer offsets.
     const fewer = Math.ceil(tails.records.length / chosen.length / 2);
     const newest = await readTails(options, description, chosen, fewer, fewer);
     if (newest.records.some(({ value }) => value !== null)) tails = newest;
@@ -127,7 +127,7 @@ async function readTails(
   return { records: newestFirst([...kept.values()].flat()), problem, isCut: bytes >= bytesMax };
 }
 
-/** Within a partition the offset decides, whatever the producers' clocks say. */
+/** Sorts records by time, newest first. Within a partition the offset decides, whatever the producers' clocks say. */
 function newestFirst(records: readonly SampledRecord[]): SampledRecord[] {
   const latestMs = new Map<number, number>();
   const dated = records

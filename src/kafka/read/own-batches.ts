@@ -2,20 +2,20 @@ import type { AppendedBatch, ProducerEpoch, ReadHandler } from '../log.ts';
 import { announcedBytes, assignOffset, batchHeaderBytes, readHeader } from '../protocol/record-batch.ts';
 import { BatchColumns } from './batch-columns.ts';
 
-/** One serves all topics, because it is only used within one synchronous call. */
+/** All topics share this object, because it is only used within one synchronous call. */
 let columns: BatchColumns | undefined;
 
-/** Gives a reader's handler the batches that this process writes to the topic, without the way through a Fetch. */
+/** Passes the batches that this process writes directly to a reader's handler, without waiting for a Fetch. */
 export class OwnBatches {
   readonly #handler: ReadHandler;
-  /** By partition, the producer of the last one. */
+  /** The producer of the last batch that this process wrote, by partition. */
   readonly #producers = new Map<number, ProducerEpoch>();
 
   constructor(handler: ReadHandler) {
     this.#handler = handler;
   }
 
-  /** Delivers an acknowledged batch as a reader would. It is not compressed. */
+  /** Delivers an acknowledged batch as a reader would. The batch must be uncompressed. */
   deliver(partition: number, bytes: Buffer, { baseOffset, logAppendTimeMs }: AppendedBatch): void {
     const handler = this.#handler;
     if (handler.onAppended === undefined) return;
@@ -30,7 +30,7 @@ export class OwnBatches {
     columns.end();
   }
 
-  /** Whether the first `count` of these batches are all such ones. Their headers must be sound. */
+  /** Whether this process wrote all of the first `count` batches. Their headers must be valid. */
   areAll(partition: number, batches: Buffer, count: number): boolean {
     const own = this.#producers.get(partition);
     if (own === undefined) return false;

@@ -6,27 +6,27 @@ export class PartitionCursor {
   readonly partition: number;
   /** The next offset to deliver. */
   position: number;
-  /** Records below this were read. It is beyond the position after a start from a snapshot. */
+  /** All records below this offset have been read. It is beyond `position` after a start from a snapshot. */
   knownTo: number;
-  /** The leader epoch of the last record below `knownTo`; -1: unknown. */
+  /** The leader epoch of the last record below `knownTo`, or -1 if it is unknown. */
   readEpoch: number;
   /** The next offset to fetch. It is ahead of the position while an answer is being delivered. */
   fetchOffset: number;
-  /** The leader's node id; undefined: unknown. */
+  /** The leader's node id, or undefined if it is unknown. */
   leader: number | undefined;
-  /** The node id of the follower that the leader has named for reading (KIP-392); undefined: none. */
+  /** The node id of the follower that the leader has named for reading (KIP-392), if there is one. */
   follower: number | undefined;
-  /** -1: the broker does not tell. */
+  /** The current leader epoch, or -1 if the broker does not report it. */
   leaderEpoch = -1;
-  /** The leader has to confirm what was read before (KIP-320). */
+  /** Whether the leader has yet to confirm that it has the records that were read before (KIP-320). */
   isUnchecked = false;
   /** The loop whose answers may still hold records of this partition. No other loop fetches it meanwhile. */
   holder: object | undefined;
   /** Nothing is fetched before this time, by the monotonic clock. */
   readyAtMs = Number.NEGATIVE_INFINITY;
-  /** Fetches in a row that found no leader. */
+  /** How many attempts in a row have found no leader. */
   misses = 0;
-  /** The batch that could not be read last time, so that it is logged once. */
+  /** Identifies the last unreadable batch, so that it is logged only once. */
   unreadable: string | undefined;
   readonly #backoff = new Backoff(250, 10_000);
 
@@ -38,7 +38,7 @@ export class PartitionCursor {
     this.readEpoch = leaderEpoch;
   }
 
-  /** The broker to fetch from; undefined: unknown. */
+  /** The broker to fetch from, or undefined if it is unknown. */
   get source(): number | undefined {
     return this.follower ?? this.leader;
   }

@@ -19,24 +19,24 @@ import { type UnreadableBatchError, type UnreadableReason, unreadableReasons } f
 export interface TopicReaderOptions {
   readonly brokers: Brokers;
   readonly topic: string;
-  /** The id of the topic to read, which another topic of the same name does not have; undefined: unknown. */
+  /** The id of the topic to read, if it is known. It distinguishes the topic from another one of the same name. */
   readonly topicId: string | undefined;
-  /** Positions are committed under this consumer group. undefined: they are not. */
+  /** The consumer group under which positions are committed. If it is undefined, they are not committed. */
   readonly groupId: string | undefined;
-  /** By partition; undefined: not read. */
+  /** Where to begin in each partition. A partition with undefined is not read. */
   readonly from: readonly (ReadFrom | undefined)[];
   readonly handler: ReadHandler;
   readonly ownBatches?: OwnBatches;
-  /** Read from the replicas in this rack, where the leaders name one. */
+  /** The client's rack. The reader uses a replica in this rack if the leader names one. */
   readonly rack?: string | undefined;
-  /** Names a partition's damaged file and the cure, if this process runs the broker. */
+  /** Returns a text that names a partition's damaged file and how to repair it. It is only set if this process runs the broker. */
   readonly damageOf?: ((topic: string, partition: number) => string | undefined) | undefined;
   readonly isolation: IsolationLevel;
   readonly clock: Clock;
   readonly logger: Logger;
 }
 
-/** Counts of all readers of a topic, one after the other. */
+/** The counters that the successive readers of one topic share. */
 export class ReaderStats {
   /** Fetches that a broker did not answer. */
   restarts = 0;
@@ -49,9 +49,9 @@ export class ReaderStats {
   readonly unreadable: Record<UnreadableReason, number> = zeros();
 }
 
-/** An answer has at most 50 MiB, and no honest batch in it unpacks to more than this. */
+/** The most bytes to which a batch may unpack. An answer has at most 50 MiB, and no ordinary batch in it unpacks to more. */
 const unpackedBytesMax = 128 * 1024 * 1024;
-/** How often to look who leads when nothing is wrong: that also shows a topic that was deleted and created again. */
+/** How often to look up the leaders when nothing is wrong. The look-up also detects a topic that was deleted and created again. */
 const leadersEveryMs = 180_000;
 const missesMin = 3;
 const commitWithinMs = 2_000;
@@ -67,7 +67,7 @@ export class TopicReader implements LogReader {
   readonly #connection: `fetch ${string}`;
   readonly #stats: ReaderStats;
   readonly #cursors: PartitionCursor[];
-  /** Partitions of the topic, read or not. */
+  /** The number of partitions of the topic, including those that are not read. */
   #partitions = 0;
   /** Aborted when the reader is stopped, or the topic is not the one that was read. */
   readonly #ending = new AbortController();
@@ -77,7 +77,7 @@ export class TopicReader implements LogReader {
   readonly #loops = new Map<number, FetchLoop>();
   readonly #running = new Set<Promise<void>>();
   #topicId: string | undefined;
-  /** Aborted when another broker may lead. */
+  /** Aborting this controller makes the reader look up the leaders again. */
   #search = new AbortController();
   readonly #searchBackoff = new Backoff(50, 1_000);
   #isStartDue = false;
@@ -95,7 +95,7 @@ export class TopicReader implements LogReader {
     this.#outages = new OutageLog(options.topic, options.logger);
     const { brokers, topic, groupId, handler, isolation, clock, logger } = options;
     const { signal } = this.#ending;
-    // There is a loop for each broker, and Node.js takes more than ten listeners for a leak.
+    // Each broker's loop listens to this signal, and Node.js would warn of a leak at more than ten listeners.
     setMaxListeners(0, signal);
     const positions = () => this.#positions();
     this.#groupOffsets =
@@ -155,7 +155,7 @@ export class TopicReader implements LogReader {
     this.#search.abort();
   }
 
-  /** For the next partitions of the topic. */
+  /** Returns cursors for the next partitions of the topic, and counts these partitions. */
   #cursorsFor(from: readonly (ReadFrom | undefined)[]): PartitionCursor[] {
     const first = this.#partitions;
     this.#partitions += from.length;
@@ -204,7 +204,7 @@ export class TopicReader implements LogReader {
     }
   }
 
-  /** Whether every partition has a leader now. */
+  /** Looks up the leaders and starts their loops. Returns whether every partition has a leader now. */
   async #findLeaders(): Promise<boolean> {
     const { brokers, topic } = this.#options;
     let metadata: TopicMetadata | undefined;
@@ -251,7 +251,7 @@ export class TopicReader implements LogReader {
     return this.#cursors.every(({ leader }) => leader !== undefined);
   }
 
-  /** One answer may move a thousand partitions. */
+  /** Starts the loops once for many calls, because one answer may move a thousand partitions. */
   #startLoopsSoon(): void {
     if (this.#isStartDue) return;
     this.#isStartDue = true;
@@ -278,7 +278,7 @@ export class TopicReader implements LogReader {
     try {
       await loop.run();
     } catch (error) {
-      // No answer of a broker ends here, so this is a bug: reading continues from the same position.
+      // The loop handles all errors of brokers itself, so this error is a bug. Reading continues from the same position.
       logger.error({ err: error }, `reading from broker ${nodeId} failed`);
       this.#stats.restarts += 1;
       await pause(clock, restartPauseMs, signal);

@@ -25,7 +25,7 @@ export interface Place {
 export interface Fetched {
   readonly bytes: Buffer;
   readonly found: FetchedBatches;
-  /** Only for committed records. */
+  /** The aborted transactions. Kafka lists them only in a Fetch of committed records. */
   readonly aborted: readonly AbortedTransaction[] | null;
   /** Where the partition ends for this isolation level. */
   readonly end: number;
@@ -33,18 +33,18 @@ export interface Fetched {
 }
 
 export interface FetchOptions {
-  /** The first batch always comes whole, however small this is. */
+  /** The size limit of the answer. The first batch always comes whole, however small the limit is. */
   readonly bytesMax?: number | undefined;
   readonly isolation?: IsolationLevel | undefined;
   /** How long the broker may wait for records. */
   readonly waitMs?: number;
 }
 
-/** Later versions name topics by id (KIP-516). */
+/** The last version of Fetch that identifies topics by name. Later versions use ids (KIP-516). */
 const namesUpTo = 12;
 export const unpackedBytesMax = 128 * 1024 * 1024;
 const sentWithinMs = 8_000;
-/** Some versions of Kafka wait for their remote store only as long as the Fetch allows. */
+/** How long a repeated Fetch lets the broker wait. Some versions of Kafka wait for their remote store only as long as the Fetch allows. */
 const remoteWaitMs = 2_000;
 
 /** Where a Fetch response says that the partition ends. */
@@ -62,7 +62,7 @@ export async function batchesAt(
   { bytesMax = 1024 * 1024, isolation = 'read_uncommitted', waitMs = 0 }: FetchOptions = {},
 ): Promise<Fetched> {
   const isolationLevel = Number(isolation === 'read_committed');
-  // Long searches and waits must not hold up the writes that wait for headers.
+  // Use separate connections, so that long searches and waits do not hold up the writes that wait for a record's headers.
   const purpose = isolation === 'read_committed' || waitMs > 0 ? 'fetch old records' : 'fetch single records';
   const metadata = brokers.known(topic) ?? (await brokers.metadata(topic));
   try {
@@ -102,21 +102,21 @@ export async function batchesAt(
       led,
     };
   } catch (error) {
-    // The next attempt has to know who leads now.
+    // Refresh the metadata, so that the next attempt knows the current leader.
     await brokers.metadata(topic).catch(() => {});
     throw error;
   }
 }
 
-/** See `GapOptions`. */
+/** Returns the base offset of the first batch that a Fetch of uncommitted records at `place` brings, or undefined if it brings none. */
 export async function nextBatchOffset(brokers: Brokers, place: Place): Promise<number | undefined> {
   const [batch] = (await batchesAt(brokers, place, { bytesMax: 1 })).found.batches;
   return batch?.header.baseOffset;
 }
 
 /**
- * Returns the batches from the offset on, and waits a while if Kafka withholds them. An empty result shows that there are none up to its
- * `end`. undefined: the offset is outside the partition.
+ * Returns the batches from the offset on, and waits a while if Kafka withholds them. An empty result shows that there are none up to its `end`.
+ * Returns undefined if the offset is outside the partition.
  */
 export async function nextBatches(
   brokers: Brokers,
@@ -146,7 +146,7 @@ export async function nextBatches(
   }
 }
 
-/** The batch that has the offset, or the next one, with its records unpacked; undefined: there is none. */
+/** Returns the batch that has the offset, or the next batch, with its records unpacked. Returns undefined if there is none. */
 async function batchAt(brokers: Brokers, place: Place): Promise<{ header: BatchHeader; bytes: Buffer } | undefined> {
   const { topic, partition, offset } = place;
   const fetched = await nextBatches(brokers, place, { bytesMax: 1 });
@@ -154,7 +154,7 @@ async function batchAt(brokers: Brokers, place: Place): Promise<{ header: BatchH
   const [batch] = fetched.found.batches;
   if (batch === undefined) {
     if (offset < fetched.end) return undefined;
-    // A new leader names an old end for a moment. It admits that only to ListOffsets, with an error (KIP-207).
+    // A new leader may briefly report an old end. Only ListOffsets reveals that, by returning an error (KIP-207).
     const question = { topic, partitions: [fetched.led], timestamp: places.latest, isolationLevel: readUncommitted };
     if ((await listOffsets(brokers, question)).get(partition)! <= offset) return undefined;
     throw new KafkaError('OFFSET_NOT_AVAILABLE', `partition ${partition} has a new leader`);
@@ -163,7 +163,7 @@ async function batchAt(brokers: Brokers, place: Place): Promise<{ header: BatchH
   return { header, bytes: await recordBytes(fetched.bytes, at, header, unpackedBytesMax) };
 }
 
-/** undefined: the partition has no record at this offset. */
+/** Returns the fingerprint of one record, or undefined if the partition has no record at this offset. */
 export async function fingerprintAt(brokers: Brokers, place: Place): Promise<string | undefined> {
   const batch = await batchAt(brokers, place);
   if (batch === undefined) return undefined;
@@ -180,7 +180,7 @@ export async function fingerprintAt(brokers: Brokers, place: Place): Promise<str
   return fingerprint;
 }
 
-/** The headers of one record as they are, with repeated names and nulls. undefined: the partition has no record at this offset, or one with another key. */
+/** Returns the headers of one record, with repeated names and nulls. Returns undefined if the offset has no record, or one with another key. */
 export async function headersAt(brokers: Brokers, place: Place, key?: Buffer): Promise<HeaderList | undefined> {
   const batch = await batchAt(brokers, place);
   if (batch === undefined) return undefined;
@@ -190,7 +190,7 @@ export async function headersAt(brokers: Brokers, place: Place, key?: Buffer): P
     if (header.baseOffset + offsetDelta !== place.offset) return;
     if (key !== undefined && !key.equals(bytes.subarray(keyStart, keyStart + keyLength))) return;
     if (end - headersStart > headerBytesMax) throw new WireError(`its headers have more than ${headerBytesMax} bytes`);
-    // A copy, so that the headers do not keep the whole batch in memory.
+    // Copy the bytes, so that the headers do not keep the whole batch in memory.
     const reader = new WireReader(Buffer.from(bytes.subarray(headersStart, end)));
     headers = Array.from({ length: reader.varint() }, () => {
       const name = reader.text(reader.varint());
@@ -201,7 +201,7 @@ export async function headersAt(brokers: Brokers, place: Place, key?: Buffer): P
   return headers;
 }
 
-/** undefined: the partition has no record at this offset, or it has no key. */
+/** Returns the key of one record, or undefined if the offset has no record or the record has no key. */
 export async function keyAt(brokers: Brokers, place: Place): Promise<Buffer | undefined> {
   const batch = await batchAt(brokers, place);
   if (batch === undefined) return undefined;

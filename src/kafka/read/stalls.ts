@@ -12,7 +12,7 @@ export interface StallsOptions {
   readonly topic: string;
   readonly isolation: IsolationLevel;
   readonly delivery: Pick<Delivery, 'skip'>;
-  /** The reader waits for these tasks when it stops. */
+  /** Registers a task that the reader waits for when it stops. */
   readonly track: (task: Promise<void>) => void;
   readonly clock: Clock;
   readonly logger: Logger;
@@ -28,12 +28,12 @@ const lookEveryMs = 1_000;
 const reportAfterMs = 30_000;
 
 /**
- * Watches the partitions for which a reader gets nothing although they end later. It moves the reader across a gap, and logs an error if
- * Kafka withholds records for long. The reader goes on fetching meanwhile.
+ * Watches the partitions for which a reader gets nothing although it has not reached their end. It moves the reader across a gap, and logs an error
+ * if Kafka withholds records for long. The reader goes on fetching meanwhile.
  */
 export class Stalls {
   readonly #options: StallsOptions;
-  /** The partition that was examined longest ago is first. */
+  /** The stalled partitions. The one that was examined longest ago is first. */
   readonly #stalls = new Map<PartitionCursor, Stall>();
   #isWatching = false;
   #hasReported = false;
@@ -42,7 +42,7 @@ export class Stalls {
     this.#options = options;
   }
 
-  /** A Fetch has brought nothing for the partition, although it ends later. */
+  /** Notes that a Fetch brought nothing for the partition, although the reader has not reached its end. */
   note(cursor: PartitionCursor): void {
     const { clock, track } = this.#options;
     const offset = cursor.fetchOffset;
@@ -66,7 +66,7 @@ export class Stalls {
           logger.debug(`could not find out why partition ${cursor.partition} sends nothing: ${rootMessage(error)}`);
           return undefined;
         });
-        // In a long replay, many partitions only wait for room in a response. So one such question in each round is enough.
+        // End the round at the first partition without a gap. In a long replay, many partitions are only waiting for room in a response.
         if (end === undefined) break;
         await this.#options.delivery.skip(cursor, stall.offset, end);
       }
@@ -74,7 +74,7 @@ export class Stalls {
     [this.#isWatching, this.#hasReported] = [false, false];
   }
 
-  /** Returns undefined if there is no gap at the offset. */
+  /** Returns the end of the gap at the offset, or undefined if there is no gap. */
   async #endOfGap(cursor: PartitionCursor, { offset, sinceMs }: Stall): Promise<number | undefined> {
     const { brokers, topic, isolation, clock, logger } = this.#options;
     const { partition } = cursor;

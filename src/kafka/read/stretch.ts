@@ -9,10 +9,10 @@ import { type FetchOptions, nextBatches, unpackedBytesMax } from './single-fetch
 import { TransactionFilter } from './transaction-filter.ts';
 
 const fetchBytesMax = 1024 * 1024;
-/** Compressed batches may be far larger than what was fetched. */
+/** The limit for the unpacked bytes of one stretch. Compressed batches may unpack to far more than was fetched. */
 const readBytesMax = 4 * fetchBytesMax;
 
-/** See `Log.readStretch`. Only the Fetch may fail in a way that a retry helps, so `onRecords` gets no record twice. */
+/** Implements `Log.readStretch`. Only the Fetch can fail with a retriable error, so a retry never passes a record to `onRecords` twice. */
 export async function readStretch(
   brokers: Brokers,
   topic: string,

@@ -10,7 +10,7 @@ export interface AbortedTransaction {
  * batch, in order. A producer has one transaction at a time, so its next control batch ends the aborted one.
  */
 export class TransactionFilter {
-  /** The next one is last. */
+  /** The aborted transactions that have not begun yet. The earliest one is last. */
   readonly #coming: AbortedTransaction[];
   readonly #open = new Set<number>();
 

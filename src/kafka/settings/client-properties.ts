@@ -16,12 +16,12 @@ import { type Password, TlsFile } from './stores/tls-file.ts';
  * Translates a client.properties into the variables of options. Messages name settings and lines, but never show a value.
  */
 
-/** For each variable, the settings that give it. The first one that the file has counts. */
+/** Maps each variable to the settings that can supply its value. The first of them that the file has counts. */
 type Names = Readonly<Record<string, readonly string[]>>;
 
 const env = 'KAFKA_CONFIG_FILE';
 const bytesMax = 1024 * 1024;
-/** Comes before the name of an option within `sasl.jaas.config`. */
+/** The prefix that names an option inside `sasl.jaas.config` as a setting of its own. */
 const jaas = 'sasl.jaas.config/';
 
 const general: Names = {
@@ -71,7 +71,7 @@ const registryToken: Names = {
   SCHEMA_REGISTRY_LOGICAL_CLUSTER: ofRegistry('bearer.auth.logical.cluster'),
   SCHEMA_REGISTRY_IDENTITY_POOL: ofRegistry('bearer.auth.identity.pool.id'),
 };
-/** For each source of the registry's credentials, the ends of the KAFKA_SASL variables that it takes over. */
+/** Maps each source of the registry's credentials to the suffixes of the KAFKA_SASL variables that it inherits. */
 const inheritedBySource: ReadonlyMap<string, readonly string[]> = new Map([
   ['USER_INFO', []],
   ['STATIC_TOKEN', []],
@@ -81,7 +81,7 @@ const inheritedBySource: ReadonlyMap<string, readonly string[]> = new Map([
 ]);
 
 const awsIdentity = 'remove it, and choose the identity with AWS_PROFILE; a profile can assume a role';
-/** Without these, the client would be less safe than the file says, or would log in as somebody else. */
+/** The settings that are refused, with advice. Ignoring them would make the client less safe than the file says, or log it in as somebody else. */
 const refused: Readonly<Record<string, string>> = {
   'ssl.crl.location': 'revoked certificates are not checked; remove it if you accept that',
   [`${jaas}awsProfileName`]: awsIdentity,
@@ -89,7 +89,7 @@ const refused: Readonly<Record<string, string>> = {
   [`${jaas}tokenauth`]: 'log in with a user and a password in place of a delegation token',
 };
 const codecRemark = `bitacora writes only ${compressions.join(', ')}; it reads all codecs`;
-/** Why a setting is ignored, if that may surprise. */
+/** Explanations for the ignored settings that may surprise a user. */
 const remarks: Readonly<Record<string, string>> = {
   'ssl.endpoint.identification.algorithm': 'host names are always checked',
   'enable.ssl.certificate.verification': 'certificates are always checked',
@@ -113,19 +113,19 @@ const onlyJava = /^(sasl\.jaas\.config|ssl\.truststore\..*)$/;
 export function readClientProperties(path: string): SettingsFile {
   const file = new ClientProperties(path);
   file.map(general);
-  // A codec only concerns writes, which are right without it, and the file may be shared with other clients.
+  // Ignore an unsupported codec. Writes are correct without compression, and the file may be shared with other clients.
   const isWritten = (name: string): boolean =>
     compressions.some((each) => each === file.peek(name)?.text.toLowerCase());
   file.map({ KAFKA_COMPRESSION: compressionNames.filter(isWritten) });
-  // Writes are right without a size too, so one that only other clients can read does not stop the start.
+  // Ignore a size that only other clients can parse. Writes are correct without it, so it must not stop the start.
   const isSize = (name: string): boolean => byteSize(1).parse(tidied(file.peek(name)?.text ?? '')) !== undefined;
   file.map({ KAFKA_REQUEST_BYTES_MAX: requestSizeNames.filter(isSize) });
   const protocol = protocolOf(file);
   if (protocol.endsWith('SSL')) {
-    // librdkafka then looks for the system's authorities, which is the default here.
+    // With `probe`, librdkafka uses the system's certificate authorities, which is the default here.
     if (file.peek('ssl.ca.location')?.text === 'probe') file.take('ssl.ca.location');
     file.map(tls);
-    // The content of a store tells its type.
+    // Ignore the types, because a store's format is detected from its content.
     file.take('ssl.keystore.type');
     file.take('ssl.truststore.type');
   }
@@ -164,7 +164,7 @@ function mapLogin(file: ClientProperties): void {
   }
   const named = file.take('sasl.mechanism', 'sasl.mechanisms');
   const isAws = handlers.some(({ text }) => /\.IAM\w+$/.test(text));
-  // Kerberos is the default of both clients.
+  // Kerberos is the default of both Java's client and librdkafka.
   const mechanism = isAws ? 'aws-msk-iam' : (named?.text.toLowerCase() ?? mechanismByModule[module] ?? 'gssapi');
   file.set('KAFKA_SASL_MECHANISM', named ?? { name: 'sasl.mechanism (or its default)' }, mechanism);
   if (mechanism === 'oauthbearer') mapOauth(file);
@@ -216,9 +216,9 @@ function mapRegistry(file: ClientProperties): void {
   file.set('SCHEMA_REGISTRY_PASSWORD', user, password);
 }
 
-/** The settings of a file. Those that nobody takes are the ignored ones. */
+/** The settings of a client.properties. Those that are never passed to `take` are reported as ignored. */
 class ClientProperties {
-  /** By variable. */
+  /** The translated settings, by the name of their variable. */
   readonly settings = new Map<string, FileSetting>();
   readonly #path: string;
   readonly #unused: Map<string, Property>;
@@ -240,7 +240,7 @@ class ClientProperties {
     return [...this.#unused.keys()];
   }
 
-  /** An empty value counts as unset. */
+  /** Returns a setting without marking it as used. An empty value counts as unset. */
   peek(name: string): FileSetting | undefined {
     const text = this.#unused.get(name)?.value;
     return text ? { name, text } : undefined;
@@ -273,12 +273,12 @@ class ClientProperties {
     }
   }
 
-  /** For an option that takes only PEM. */
+  /** Converts a trust store to PEM, for an option that takes only PEM. */
   mapTrustStore(variable: string, prefix: string): void {
     this.#mapStore(`${prefix}truststore`, [], { [variable]: (store) => store.certificates().join('') });
   }
 
-  /** For options that take only PEM. */
+  /** Converts a key store to a certificate and a key in PEM, for options that take only PEM. */
   mapKeyStore(certVariable: string, keyVariable: string, prefix: string): void {
     this.#mapStore(`${prefix}keystore`, [`${prefix}key.password`], {
       [certVariable]: (store) => store.identity().cert,
@@ -286,7 +286,7 @@ class ClientProperties {
     });
   }
 
-  /** The store is only opened if an option needs it. */
+  /** Maps parts of a store to variables. The store is only opened if an option needs it. */
   #mapStore(store: string, keyPassword: readonly string[], parts: Record<string, (store: TlsFile) => string>): void {
     const location = this.take(`${store}.location`);
     if (location === undefined) return;
@@ -329,7 +329,7 @@ class ClientProperties {
       throw this.fault(`has ${unsupported}, which is not supported: ${refused[unsupported]}`);
     if (this.settings.size === 0) throw this.fault('has no setting for a connection: expected a client.properties');
     const ignored = [...this.#unused.values()].map(({ name, line, hasSeparator }) => {
-      // A line that has lost its place may be a part of a secret.
+      // Report an odd line by its number only, because it may be a part of a secret that was split across lines.
       const isName = hasSeparator && (name.startsWith(jaas) || /^[a-z]+(\.[a-z0-9_-]+)*$/.test(name));
       if (!isName) return `line ${line}`;
       return Object.hasOwn(remarks, name) ? `${name} (${remarks[name]})` : name;
@@ -341,7 +341,7 @@ class ClientProperties {
     return new FatalError(`${env} (${JSON.stringify(this.#path)}) ${predicate}`);
   }
 
-  /** Other clients look for a relative path in the working folder. Providers put such files beside the properties. */
+  /** Looks for a relative path in the working folder, as other clients do, and then beside the properties file, where providers put such files. */
   #found(path: string): string {
     const beside = resolve(dirname(this.#path), path);
     return !existsSync(path) && existsSync(beside) ? beside : path;

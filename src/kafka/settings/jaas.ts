@@ -23,7 +23,7 @@ export function parseJaas(text: string): Jaas | undefined {
   return text.slice(end).trim() === ';' ? { module, options } : undefined;
 }
 
-/** As `java.io.StreamTokenizer` reads quoted text. */
+/** Resolves the escapes in quoted text as `java.io.StreamTokenizer` does. */
 function unescaped(text: string): string {
   return text.replaceAll(/\\(?:([0-3][0-7]{2}|[0-7]{1,2})|(.))/g, (_, octal: string | undefined, letter: string) =>
     octal === undefined ? (escapes[letter] ?? letter) : String.fromCharCode(Number.parseInt(octal, 8)),

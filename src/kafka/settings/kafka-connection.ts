@@ -6,7 +6,7 @@ import { saslOf } from './kafka-login.ts';
 import type { kafkaOptions } from './kafka-options.ts';
 import { tlsOf } from './tls-files.ts';
 
-/** How to connect to Kafka. Throws a `FatalError` of one line. */
+/** Returns the settings of a connection to Kafka. Throws a `FatalError` with a one-line message if the options are invalid. */
 export function kafkaConnection(
   values: ValuesOf<typeof kafkaOptions>,
   brokerPort: number,

@@ -8,8 +8,9 @@ import { kafkaOptions } from './kafka-options.ts';
 import { checkTls } from './tls-files.ts';
 
 /**
- * Returns `connection`, which was made from the variables in `environment`, with the certificates and passwords that their files have
- * whenever a client connects. With a clock, the files are also checked every second. Throws a `FatalError` if they cannot be used now.
+ * Returns a copy of `connection` that has the current certificates and passwords from their files whenever a client connects. `environment` has the
+ * variables from which `connection` was made. With a clock, the files are also checked every second. Throws a `FatalError` if they cannot be used
+ * now.
  */
 export function withRenewal(
   connection: KafkaConnection,
@@ -35,7 +36,7 @@ export function withRenewal(
   };
 }
 
-/** A file that is half written may be valid, and lack a certificate or the login. */
+/** Summarizes which credentials a connection has. This detects a half-written file, which may be valid but lack a certificate or the login. */
 function kindOf({ tls, sasl }: KafkaConnection): string {
   const hasParts = tls && [tls.ca !== undefined, tls.cert !== undefined];
   return JSON.stringify([hasParts, sasl?.mechanism, Object.keys(sasl ?? {})]);

@@ -51,7 +51,7 @@ function identity(cert: TlsFile, key: TlsFile): TlsSettings {
   return isPlainPem ? { cert: cert.text, key: key.text } : key.identity(cert);
 }
 
-/** Node.js would skip a damaged authority, and would fail at each connection with a damaged key. Throws a `FatalError`. */
+/** Checks the certificates and the key, and throws a `FatalError`. Node.js would skip a damaged authority, and fail each connection with a bad key. */
 export function checkTls({ ca, cert, key }: TlsSettings): void {
   const check = (env: string, expected: string, isValid: () => boolean): void => {
     if (!succeeds(isValid)) throw new FatalError(`${env} is incomplete or damaged: expected ${expected}`);

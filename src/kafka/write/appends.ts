@@ -17,7 +17,7 @@ export type OnAppended = (outcome: Appended | BitacoraError) => void;
 
 const composer: Composer<Append> = { begin: (room) => new AppendBatch(room) };
 
-/** A write of one record that depends on nothing. */
+/** An unconditional write of one record. */
 export class Append implements QueuedWrite {
   readonly composer = composer;
   readonly record: AppendRecord;

@@ -27,18 +27,18 @@ export type KeyedRecord = EncodableRecord & { readonly key: Buffer };
 export interface BatchSender {
   /** The *same* batch may be sent again until it is appended: Kafka appends it at most once (KIP-98), unless `forget` is called. */
   send(batch: readonly KeyedRecord[]): Promise<SendOutcome>;
-  /** Gives up a batch that may have been appended, so that Kafka does not take the next one for its repetition. */
+  /** Gives up a batch that may have been appended, so that Kafka does not mistake the next batch for a retry of it. */
   forget(): void;
 }
 
 /** A write in the queue of a partition. Its composer turns it into records when its batch is formed, and again if that batch fails. */
 export interface QueuedWrite {
   readonly composer: Composer;
-  /** The memory that it holds while it waits. */
+  /** The bytes of memory that the write holds while it waits. */
   readonly bytes: number;
-  /** By the monotonic clock. */
+  /** When the write must have settled, by the monotonic clock. */
   readonly deadlineMs: number;
-  /** Only the queue changes this. `sent`: its records may be in the topic. */
+  /** Only the queue changes the state. `sent` means that the write's records may be in the topic. */
   state: 'queued' | 'sent' | 'settled';
   /** Called once, by the deadline at the latest. Without an error, the batch has given the write its result. */
   settle(error?: BitacoraError): void;
@@ -59,17 +59,17 @@ export interface BatchRoom {
   readonly recordsMax: number;
 }
 
-/** What becomes of the writes that do not succeed: they fail, or wait for another batch. */
+/** Maps each write that did not succeed to its error, or to `again` if it waits for another batch. */
 export type Exceptions<Write> = ReadonlyMap<Write, BitacoraError | 'again'> | undefined;
 
 export interface Batch<Write extends QueuedWrite = QueuedWrite> {
   readonly records: readonly KeyedRecord[];
-  /** undefined: the queue sends the batch as an ordinary producer. */
+  /** The sender of this batch. Without one, the queue sends the batch as an ordinary producer. */
   readonly sender?: BatchSender | undefined;
-  /** Adds the records of the write, if it has any. `later`: it must wait, and the next write may be tried. `full`: the batch ends here. */
+  /** Adds the write's records, if it has any. Returns `later` if the write must wait but the next one may be tried, and `full` if the batch ends here. */
   add(write: Write): 'added' | 'later' | 'full';
-  /** Kafka has the records; undefined: there are none. Never rejects. */
+  /** Gives the writes their results once Kafka has the records. `appended` is undefined if the batch has no records. Never rejects. */
   finish(writes: readonly Write[], appended: AppendedBatch | undefined): Exceptions<Write> | Promise<Exceptions<Write>>;
-  /** The batch was not appended, or nobody knows. */
+  /** Called if the batch was not appended, or its outcome is unknown. */
   discard?(): void;
 }

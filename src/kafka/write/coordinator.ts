@@ -22,7 +22,7 @@ export interface Retries {
   readonly isPassing: (error: unknown) => boolean;
 }
 
-/** Kafka aborts a transaction that takes longer. The first one counts that the broker's transaction.max.timeout.ms allows. */
+/** The timeouts to try, after which Kafka aborts a transaction. The first one that the broker's transaction.max.timeout.ms allows is used. */
 const transactionTimeoutsMs = [60_000, 30_000, 15_000, 10_000, 5_000, 2_000, 1_000];
 
 /** The broker that coordinates a consumer group or a transactional id. */
@@ -85,12 +85,12 @@ export class Coordinator {
       });
       const results = answer.resultsByTopicV3AndBelow.flatMap(({ resultsByPartition }) => resultsByPartition);
       const codes = results.map(({ partitionErrorCode }) => partitionErrorCode).filter((code) => code !== 0);
-      // Of the others, Kafka only says that it did not try.
+      // Report the real error. For the other partitions, Kafka only says that it did not attempt them.
       check(codes.find((code) => code !== kafkaErrors.OPERATION_NOT_ATTEMPTED.code) ?? codes[0] ?? 0, this.#id);
     });
   }
 
-  /** Kafka writes the markers after its answer. */
+  /** Commits or aborts the transaction. Kafka writes the markers only after it has answered. */
   endTransaction(producer: Transactional, committed: boolean): Promise<void> {
     return this.ask(async (connection) => {
       check((await connection.request(apis.endTxn, { ...producer, committed })).errorCode, this.#id);
@@ -101,7 +101,7 @@ export class Coordinator {
 export async function retried<T>(request: () => Promise<T>, retries: Retries, signal?: AbortSignal): Promise<T> {
   const { clock, withinMs, isPassing } = retries;
   const deadlineMs = clock.monotonicMs() + withinMs;
-  // While Kafka writes the markers of the last transaction, which takes some milliseconds, it refuses the next one.
+  // The first pauses are short, because Kafka refuses a new transaction for some milliseconds while it writes the markers of the last one.
   const backoff = new Backoff(4, 500);
   for (;;) {
     try {

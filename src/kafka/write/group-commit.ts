@@ -15,12 +15,12 @@ export interface GroupCommitOptions {
   readonly clock: Clock;
   /** Every append settles within this time. */
   readonly writeTimeoutMs: number;
-  /** Of one batch: keys, values, headers, and an allowance for each record's frame. */
+  /** The size limit of one batch. It counts keys, values, headers, and an allowance for each record's frame. */
   readonly batchBytesMax: number;
-  /** Of one batch. Consumers that use kafkajs fail on a hundred thousand, which it spreads on the stack. */
+  /** The most records in one batch. kafkajs consumers fail at a hundred thousand, because kafkajs spreads the records on the stack. */
   readonly batchRecordsMax: number;
   readonly budget: QueueBudget;
-  /** Resolves when the requests that have already arrived have been read. Absent: batches leave at once. */
+  /** Resolves when the requests that have already arrived have been read. Without this callback, batches are sent at once. */
   readonly gather?: () => Promise<unknown>;
   /** The error for writes that fail while Kafka throttles this client; undefined while it does not. */
   readonly quotaError?: () => BitacoraError | undefined;
@@ -33,13 +33,13 @@ export interface GroupCommitStats {
   readonly refused: number;
 }
 
-/** After failures for so long, new writes are refused at once instead of waiting for their timeout. */
+/** After failures for this long, new writes are refused at once instead of waiting for their timeout. */
 const downAfterMs = 1_000;
-/** The pause if every waiting write must wait longer. */
+/** The pause before the next attempt when none of the waiting writes can go into a batch yet. */
 const recheckMs = 20;
-/** A write waits for a quota only if this part of the write timeout remains afterwards, so that Kafka can answer in time. */
+/** A write waits for a quota only if this fraction of the write timeout remains afterwards, so that Kafka can answer in time. */
 const answerPart = 0.5;
-/** A batch costs about as much as this many writes, so a smaller one first lets more arrive. */
+/** With fewer writes than this, the queue lets more arrive before it forms a batch, because a batch costs about as much as this many writes. */
 const fewWrites = 64;
 
 /**
@@ -59,7 +59,7 @@ export class GroupCommit {
   readonly #writes: PendingWrites;
   readonly #stopping = new AbortController();
   readonly #backoff = new Backoff(50, 1_000);
-  /** How many writes the next batches may have, because Kafka has refused them together. */
+  /** The most writes in each of the next batches. These are the halves of a batch that Kafka has refused. */
   readonly #parts: number[] = [];
   #appended = 0;
   #batches = 0;
@@ -160,7 +160,7 @@ export class GroupCommit {
     for (; at < queue.length && taken.length < countMax; at += 1) {
       const write = queue[at]!;
       if (write.state === 'settled') continue;
-      // The timer of the deadline has not run yet if the process has stood still.
+      // Check the deadline here too, because its timer has not run yet if the process was frozen.
       let refusal = write.deadlineMs <= nowMs ? this.#unavailable() : undefined;
       if (write.composer === composer) refusal ??= composer.refusalOf?.(write);
       if (refusal !== undefined) {
@@ -178,7 +178,7 @@ export class GroupCommit {
     return writing;
   }
 
-  /** The composer's writes cannot be made yet. They hold up no writes of another kind. */
+  /** Moves the writes of other composers to the front, or pauses if there are none. This composer's writes cannot be made yet. */
   async #letOthersPass(composer: Composer): Promise<void> {
     const { queue } = this.#writes;
     const others = queue.filter((write) => write.composer !== composer && write.state !== 'settled');
@@ -193,7 +193,7 @@ export class GroupCommit {
     this.#writes.rejectQueued(known, (write) => write.composer === composer);
   }
 
-  /** `writing`: the writes that have records. */
+  /** Sends the batch, and settles or requeues its writes. `writing` has the writes that added records. */
   async #commit(batch: Batch, writing: readonly QueuedWrite[]): Promise<void> {
     const writes = this.#writes;
     const { taken } = writes;
@@ -220,7 +220,7 @@ export class GroupCommit {
     writes.putBack(taken);
   }
 
-  /** Sends a batch again that may have been appended. Returns `unknown` unless Kafka acknowledges it while somebody waits. */
+  /** Resends a batch that may have been appended. Returns `unknown` unless Kafka acknowledges it while one of its writes is still waiting. */
   async #repeat(batch: Batch, sender: BatchSender, unknown: SendOutcome & { kind: 'unknown' }): Promise<SendOutcome> {
     for (let error = unknown.error; ; ) {
       await this.#failed(error);
@@ -272,7 +272,7 @@ export class GroupCommit {
     return deadlineMs - Math.max(notBeforeMs, clock.monotonicMs()) < writeTimeoutMs * answerPart;
   }
 
-  /** Pauses before the next attempt. */
+  /** Records a failure, and pauses before the next attempt. */
   async #failed(error: unknown): Promise<void> {
     const { clock } = this.#options;
     this.#lastError = error;

@@ -13,9 +13,9 @@ export interface LeaseOptions {
   readonly clock: Clock;
 }
 
-/** An owner sends a batch only this soon after a moment at which it had no successor. */
+/** An owner may send a batch only within this time after it last knew that it had no successor. */
 const leaseMs = 1_000;
-/** A successor whose marker fences nobody waits for the lease to end, and as long again for a batch that is on its way. */
+/** How long a new owner waits if its marker does not fence the old one: a lease, and as long again for a batch that is on its way. */
 export const successorWaitMs = 2 * leaseMs;
 
 /**
@@ -26,9 +26,9 @@ export class Lease implements BatchSender {
   readonly #options: LeaseOptions;
   /** No successor has a marker before this offset. */
   #end: number;
-  /** The owner had no successor at this moment. undefined: that has not been shown yet. */
+  /** The last moment at which the owner was known to have no successor. It is undefined until the first such proof. */
   #since: Moment | undefined;
-  /** When `renew` last ended. A slow Kafka has used up the lease by then, and asking again would not help. */
+  /** When `renew` last ended. If Kafka is slow, the lease has expired by then, and `send` would gain nothing by renewing it again. */
   #renewedAt: Moment | undefined;
 
   constructor(options: LeaseOptions) {
@@ -36,7 +36,7 @@ export class Lease implements BatchSender {
     this.#end = options.end;
   }
 
-  /** Renews the lease if half of it is over. Rejects with `owner_changed`, or as `Log.highWatermark`. */
+  /** Renews the lease if half of it is over. Rejects with `owner_changed`, or with the errors of `Log.highWatermark`. */
   renew(): Promise<void> | undefined {
     return this.#ageMs < leaseMs / 2 ? undefined : this.#renewAhead();
   }
@@ -63,15 +63,15 @@ export class Lease implements BatchSender {
     this.#options.sender.forget();
   }
 
-  /** Waits here and not in `send`, where a write that runs out of time counts as unknown. */
+  /** Renews the lease before a batch is formed. A write that runs out of time while waiting in `send` would have an unknown outcome. */
   async #renewAhead(): Promise<void> {
     await this.#renew();
-    // The process may have been frozen with the answer on its way.
+    // Renew again if the lease is already old: the process may have been frozen while the answer was on its way.
     if (this.#ageMs >= leaseMs / 2) await this.#renew();
     this.#renewedAt = momentNow(this.#options.clock);
   }
 
-  /** Asks the coordinator only if others have written to the partition, so that most owners need no broker but the leader. */
+  /** Renews the lease. It asks the coordinator only if others have written to the partition, so that most owners need only the leader. */
   async #renew(): Promise<void> {
     const { highWatermark, checkEpoch, clock } = this.#options;
     const askedAt = momentNow(clock);

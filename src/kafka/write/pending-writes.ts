@@ -15,7 +15,7 @@ export interface PendingWritesOptions {
   readonly unavailable: () => BitacoraError;
 }
 
-/** These say nothing against Kafka: the write goes to another node, or has an answer. */
+/** These errors do not count as failed writes, because the write goes to another node or has a regular answer. */
 const uncounted: ReadonlySet<ErrorCode> = new Set([
   'owner_changed',
   'condition_failed',
@@ -29,7 +29,7 @@ export class PendingWrites {
   queue: QueuedWrite[] = [];
   /** The writes of the current batch. */
   taken: readonly QueuedWrite[] = [];
-  /** Refuses all further writes. */
+  /** Whether all further writes are refused. */
   isClosed = false;
   readonly failed = { unknown: 0, refused: 0 };
   readonly #options: PendingWritesOptions;
@@ -40,7 +40,7 @@ export class PendingWrites {
     this.#deadlines = new DeadlineTimer(options.clock, (nowMs) => this.#expire(nowMs));
   }
 
-  /** Refuses the write with `refusal`, with `overloaded` if too much is waiting, or with `shutting_down`. */
+  /** Queues the write, or refuses it with `refusal`, with `overloaded` if too much is waiting, or with `shutting_down`. */
   add(write: QueuedWrite, refusal?: BitacoraError): void {
     const { budget } = this.#options;
     budget.bytes += write.bytes;
@@ -66,14 +66,14 @@ export class PendingWrites {
     write.settle(error);
   }
 
-  /** Lets writes that are not in the topic wait again, before all others. */
+  /** Puts unsettled writes back at the head of the queue. Their records must not be in the topic. */
   putBack(writes: readonly QueuedWrite[]): void {
     const open = writes.filter(({ state }) => state !== 'settled');
     for (const write of open) write.state = 'queued';
     this.queue = [...open, ...this.queue];
   }
 
-  /** Without `concerns`, all waiting writes fail. */
+  /** Fails the waiting writes that `concerns` selects, and by default all of them. */
   rejectQueued(error: BitacoraError, concerns: (write: QueuedWrite) => boolean = () => true): void {
     const rejected = this.queue.filter(concerns);
     this.queue = this.queue.filter((write) => !concerns(write));

@@ -16,9 +16,9 @@ export interface Parcel {
   readonly transactionalId: string | null;
   /** How long the leader waits for the other replicas. */
   readonly timeoutMs: number;
-  /** The partition's last batch waited for the replicas in vain. */
+  /** Whether the partition's last batch timed out while waiting for the replicas. */
   readonly isStuck: boolean;
-  /** The most that its records take when they are encoded. */
+  /** The most bytes that the batch's records can take when they are encoded. */
   readonly bytesMax: number;
   encode(encoder: BatchEncoder): Buffer;
   /** `bytes` is the encoded batch, valid during the call. */
@@ -31,7 +31,7 @@ interface Lane {
   readonly purpose: `produce ${number}`;
   encoder: BatchEncoder | undefined;
   connection: BrokerConnection | undefined;
-  /** The first parcel of the request in flight; undefined: the lane is free. */
+  /** The first parcel of the request in flight, or undefined if the lane is free. */
   head: Parcel | undefined;
   sinceMs: number;
 }
@@ -39,13 +39,13 @@ interface Lane {
 /** A request's parcels, by topic and partition. */
 type Load = Map<string, Map<number, { readonly parcel: Parcel; readonly records: Buffer }>>;
 
-/** With the two connections that a take-over uses, writes need eight for each broker. */
+/** The number of lanes to each broker. With the two connections of a take-over, writes need eight connections for each broker. */
 const laneCount = 6;
-/** Stuck partitions leave the other lanes free. */
+/** The most lanes that stuck partitions may use, so that the others stay free. */
 const stuckLanesMax = 3;
-/** More requests at a time would be smaller, and cost more for each record. */
+/** The most requests in flight that are not overdue yet. With more, each request would be smaller and cost more for each record. */
 const promptLanesMax = 2;
-/** Batches do not wait for a request that has taken this long. */
+/** A request is overdue after this long, and later batches no longer wait for it. */
 const overdueMs = 50;
 /** Larger batches and requests would be no faster, whatever Kafka allows. */
 const batchBytesMax = 1024 * 1024;
@@ -54,11 +54,11 @@ const requestBytesMax = 2 * batchBytesMax;
 const requestHeaderBytes = 2048;
 /** Room for the header of a batch, the name of its topic, and what compression may add. */
 const batchHeaderBytes = 1024;
-/** What a request needs to name a topic and a partition, without the topic's name. */
+/** The bytes that a request needs to name a topic and a partition, not counting the topic's name. */
 const partitionHeaderBytes = 16;
-/** All in-sync replicas. */
+/** The value -1 makes the leader wait for all in-sync replicas. */
 const acks = -1;
-/** A leader that stops waiting for its replicas says so. This leaves time for that answer. */
+/** The client waits this much longer than the leader waits for its replicas, so that the leader's timeout error can arrive. */
 const answerGraceMs = 1_000;
 
 const lanesByCluster = new WeakMap<Brokers, Map<number, ProduceLanes>>();
@@ -81,7 +81,7 @@ export class ProduceLanes {
   readonly #nodeId: number;
   readonly #lanes: readonly Lane[];
   #waiting: Parcel[] = [];
-  /** The last request had one batch, so the next batch has no company to wait for. */
+  /** Whether the last request had only one batch. The next batch is then sent at once, without waiting for others. */
   #isQuiet = true;
   #isScheduled = false;
   #cancelTimer: (() => void) | undefined;
@@ -207,10 +207,10 @@ export class ProduceLanes {
       failAll(load, () => new Error('the answer lacks the partition'), true);
     } catch (error) {
       connection?.close();
-      // The socket may still hold the bytes of the old one.
+      // Drop the encoder, because the socket may still be sending from its buffer.
       lane.encoder = undefined;
       failAll(load, () => error, connection !== undefined && connection.written !== writtenBefore);
-      // Their partitions may have another leader by now.
+      // Fail the waiting parcels too, because their partitions may have another leader by now.
       for (const parcel of this.#waiting.splice(0)) parcel.failed(error, false);
     }
     lane.head = undefined;
@@ -239,7 +239,7 @@ function produce(connection: BrokerConnection, { transactionalId, timeoutMs }: P
   return connection.request(apis.produce, request, { timeoutMs: timeoutMs + answerGraceMs });
 }
 
-/** Removes the parcels that the answer names from the load. */
+/** Gives each parcel that the response names its answer, and removes it from the load. */
 function handOut({ responses }: Answer, load: Load): void {
   for (const { name, partitionResponses } of responses) {
     const partitions = load.get(name);

@@ -51,7 +51,7 @@ export async function checkEpoch(
   { producerId, producerEpoch }: ProducerEpoch,
 ): Promise<void> {
   try {
-    // Kafka takes this for a repetition of the request that wrote the marker.
+    // If the epoch is still current, Kafka treats this request as a retry of the one that wrote the marker.
     await coordinatorOf(options).endTransaction({ transactionalId: idOf(options), producerId, producerEpoch }, false);
   } catch (error) {
     throw isFenced(error) ? ownerChanged() : failureOf(error, options);
@@ -60,7 +60,7 @@ export async function checkEpoch(
 
 /** Rejects as `takeOver` would if Kafka has no coordinator or refuses the transactional id. It disturbs no owner. */
 export async function checkTakeOver(options: TakeOverOptions): Promise<void> {
-  // Kafka checks the right first, and then finds that there is no such producer.
+  // Kafka checks the right to the transactional id first, and only then finds that this producer does not exist.
   const nobody = { transactionalId: idOf(options), producerId: Number.MAX_SAFE_INTEGER, producerEpoch: 0 };
   try {
     await coordinatorOf(options).endTransaction(nobody, false);
@@ -78,7 +78,7 @@ function coordinatorOf(options: TakeOverOptions): Coordinator {
   const { brokers, timeoutMs: withinMs, clock } = options;
   return new Coordinator(brokers, ['transaction', idOf(options)], 'transactions of owners', {
     ...{ clock, withinMs },
-    // A Kafka that answers is waited for: a new one creates the coordinator's topic now.
+    // Retry while Kafka answers, because a new cluster first has to create the coordinator's topic.
     isPassing: (error) => isRetriable(error) || isRetriable((error as Error).cause),
   });
 }

@@ -44,13 +44,13 @@ export function isFenced(error: unknown): boolean {
 }
 
 /**
- * Writes what follows from the records of one partition, together with the position up to which they were read: all of it or nothing (KIP-98). After
- * any error, only `begin` tells what happened.
+ * Writes the output for the records of one source partition, and commits the position up to which they were read, in one transaction (KIP-98).
+ * After any error, call `begin` and then `positions` to learn whether the transaction was committed.
  */
 export class TransactionalWriter {
   readonly #options: TransactionalWriterOptions;
   #producer: ProducerEpoch = { producerId: -1, producerEpoch: -1 };
-  /** By topic and partition. */
+  /** The writers of the current epoch, by topic and partition. */
   #writers = new Map<string, PartitionWriter>();
   readonly #retries: Retries;
   readonly #group: Coordinator;
@@ -72,8 +72,8 @@ export class TransactionalWriter {
   }
 
   /**
-   * The next offset that the group has to read in each of the partitions; undefined: it has read nothing there. After `begin`, they do not change.
-   * `requireStable`: wait for transactions that are open or have just ended (KIP-447).
+   * Returns the group's next offset in each of the partitions, or undefined where it has read nothing. After `begin`, no other process changes
+   * them. With `requireStable`, it waits for transactions that are open or have just ended (KIP-447).
    */
   positions(name: string, partitionIndexes: number[], requireStable = true): Promise<readonly (number | undefined)[]> {
     const { groupId } = this.#options;
@@ -92,7 +92,7 @@ export class TransactionalWriter {
     });
   }
 
-  /** `readUpTo`: the next offset to read. Rejects with an error of which `isFenced` is true, or after the request timeout. */
+  /** Commits the records together with `readUpTo`, the next offset to read. Rejects if fenced (see `isFenced`), or after the request timeout. */
   async commit(
     written: readonly PartitionRecords[],
     source: { readonly topic: string; readonly partition: number; readonly readUpTo: number },
@@ -157,7 +157,7 @@ export class TransactionalWriter {
     await this.#send(writer, batch.slice(middle));
   }
 
-  /** Waits for as long as Kafka asks: a transaction that is given up would be throttled at the same place again. */
+  /** Sends a batch, and waits out every throttle. Giving up would not help, because a new transaction would be throttled at the same place. */
   async #sendWithinQuota(writer: PartitionWriter, batch: readonly EncodableRecord[]): Promise<SendOutcome> {
     const { clock } = this.#options;
     for (;;) {

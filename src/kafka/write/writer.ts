@@ -19,13 +19,13 @@ export interface PartitionWriterOptions {
   /** How long the leader waits for the other replicas. */
   readonly requestTimeoutMs: number;
   readonly compression?: Compression | undefined;
-  /** Write with this epoch only, and fail once it has ended. Absent: get a new producer id whenever needed. */
+  /** If this is set, the writer uses only this epoch, and fails once it has ended. Otherwise, it gets a new producer id whenever it needs one. */
   readonly producer?: ProducerEpoch & { readonly transactionalId?: string };
   /** Gets each batch that Kafka acknowledges, uncompressed, before `send` resolves. The bytes are valid during the call. */
   readonly onAppended?: (bytes: Buffer, appended: AppendedBatch) => void;
 }
 
-/** By this a broker recognizes a batch that is sent again (KIP-98). */
+/** The producer id, epoch and sequence number by which a broker recognizes a batch that is sent again (KIP-98). */
 interface Identity extends ProducerEpoch {
   /** The sequence number of the next batch's first record. */
   nextSequence: number;
@@ -37,14 +37,14 @@ interface Packed {
   readonly compressed: Buffer;
 }
 
-/** One serves all writers, because each copies its batch at once. */
+/** All writers share this encoder, because each copies its batch at once. */
 let sharedEncoder: BatchEncoder | undefined;
 
 const noTransactionTimeoutMs = 0;
-/** A batch that waits for a producer id or the leader checks this often whether a quota is the cause. */
+/** A batch that waits for a producer id or the leader checks at this interval whether a quota is the cause. */
 const checkQuotaEveryMs = 250;
 
-/** The broker expected another sequence and appended nothing. Only a new producer id helps. */
+/** These errors mean that the broker rejected the producer's sequence or epoch, and appended nothing. Only a new producer id helps. */
 export const identityLost: ReadonlySet<KafkaErrorName> = new Set([
   'OUT_OF_ORDER_SEQUENCE_NUMBER',
   'UNKNOWN_PRODUCER_ID',
@@ -73,7 +73,7 @@ const refusals: ReadonlyMap<KafkaErrorName, 'same' | 'split' | 'never'> = new Ma
 export class PartitionWriter implements PlainSender {
   readonly #options: PartitionWriterOptions;
   #identity: Identity | undefined;
-  /** The lanes to the leader; undefined: the leader is unknown. */
+  /** The lanes to the leader, or undefined if the leader is unknown. */
   #lanes: ProduceLanes | undefined;
   #preparing: Promise<readonly [ProduceLanes, Identity]> | undefined;
   #hasSoughtLeader = false;
@@ -119,7 +119,7 @@ export class PartitionWriter implements PlainSender {
       for (;;) {
         const prepared = await withDeadline(preparing, checkQuotaEveryMs, clock);
         if (prepared !== undefined) return this.#produce(...prepared, batch);
-        // The caller cannot see that the batch has not left, and would have to call its outcome unknown.
+        // Return during a throttle. Otherwise, the caller could not see that the batch was not sent, and would have to report an unknown outcome.
         const throttled = throttles.current(['requests']);
         if (throttled !== undefined) return { kind: 'not-sent', error: throttled };
       }
@@ -193,7 +193,7 @@ export class PartitionWriter implements PlainSender {
     if (errorCode !== 0 && errorCode !== kafkaErrors.DUPLICATE_SEQUENCE_NUMBER.code) {
       return this.#outcomeOf(kafkaErrorOf(errorCode, errorMessage ?? ''));
     }
-    // Writers are told the offset of their record.
+    // A success without an offset is unusable, because callers need the offset of their record.
     if (baseOffset < 0) return { kind: 'unknown', error: new Error('the broker reported success without an offset') };
     return { kind: 'appended', baseOffset, logAppendTimeMs: logAppendTimeMs >= 0 ? logAppendTimeMs : undefined };
   }
@@ -226,7 +226,7 @@ export class PartitionWriter implements PlainSender {
 
   async #findLeader(): Promise<ProduceLanes> {
     const { brokers, topic, partition } = this.#options;
-    // An answer lists all partitions, so a new writer uses the last one. After a failure it asks.
+    // Metadata covers all partitions, so a new writer uses the cached answer. After a failure, it fetches new metadata.
     const known = this.#hasSoughtLeader ? undefined : brokers.known(topic)?.partitions[partition];
     this.#hasSoughtLeader = true;
     if (known?.partition === partition && known.leader >= 0) return ProduceLanes.to(brokers, known.leader);

@@ -1,9 +1,9 @@
 import { api, int8, int16, int32, string, structs } from '../schema.ts';
 
-/** `PatternType.LITERAL`. */
+/** The default pattern type is Kafka's `PatternType.LITERAL`. */
 const literal = { default: 3 };
 
-/** Which ACLs are meant. Null matches all. */
+/** The fields that select ACLs. A null field matches all. */
 const filter = {
   resourceTypeFilter: int8('0+'),
   resourceNameFilter: string('0+', { nullable: '0+' }),

@@ -2,7 +2,7 @@ import { api, arrayOf, bool, int8, int16, int32, string, struct, structs, uuid }
 
 const nullable = { nullable: '0+', default: null } as const;
 
-/** KIP-848. */
+/** The heartbeat of the consumer group protocol (KIP-848). */
 export const consumerGroupHeartbeatApi = api(
   { name: 'ConsumerGroupHeartbeat', key: 68, versions: '0-1', flexible: '0+' },
   {

@@ -1,8 +1,8 @@
 import type { KeyObject } from 'node:crypto';
 
-/** What a file with certificates or keys has, whatever its format. */
+/** The contents of a file with certificates or keys, whatever its format. */
 export interface KeyStore {
-  /** In PEM format. */
+  /** The certificates in PEM format. */
   readonly certificates: readonly string[];
   /** Each function decrypts one key, or throws a `StoreError`. A trust store's keys are never decrypted. */
   readonly keys: ReadonlyArray<(password: string | undefined) => KeyObject>;

@@ -2,7 +2,7 @@ import { createPrivateKey, type KeyObject } from 'node:crypto';
 import { pemStart } from '../../../runtime/options/option-files.ts';
 import { type KeyStore, pemBlock, StoreError } from './key-store.ts';
 
-/** Also reads PEM that has spaces or `\n` in place of its line breaks, as in a properties file. Throws a `StoreError`. */
+/** Reads PEM text, even if it has spaces or `\n` in place of its line breaks, as in a properties file. Throws a `StoreError`. */
 export function readPem(text: string): KeyStore {
   const blocks = text
     .replaceAll('\\n', '\n')
@@ -17,7 +17,7 @@ export function readPem(text: string): KeyStore {
   const labelled = (end: string): string[] => blocks.filter(({ label }) => label.endsWith(end)).map(({ pem }) => pem);
   return {
     certificates: labelled('CERTIFICATE'),
-    // OpenSSL uses the first key of a file too.
+    // Use only the first key of a file, as OpenSSL does.
     keys: labelled('PRIVATE KEY')
       .slice(0, 1)
       .map((pem) => (password) => decrypt(pem, password)),

@@ -19,7 +19,7 @@ const oids = {
   pbes2: `${pkcs}.5.13`,
   pbkdf2: `${pkcs}.5.12`,
 } as const;
-/** Both as digests and as HMACs. */
+/** The names of hashes, by the object identifiers of their digests and of their HMACs. */
 const hashes: Readonly<Record<string, string>> = {
   '1.3.14.3.2.26': 'sha1',
   '2.16.840.1.101.3.4.2.1': 'sha256',
@@ -41,7 +41,7 @@ const sequenceTag = 0x30;
 /** keytool uses 10,000. A file that asks for many more would keep this process busy. */
 const iterationsMax = 1_000_000;
 
-/** Without a password, the file's checksum is not verified, as in Java. Throws a `StoreError`. */
+/** Reads a PKCS12 store. Without a password, the file's checksum is not verified, as in Java. Throws a `StoreError`. */
 export function readPkcs12(bytes: Buffer, password: string | undefined): KeyStore {
   const file = new Der(bytes);
   const content = file.at(1, 1, 0).bytes;
@@ -81,7 +81,7 @@ function decrypt(algorithm: Der, bytes: Buffer, password = ''): Der {
   try {
     const plain = Buffer.concat([decipher.update(bytes), decipher.final()]);
     const value = new Der(plain);
-    // One in 256 wrong passwords gives a valid padding.
+    // Check the content too, because one in 256 wrong passwords gives a valid padding.
     if (value.tag === sequenceTag && value.encoded.length === plain.length) return value;
   } catch {
     // The padding or the content is not valid.
@@ -110,7 +110,7 @@ interface Secret {
   readonly iterations: number;
 }
 
-/** RFC 7292, appendix B.2. Returns `length` bytes, or as many as the hash has. */
+/** Derives a key from a password (RFC 7292, appendix B.2). Returns `length` bytes, or by default as many as the hash has. */
 function derive(hash: string, purpose: number, { password, salt, iterations }: Secret, length?: number): Buffer {
   const blockBytes = hash === 'sha1' || hash === 'sha256' ? 64 : 128;
   const repeated = (bytes: Buffer): Buffer => Buffer.alloc(Math.ceil(bytes.length / blockBytes) * blockBytes, bytes);

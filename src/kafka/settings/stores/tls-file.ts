@@ -7,9 +7,9 @@ import { readPem } from './pem.ts';
 import { readPkcs12 } from './pkcs12.ts';
 
 export interface Password {
-  /** The setting, for messages. */
+  /** The name of the setting, for error messages. */
   readonly name: string;
-  /** undefined: it is not set. */
+  /** The password, or undefined if it is not set. */
   readonly text: string | undefined;
 }
 
@@ -17,7 +17,7 @@ const magics = { jks: 'feedfeed', jceks: 'cececece' } as const;
 
 /** A file with certificates or a key in any format, or PEM that stands in place of its path. Methods throw a `FatalError`. */
 export class TlsFile {
-  /** undefined: it is not a text file. */
+  /** The file's text, or undefined if the file is binary or the PEM was given in place of a path. */
   readonly text: string | undefined;
   readonly #name: string;
   readonly #path: string | undefined;
@@ -25,7 +25,7 @@ export class TlsFile {
   readonly #passwords: readonly Password[];
   #store: KeyStore | undefined;
 
-  /** `name` is the setting. The passwords are those of the store and of its key. Each stands in for the other if that is not set. */
+  /** `name` is the name of the setting. `passwords` are those of the store and of its key. If only one is set, it is used for both. */
   constructor(name: string, value: string, ...passwords: readonly [store: Password, key?: Password]) {
     this.#name = name;
     this.#passwords = passwords as readonly Password[];
@@ -80,7 +80,7 @@ export class TlsFile {
     const start = this.#bytes.toString('hex', 0, 8);
     if (start.startsWith(magics.jks)) return 'jks';
     if (start.startsWith(magics.jceks)) return 'jceks';
-    // A sequence. In PKCS12 it begins with the version, 3.
+    // Both PKCS12 and DER begin with an ASN.1 sequence. In PKCS12, its first element is the version, 3.
     if (/^30(80|81..|82....|83......)020103/.test(start)) return 'pkcs12';
     return start.startsWith('3082') ? 'der' : 'pem';
   }
