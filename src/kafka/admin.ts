@@ -59,7 +59,7 @@ export class TopicAdmin {
   /** The shared requests for the ends of partitions, by isolation level and partition. */
   readonly #freshEnds = new Map<string, FreshAnswer<readonly (number | undefined)[]>>();
   /** The shared requests for each broker's metadata of the topic, by node id. */
-  readonly #views = new Map<number, FreshAnswer<TopicMetadata>>();
+  readonly #metadataByBroker = new Map<number, FreshAnswer<TopicMetadata>>();
   /** The topic's min.insync.replicas, as `describe` last found it. */
   #minInsyncReplicas = 1;
 
@@ -164,15 +164,15 @@ export class TopicAdmin {
   }
 
   latestEnds(only?: number): Promise<readonly (number | undefined)[]> {
-    return this.#fresh(only, readCommitted);
+    return this.#freshEndsOf(only, readCommitted);
   }
 
   async highWatermarks(): Promise<readonly number[]> {
-    return (await this.#fresh(undefined, readUncommitted)).map((end) => end!);
+    return (await this.#freshEndsOf(undefined, readUncommitted)).map((end) => end!);
   }
 
   async highWatermark(partition: number): Promise<number> {
-    return (await this.#fresh(partition, readUncommitted))[partition]!;
+    return (await this.#freshEndsOf(partition, readUncommitted))[partition]!;
   }
 
   /** Returns the partition's high watermark by asking only its leader, so that a write can proceed while the other replicas are down. */
@@ -241,7 +241,7 @@ export class TopicAdmin {
     });
   }
 
-  #fresh(only: number | undefined, isolationLevel: number): Promise<readonly (number | undefined)[]> {
+  #freshEndsOf(only: number | undefined, isolationLevel: number): Promise<readonly (number | undefined)[]> {
     const name = `${isolationLevel} ${only}`;
     let ends = this.#freshEnds.get(name);
     if (ends === undefined) {
@@ -319,7 +319,7 @@ export class TopicAdmin {
         } else if (waiting.size === 0) giveUp();
       };
       for (const nodeId of waiting) {
-        this.#viewOf(nodeId).then(
+        this.#metadataFrom(nodeId).then(
           (metadata) => look(nodeId, metadata),
           () => look(nodeId, undefined),
         );
@@ -327,12 +327,12 @@ export class TopicAdmin {
     });
   }
 
-  #viewOf(nodeId: number): Promise<TopicMetadata> {
+  #metadataFrom(nodeId: number): Promise<TopicMetadata> {
     const { brokers, topic } = this.#options;
-    let view = this.#views.get(nodeId);
+    let view = this.#metadataByBroker.get(nodeId);
     if (view === undefined) {
       view = new FreshAnswer(() => brokers.metadataFrom(nodeId, topic));
-      this.#views.set(nodeId, view);
+      this.#metadataByBroker.set(nodeId, view);
     }
     return view.next();
   }

@@ -41,7 +41,7 @@ const groupsPerRequest = 1_000;
 /** Requests are retried for this long, because a broker that has just become a coordinator loads its groups first. */
 const readyWithinMs = 10_000;
 /** The first version of ListGroups that lists states. Older brokers have only classic groups, and may demand a right on the cluster to list them. */
-const statesListedFrom = 4;
+const listGroupsVersionMin = 4;
 const noGeneration = -1;
 const refusalsOfOutsiders = ['UNKNOWN_MEMBER_ID', 'ILLEGAL_GENERATION', 'REBALANCE_IN_PROGRESS', 'FENCED_INSTANCE_ID'];
 
@@ -62,7 +62,7 @@ export async function allGroups(brokers: Brokers): Promise<Group[]> {
 export function findGroup(brokers: Brokers, name: string): Promise<Group | undefined> {
   return coordinatorOf(brokers, name).ask(async (connection) => {
     const described = (await describe(connection, [name])).get(name);
-    const hasOtherTypes = (connection.version(apis.listGroups) ?? 0) >= statesListedFrom;
+    const hasOtherTypes = (connection.version(apis.listGroups) ?? 0) >= listGroupsVersionMin;
     return described ?? (hasOtherTypes ? (await listed(connection)).get(name) : undefined);
   });
 }
@@ -143,7 +143,7 @@ async function consumerGroups(connection: BrokerConnection, groupIds: readonly s
   if (groupIds.length === 0 || connection.version(apis.consumerGroupDescribe) === undefined) return [];
   const { groups } = await connection.request(apis.consumerGroupDescribe, { groupIds });
   return groups.flatMap(({ errorCode, groupId: group, groupState: state, assignorName, members }) => {
-    if (withoutDescription.includes(errorCode)) return [];
+    if (undescribableCodes.includes(errorCode)) return [];
     check(errorCode, `group ${group}`);
     const assigned = members.map((each) => memberOf(each, each.assignment.topicPartitions));
     return [{ group, type: 'consumer', state, protocol: assignorName || undefined, members: assigned }];
@@ -151,7 +151,7 @@ async function consumerGroups(connection: BrokerConnection, groupIds: readonly s
 }
 
 /** These errors mean that the group has another type, that the protocol is turned off, or that its members read a topic that this user may not see. */
-const withoutDescription: readonly number[] = [
+const undescribableCodes: readonly number[] = [
   GROUP_ID_NOT_FOUND.code,
   UNSUPPORTED_VERSION.code,
   kafkaErrors.TOPIC_AUTHORIZATION_FAILED.code,

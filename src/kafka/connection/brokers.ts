@@ -263,7 +263,7 @@ export class Brokers {
         cancelPatience();
         const address = candidates.shift();
         if (address === undefined) {
-          if (waiting === 0) reject(mostTelling(errors));
+          if (waiting === 0) reject(mostInformativeError(errors));
           return;
         }
         waiting += 1;
@@ -329,10 +329,10 @@ export class Brokers {
   #connection(address: BrokerAddress, purpose: Purpose): Promise<BrokerConnection> {
     if (this.#isClosed) return Promise.reject(closed());
     const key = `${purpose} ${hostPort(address)}`;
-    return this.#fresh(key, this.#connections.get(key), address);
+    return this.#freshConnection(key, this.#connections.get(key), address);
   }
 
-  async #fresh(
+  async #freshConnection(
     key: string,
     opened: Promise<BrokerConnection> | undefined,
     address: BrokerAddress,
@@ -342,7 +342,7 @@ export class Brokers {
       if (connection.isFresh) return connection;
       // Another caller may have replaced the connection already.
       if (this.#connections.get(key) === opened) this.#drop(key, { atOnce: false });
-      return this.#fresh(key, this.#connections.get(key), address);
+      return this.#freshConnection(key, this.#connections.get(key), address);
     }
     const opening = BrokerConnection.open(address, this.#connectionOptions);
     this.#connections.set(key, opening);
@@ -387,7 +387,7 @@ export class Brokers {
 }
 
 /** Returns the most informative error. A broker's refusal says more than a failure to reach another broker. */
-function mostTelling(errors: readonly WireClientError[]): WireClientError {
+function mostInformativeError(errors: readonly WireClientError[]): WireClientError {
   for (const kind of ['login-refused', 'unsupported', 'malformed', 'timed-out'] as const) {
     const error = errors.find((candidate) => candidate.kind === kind);
     if (error !== undefined) return error;

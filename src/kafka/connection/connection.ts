@@ -120,8 +120,8 @@ export class BrokerConnection {
       buffer: () => this.#frames.room() ?? readBuffer,
       callback: (bytes: number, buffer: Uint8Array) => {
         if (buffer === readBuffer)
-          this.#take(() => this.#frames.push(Buffer.from(readBuffer.subarray(0, bytes))), false);
-        else this.#take(() => this.#frames.filled(bytes), true);
+          this.#receive(() => this.#frames.push(Buffer.from(readBuffer.subarray(0, bytes))), false);
+        else this.#receive(() => this.#frames.filled(bytes), true);
         return true;
       },
     };
@@ -296,10 +296,10 @@ export class BrokerConnection {
     }
     // The broker requires no login. The credentials are from an earlier broker at this address that did.
     if (login !== undefined && errorCode === kafkaErrors.ILLEGAL_SASL_STATE.code) return;
-    refuseLogin(errorCode, null);
+    throwIfLoginFailed(errorCode, null);
     const send = async (message: Buffer): Promise<Buffer> => {
       const answer = await this.request(apis.saslAuthenticate, { authBytes: message }, { timeoutMs });
-      refuseLogin(answer.errorCode, answer.errorMessage);
+      throwIfLoginFailed(answer.errorCode, answer.errorMessage);
       const { sessionLifetimeMs } = answer;
       if (sessionLifetimeMs > 0) this.#freshUntilMs = clock.monotonicMs() + sessionLifetimeMs * lifetimeUsed;
       return answer.authBytes;
@@ -335,10 +335,10 @@ export class BrokerConnection {
   }
 
   /** Handles the frames that have arrived. It catches all errors, because an error thrown into the socket's callback would end the process. */
-  #take(frames: () => Buffer[], isPooled: boolean): void {
+  #receive(frames: () => Buffer[], isPooled: boolean): void {
     this.#receivedAtMs = this.#options.clock.monotonicMs();
     try {
-      for (const frame of frames()) if (!this.isClosed) this.#answer(frame, isPooled);
+      for (const frame of frames()) if (!this.isClosed) this.#handleAnswer(frame, isPooled);
     } catch (error) {
       const asked = this.#pending[0]?.api.request.name.replace(/Request$/, '');
       // Until the connection is open, a huge length means that the peer speaks another protocol.
@@ -348,7 +348,7 @@ export class BrokerConnection {
     }
   }
 
-  #answer(frame: Buffer, isPooled: boolean): void {
+  #handleAnswer(frame: Buffer, isPooled: boolean): void {
     const pending = this.#pending[0];
     const correlationId = frame.readInt32BE(0);
     if (correlationId !== pending?.correlationId) {
@@ -420,7 +420,7 @@ function nameOf(code: number): string {
   return kafkaErrorName(code) ?? `error ${code}`;
 }
 
-function refuseLogin(errorCode: number, errorMessage: string | null): void {
+function throwIfLoginFailed(errorCode: number, errorMessage: string | null): void {
   if (errorCode === 0) return;
   const name = kafkaErrorName(errorCode);
   const mayPass = name !== undefined && kafkaErrors[name].retriable;

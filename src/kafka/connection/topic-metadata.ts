@@ -58,11 +58,11 @@ const newerForgottenMs = 10_000;
 /** The newest known metadata of one topic. An answer from a lagging broker neither brings back a deposed leader nor hides added partitions. */
 export class KnownTopic {
   metadata: TopicMetadata;
-  #toldAtMs: number;
+  #acceptedAtMs: number;
 
   constructor(metadata: TopicMetadata, nowMs: number) {
     this.metadata = metadata;
-    this.#toldAtMs = nowMs;
+    this.#acceptedAtMs = nowMs;
   }
 
   learn(told: TopicMetadata, nowMs: number): void {
@@ -75,11 +75,11 @@ export class KnownTopic {
     });
     if (isSameTopic) newest.push(...partitions.slice(told.partitions.length));
     const isOlder = newest.some((each, index) => each !== told.partitions[index]);
-    if (isOlder && nowMs - this.#toldAtMs < newerForgottenMs) {
+    if (isOlder && nowMs - this.#acceptedAtMs < newerForgottenMs) {
       this.metadata = { ...told, partitions: newest };
       return;
     }
     this.metadata = told;
-    this.#toldAtMs = nowMs;
+    this.#acceptedAtMs = nowMs;
   }
 }

@@ -78,7 +78,7 @@ export class Follower implements Service {
   /** The state is `resumed` while memory holds a snapshot of the topic and Kafka has not answered since the start. */
   #early: 'untried' | 'resumed' | 'over' = 'untried';
   /** Whether the topic is being read again after memory was dropped. */
-  #isRepeating = false;
+  #isRereading = false;
   /** Aborting this controller makes the follower check the topic at once. */
   #alarm = new AbortController();
   /** When the follower next checks the topic's description in addition to its ends. */
@@ -193,11 +193,11 @@ export class Follower implements Service {
       this.#refusal = undefined;
       this.#lineage = lineage;
       if (lineage.hasCaughtUp) this.#caughtUp();
-      this.#reader = log.read(this.#read(lineage.from), this.#handlerFor(lineage));
+      this.#reader = log.read(this.#onlyReadPartitions(lineage.from), this.#handlerFor(lineage));
       const reason = await this.#watch(lineage);
       if (reason !== undefined) {
         logger.error(`${reason}; dropping what is in memory and reading the topic from its beginning`);
-        this.#isRepeating = true;
+        this.#isRereading = true;
         this.#lineage = undefined;
         this.#refusal = undefined;
         memory.clear(reason);
@@ -271,8 +271,8 @@ export class Follower implements Service {
 
   #caughtUp(): void {
     const { memory, logger } = this.#options;
-    if (this.#isRepeating) logger.info('the topic has been read again');
-    this.#isRepeating = false;
+    if (this.#isRereading) logger.info('the topic has been read again');
+    this.#isRereading = false;
     memory.caughtUp?.();
   }
 
@@ -331,7 +331,7 @@ export class Follower implements Service {
       // The topic was refused until now and may have lost records meanwhile, so read it again.
       else if (this.#refusal !== undefined) return 'the topic can be used again';
       else {
-        if (ends.length > positions.length) this.#widen(lineage, ends);
+        if (ends.length > positions.length) this.#readNewPartitions(lineage, ends);
         if (this.#needs.retention !== undefined) await this.#dropDeleted(lineage, ends);
       }
       return undefined;
@@ -367,19 +367,19 @@ export class Follower implements Service {
         logger.warn(`Kafka deleted ${offsets} before this node read them; continuing after them`);
       handler.onGap(partition, offset, -1);
     }
-    this.#reader = log.read(this.#read(from), handler);
+    this.#reader = log.read(this.#onlyReadPartitions(from), handler);
   }
 
-  #widen(lineage: Lineage, ends: readonly PartitionEnds[]): void {
+  #readNewPartitions(lineage: Lineage, ends: readonly PartitionEnds[]): void {
     const { topic, partitions } = { topic: lineage.topic.topic, partitions: lineage.positions.length };
     this.#options.logger.info(
       `topic "${topic}" has ${ends.length} partitions now, ${partitions} before; reading the new ones`,
     );
-    this.#reader?.add(this.#read(lineage.add(ends), partitions));
+    this.#reader?.add(this.#onlyReadPartitions(lineage.add(ends), partitions));
   }
 
   /** Returns `from` with undefined for each partition that this node does not read. `from[0]` belongs to the partition `first`. */
-  #read(from: readonly ReadFrom[], first = 0): readonly (ReadFrom | undefined)[] {
+  #onlyReadPartitions(from: readonly ReadFrom[], first = 0): readonly (ReadFrom | undefined)[] {
     const { reads } = this.#options;
     return reads === undefined ? from : from.map((each, i) => (reads(first + i) ? each : undefined));
   }

@@ -45,7 +45,7 @@ const gunzip = promisify<Buffer, zlib.ZlibOptions, Buffer>(zlib.gunzip);
 const gzipMaxGrowth = 1_032;
 const gzipTrailerBytes = 4;
 /** Input up to this size is decompressed on the main thread, which is faster than handing it to another thread. */
-const gzipHereMax = 4 * 1024;
+const gzipSyncBytesMax = 4 * 1024;
 
 async function decompressGzip(compressed: Buffer, maxBytes: number): Promise<Buffer> {
   // Zlib accepts neither 0 nor Infinity.
@@ -59,7 +59,7 @@ async function decompressGzip(compressed: Buffer, maxBytes: number): Promise<Buf
   );
   const options = { maxOutputLength, chunkSize };
   try {
-    const isSmall = compressed.length <= gzipHereMax;
+    const isSmall = compressed.length <= gzipSyncBytesMax;
     const plain = isSmall ? zlib.gunzipSync(compressed, options) : await gunzip(compressed, options);
     if (plain.length <= maxBytes) return plain;
   } catch (error) {

@@ -23,10 +23,10 @@ const compressors: Readonly<Record<WritableCodec, Compressor>> = {
 };
 
 /** Input above this size is compressed in another thread, so that reads do not wait for it. */
-const hereBytesMax = 16 * 1024;
+const syncBytesMax = 16 * 1024;
 
 /** Compresses the records of a batch. They must not change until it resolves. */
 export async function compress(codec: WritableCodec, plain: Buffer): Promise<Buffer> {
   const { here, inThread } = compressors[codec];
-  return plain.length <= hereBytesMax ? here(plain) : inThread(plain);
+  return plain.length <= syncBytesMax ? here(plain) : inThread(plain);
 }

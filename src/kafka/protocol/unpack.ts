@@ -13,8 +13,8 @@ export type UnpackedRecords =
   | { readonly reason: CodecError['reason']; readonly message: string };
 
 /** Batches up to these sizes are unpacked on the main thread. That takes a few milliseconds, about as long as exchanging messages with a thread. */
-const packedHereMax = 128 * 1024;
-const unpackedHereMax = 1024 * 1024;
+const packedSyncBytesMax = 128 * 1024;
+const unpackedSyncBytesMax = 1024 * 1024;
 
 let thread: Worker | undefined;
 /** The latest request to the thread. Requests run one at a time, so that results do not pile up. */
@@ -23,11 +23,11 @@ let turn: Promise<unknown> = Promise.resolve();
 /** Like `decompress`, but large batches are unpacked in another thread, so that they do not block the event loop. Node.js does that itself for gzip. */
 export async function unpack(codec: Codec, packed: Buffer, bytesMax: number): Promise<Buffer> {
   if (codec === 'gzip') return decompress(codec, packed, bytesMax);
-  if (packed.length <= packedHereMax) {
+  if (packed.length <= packedSyncBytesMax) {
     try {
-      return await decompress(codec, packed, Math.min(bytesMax, unpackedHereMax));
+      return await decompress(codec, packed, Math.min(bytesMax, unpackedSyncBytesMax));
     } catch (error) {
-      const isLarge = error instanceof CodecError && error.reason === 'too-large' && bytesMax > unpackedHereMax;
+      const isLarge = error instanceof CodecError && error.reason === 'too-large' && bytesMax > unpackedSyncBytesMax;
       if (!isLarge) throw error;
     }
   }

@@ -64,7 +64,7 @@ export class Delivery {
       upcoming = this.#open(fetched, batches.next().value);
       // Avoid an unhandled rejection. The next iteration, if there is one, awaits the promise and gets the error.
       upcoming.catch(() => {});
-      await this.#inTurn(() => this.#handOn(cursor, opened!));
+      await this.#inTurn(() => this.#deliverBatch(cursor, opened!));
       if (signal.aborted) return;
     }
     if (found.fault !== undefined) {
@@ -118,7 +118,7 @@ export class Delivery {
     }
   }
 
-  async #handOn(cursor: PartitionCursor, { batch: { header }, records }: OpenedBatch): Promise<void> {
+  async #deliverBatch(cursor: PartitionCursor, { batch: { header }, records }: OpenedBatch): Promise<void> {
     const { handler, signal } = this.#options;
     const columns = this.#columns;
     if (signal.aborted) return;

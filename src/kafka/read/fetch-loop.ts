@@ -76,7 +76,7 @@ const fetchWaitMs = 500;
 /** A Fetch fails after this long without a byte of the answer. The limit is generous, because the broker's disk may be busy. */
 const fetchTimeoutMs = 30_000;
 /** The last version of Fetch that identifies topics by name. Later versions use ids (KIP-516). */
-const namesUpTo = 12;
+const byNameVersionMax = 12;
 const throttleMsMax = 30_000;
 /** The least time between empty Fetches, in case a broker answers at once instead of waiting for records. */
 const idlePauseMs = 50;
@@ -166,7 +166,7 @@ export class FetchLoop {
       while (fetched !== undefined) {
         this.#delivering = this.#fetching;
         this.#fetching = nothing;
-        const partitions = await this.#take(fetched);
+        const partitions = await this.#readAnswer(fetched);
         this.#pauseAfterOwn(partitions);
         // The next Fetch runs while this answer is delivered. It never rejects.
         const next = this.#fetch();
@@ -286,7 +286,7 @@ export class FetchLoop {
         forgottenTopicsData: forgotten.length === 0 ? [] : [{ ...name, partitions: forgotten }],
         rackId: near.rackFor(selection.cursors),
       },
-      { timeoutMs: fetchTimeoutMs, isLarge: true, ...(id === undefined ? { versionMax: namesUpTo } : {}) },
+      { timeoutMs: fetchTimeoutMs, isLarge: true, ...(id === undefined ? { versionMax: byNameVersionMax } : {}) },
     );
     const held = await this.#fromSource(answer, selection).catch((error) => {
       // Close the connection, so that no late answer brings records that another leader has delivered by then.
@@ -374,7 +374,7 @@ export class FetchLoop {
   }
 
   /** Reads the batch headers of an answer to find the batches to deliver, and where the next Fetch of each partition begins. */
-  async #take({ held, selection, isIncremental }: Fetched): Promise<FetchedPartition[]> {
+  async #readAnswer({ held, selection, isIncremental }: Fetched): Promise<FetchedPartition[]> {
     const fetched: FetchedPartition[] = [];
     const { topic, topicId, clock, outages, stalls } = this.#context;
     let turnSinceMs = clock.monotonicMs();
@@ -395,7 +395,7 @@ export class FetchLoop {
       if (answered.errorCode !== 0) this.#refused(cursor, answered.errorCode);
       else if (answered.preferredReadReplica >= 0 && !answered.records?.length) {
         this.#redirected(asked, answered.preferredReadReplica);
-      } else this.#takePartition(cursor, answered, { isFirst: cursor.partition === first, fetched });
+      } else this.#readPartition(cursor, answered, { isFirst: cursor.partition === first, fetched });
       // Yield regularly, because one partition may have tens of thousands of tiny batches.
       if (clock.monotonicMs() - turnSinceMs < turnMs) continue;
       await yieldToEventLoop();
@@ -424,7 +424,7 @@ export class FetchLoop {
     if (isCurrent && follower !== this.#nodeId) this.#context.near.follow(cursor, follower);
   }
 
-  #takePartition(
+  #readPartition(
     cursor: PartitionCursor,
     answered: AnsweredPartition,
     { isFirst, fetched }: { isFirst: boolean; fetched: FetchedPartition[] },

@@ -42,7 +42,7 @@ const avoidMs = 10_000;
 /** If no leader has named a follower after this long, none will, and the node logs advice about the rack. */
 const adviseAfterMs = 10_000;
 /** The last version of Fetch that identifies topics by name. Later versions use ids (KIP-516). */
-const namesUpTo = 12;
+const byNameVersionMax = 12;
 const latest = -1;
 const consumerReplicaId = -1;
 
@@ -113,14 +113,16 @@ export class NearReplicas {
       await pause(clock, checkEveryMs, signal);
       if (signal.aborted) return;
       this.#forgetRemoved();
-      const checks = [...byBroker(marks, (mark) => this.#doubted(mark))].map(([id, some]) => this.#check(id, some));
+      const checks = [...byBroker(marks, (mark) => this.#followerToCheck(mark))].map(([id, some]) =>
+        this.#check(id, some),
+      );
       const [next] = (await unlessAborted(Promise.all([this.#mark(), ...checks]), signal)) ?? [];
       marks = next ?? [];
     }
   }
 
   /** Returns the follower that must be checked against the mark, or undefined if no check is needed. */
-  #doubted({ cursor, leaderEpoch, end }: Mark): number | undefined {
+  #followerToCheck({ cursor, leaderEpoch, end }: Mark): number | undefined {
     if (leaderEpoch !== cursor.leaderEpoch) return undefined;
     if (cursor.follower !== undefined && cursor.position < end) return cursor.follower;
     const failure = this.#failures.get(cursor);
@@ -205,7 +207,7 @@ export class NearReplicas {
     const { responses } = await connection.request(
       apis.fetch,
       { ...request, topics: [{ topic, topicId: noUuid, partitions }] },
-      { versionMax: namesUpTo },
+      { versionMax: byNameVersionMax },
     );
     const answers = new Map(responses.flatMap((each) => each.partitions).map((each) => [each.partitionIndex, each]));
     const faults = new Map<Mark, string | undefined>();

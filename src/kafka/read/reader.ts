@@ -225,7 +225,7 @@ export class TopicReader implements LogReader {
       this.#lose(`topic "${topic}" was deleted and created again: its id is ${topicId}, not ${this.#topicId}`);
       return false;
     }
-    const areFound = this.#take(metadata);
+    const areFound = this.#assignLeaders(metadata);
     this.#startLoops();
     return areFound;
   }
@@ -235,7 +235,7 @@ export class TopicReader implements LogReader {
     if (!this.#ending.signal.aborted) this.#outages.interrupted(partitions, reason);
   }
 
-  #take({ partitions }: TopicMetadata): boolean {
+  #assignLeaders({ partitions }: TopicMetadata): boolean {
     const found = new Map(partitions.map((each) => [each.partition, each]));
     for (const cursor of this.#cursors) {
       const { leader = -1, leaderEpoch = -1 } = found.get(cursor.partition) ?? {};

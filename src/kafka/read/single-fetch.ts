@@ -41,7 +41,7 @@ export interface FetchOptions {
 }
 
 /** The last version of Fetch that identifies topics by name. Later versions use ids (KIP-516). */
-const namesUpTo = 12;
+const byNameVersionMax = 12;
 export const unpackedBytesMax = 128 * 1024 * 1024;
 const sentWithinMs = 8_000;
 /** How long a repeated Fetch lets the broker wait. Some versions of Kafka wait for their remote store only as long as the Fetch allows. */
@@ -83,7 +83,7 @@ export async function batchesAt(
     const answer = await brokers.fromLeader(
       brokers
         .node(leader, purpose)
-        .then((connection) => connection.request(apis.fetch, { ...request, topics }, { versionMax: namesUpTo })),
+        .then((connection) => connection.request(apis.fetch, { ...request, topics }, { versionMax: byNameVersionMax })),
       { topic, partitions: [partition], leader },
     );
     // A Fetch over the quota gets an empty answer. The connection holds the next one back.

@@ -269,7 +269,7 @@ class ClientProperties {
     for (const [variable, candidates] of Object.entries(names)) {
       const setting = this.take(...candidates);
       if (setting === undefined) continue;
-      this.set(variable, setting, setting.name.endsWith('.location') ? this.#found(setting.text) : setting.text);
+      this.set(variable, setting, setting.name.endsWith('.location') ? this.#resolvePath(setting.text) : setting.text);
     }
   }
 
@@ -296,7 +296,7 @@ class ClientProperties {
       name: each,
       text: this.take(each)?.text,
     }));
-    const open = (): TlsFile => new TlsFile(`${name} in ${env}`, this.#found(text), ...(passwords as [Password]));
+    const open = (): TlsFile => new TlsFile(`${name} in ${env}`, this.#resolvePath(text), ...(passwords as [Password]));
     for (const [variable, part] of Object.entries(parts)) {
       this.settings.set(variable, {
         name,
@@ -342,7 +342,7 @@ class ClientProperties {
   }
 
   /** Looks for a relative path in the working folder, as other clients do, and then beside the properties file, where providers put such files. */
-  #found(path: string): string {
+  #resolvePath(path: string): string {
     const beside = resolve(dirname(this.#path), path);
     return !existsSync(path) && existsSync(beside) ? beside : path;
   }

@@ -19,7 +19,7 @@ export function tlsOf(values: Values): TlsSettings | undefined {
     if (name === undefined) return undefined;
     throw new FatalError(`${kafkaOptions[name].env} is set, but KAFKA_SSL is not true: set both or neither`);
   }
-  const [ofTrust, ofStore, ofKey] = passwordNames.map((name) => {
+  const [trustPassword, storePassword, keyPassword] = passwordNames.map((name) => {
     const { env } = kafkaOptions[name];
     const property = env.replace('KAFKA_', '').replaceAll('_', '.').toLowerCase();
     return { name: `${env} (${property})`, text: values[name] };
@@ -27,7 +27,9 @@ export function tlsOf(values: Values): TlsSettings | undefined {
   const [ca, cert, key, store] = fileNames.map((name) => {
     const [{ env }, value] = [kafkaOptions[name], values[name]];
     if (value === undefined) return undefined;
-    return name === 'kafkaSslCaFile' ? new TlsFile(env, value, ofTrust) : new TlsFile(env, value, ofStore, ofKey);
+    return name === 'kafkaSslCaFile'
+      ? new TlsFile(env, value, trustPassword)
+      : new TlsFile(env, value, storePassword, keyPassword);
   });
   if (store !== undefined && (cert ?? key) !== undefined) {
     throw new FatalError(

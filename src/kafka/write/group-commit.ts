@@ -38,7 +38,7 @@ const downAfterMs = 1_000;
 /** The pause before the next attempt when none of the waiting writes can go into a batch yet. */
 const recheckMs = 20;
 /** A write waits for a quota only if this fraction of the write timeout remains afterwards, so that Kafka can answer in time. */
-const answerPart = 0.5;
+const answerFraction = 0.5;
 /** With fewer writes than this, the queue lets more arrive before it forms a batch, because a batch costs about as much as this many writes. */
 const fewWrites = 64;
 
@@ -60,7 +60,7 @@ export class GroupCommit {
   readonly #stopping = new AbortController();
   readonly #backoff = new Backoff(50, 1_000);
   /** The most writes in each of the next batches. These are the halves of a batch that Kafka has refused. */
-  readonly #parts: number[] = [];
+  readonly #splitSizes: number[] = [];
   #appended = 0;
   #batches = 0;
   #isPumping = false;
@@ -131,7 +131,7 @@ export class GroupCommit {
           if (quotaError !== undefined) writes.rejectQueued(quotaError, (write) => this.#isLate(write, 0));
         }
       } catch (error) {
-        await this.#unprepared(composer, error);
+        await this.#prepareFailed(composer, error);
         continue;
       }
       const { batchBytesMax: bytesMax, batchRecordsMax: recordsMax } = this.#options;
@@ -151,7 +151,7 @@ export class GroupCommit {
   /** Moves the composer's writes from the head of the queue into the batch. Returns those that have records. */
   #fill(batch: Batch, composer: Composer): readonly QueuedWrite[] {
     const { queue } = this.#writes;
-    const countMax = this.#parts.shift() ?? Number.POSITIVE_INFINITY;
+    const countMax = this.#splitSizes.shift() ?? Number.POSITIVE_INFINITY;
     const taken: QueuedWrite[] = [];
     const writing: QueuedWrite[] = [];
     const left: QueuedWrite[] = [];
@@ -186,7 +186,7 @@ export class GroupCommit {
     else if (queue.length > 0) await pause(this.#options.clock, recheckMs, this.#stopping.signal);
   }
 
-  async #unprepared(composer: Composer, error: unknown): Promise<void> {
+  async #prepareFailed(composer: Composer, error: unknown): Promise<void> {
     const known = error instanceof BitacoraError ? error : undefined;
     if (known === undefined || known.code === 'log_unavailable') return this.#failed(error);
     this.#recovered();
@@ -215,7 +215,7 @@ export class GroupCommit {
     }
     this.#recovered();
     if (outcome.retry === 'split' && writing.length > 1) {
-      this.#parts.unshift(Math.ceil(taken.length / 2), Math.floor(taken.length / 2));
+      this.#splitSizes.unshift(Math.ceil(taken.length / 2), Math.floor(taken.length / 2));
     } else for (const write of writing) writes.settle(write, outcome.error);
     writes.putBack(taken);
   }
@@ -269,7 +269,7 @@ export class GroupCommit {
   /** Whether too little time is left for Kafka's answer if the write leaves at `notBeforeMs`, or now. */
   #isLate({ deadlineMs }: QueuedWrite, notBeforeMs: number): boolean {
     const { clock, writeTimeoutMs } = this.#options;
-    return deadlineMs - Math.max(notBeforeMs, clock.monotonicMs()) < writeTimeoutMs * answerPart;
+    return deadlineMs - Math.max(notBeforeMs, clock.monotonicMs()) < writeTimeoutMs * answerFraction;
   }
 
   /** Records a failure, and pauses before the next attempt. */
