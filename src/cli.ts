@@ -8,7 +8,7 @@ import { FatalError } from './runtime/errors.ts';
 import { stopSignals } from './runtime/process-end.ts';
 import { printableLines } from './runtime/terminal-text.ts';
 
-// Data files hold all keys and values: only their owner may read them.
+// Data files hold all keys and values, so only their owner may read them.
 process.umask(0o077);
 const output = new Output(process.stdout);
 
@@ -25,7 +25,7 @@ function interrupted(): AbortSignal {
 
 try {
   const words = withDefault(process.argv.slice(2));
-  // The other commands load a second Kafka client, which takes longer than to get a value.
+  // The other commands are imported only when needed, because loading their second Kafka client takes longer than getting a value.
   const few = [startCommand, brokerCommand, ...dataCommands];
   const isOfFew = few.some(({ path }) => path[0] === words[0]);
   const code = await dispatch(isOfFew ? few : (await import('./cli/commands.ts')).commands, words, {
@@ -36,14 +36,14 @@ try {
     interrupted,
   });
   await output.flush().catch((error: unknown) => {
-    // After a failure, this may be its cause, which has been reported.
+    // If the command has failed, this error may be the cause, which has been reported already.
     if (code === 0) throw error;
   });
   // After a success the process ends by itself, since a node keeps running after its command has returned. After a failure, a
   // connection that does not answer may keep it alive.
   if (code !== 0) process.exit(code);
 } catch (error) {
-  // A fault of the environment gets one line, a fault of the program its stack.
+  // A fault of the environment is reported in one line. A bug in the program is reported with its stack.
   process.stderr.write(
     printableLines(error instanceof FatalError ? `bitacora: ${error.message}\n` : `${(error as Error).stack}\n`),
   );

@@ -1,9 +1,9 @@
 import { itemsOf, membersOf } from '../formats/json/text.ts';
 import { memberOf } from './entry-text.ts';
 
-// Splits entries and groups into columns, for tables and CSV.
+// This file splits entries and groups into columns, for tables and CSV.
 
-/** The JSON in each column of a row. undefined: the row has nothing there. */
+/** The JSON in each column of a row. A cell is undefined if the row has nothing in that column. */
 export type Cells = readonly (string | undefined)[];
 
 export interface EntryColumns {
@@ -15,12 +15,12 @@ export interface EntryColumns {
   cellsOf(entry: string): Cells;
 }
 
-/** The member of an included row that has its own includes. */
+/** The name of the member under which an included row has its own includes. */
 const nested = '$included';
 
 /**
- * A column for each of the paths in `fields`. Without any, one for each of the first `most` fields that the values have. Up to `most` columns of
- * included rows follow.
+ * Returns a column for each path in `fields`. If `fields` is empty, the first `most` fields that the values have get a column each. Up to `most`
+ * columns of included rows follow.
  */
 export function entryColumns(entries: readonly string[], fields: readonly string[], most: number): EntryColumns {
   const own = valueColumns(entries, fields, most);
@@ -30,7 +30,7 @@ export function entryColumns(entries: readonly string[], fields: readonly string
   const names = new Set<string>(own.names);
   const added = paths.map((path) => {
     const steps = JSON.parse(path) as string[];
-    // The second step of a longer path is `nested`.
+    // In a path of more than two steps, the second step is `$included`, which the column's name leaves out.
     let name = (steps.length > 2 ? steps.toSpliced(1, 1) : steps).join('.');
     // An include may have the name of a field, such as its foreign key.
     while (names.has(name)) name += '_';
@@ -45,7 +45,7 @@ export function entryColumns(entries: readonly string[], fields: readonly string
   return { names: [...own.names, ...added], hasOthers: own.hasOthers, fieldsLeftOut, cellsOf };
 }
 
-/** The paths of `includedCells` that need a column, in the order of the includes. */
+/** Returns the paths from `includedCells` that need a column, in the order of the includes. */
 function includedPaths(entries: readonly string[]): string[] {
   const byInclude = new Map<string, Set<string>>();
   const filled = new Set<string>();
@@ -58,11 +58,11 @@ function includedPaths(entries: readonly string[]): string[] {
   const paths = [...byInclude.values()].flatMap((each) => [...each]);
   const above = (steps: string[]): string[] => steps.map((_, end) => JSON.stringify(steps.slice(0, end)));
   const parents = new Set(paths.flatMap((path) => above(JSON.parse(path))));
-  // A row that is null leaves the columns of its fields empty, and needs none of its own.
+  // An included row that is null leaves the columns of its fields empty, and needs no column of its own.
   return paths.filter((path) => filled.has(path) || !parents.has(path));
 }
 
-/** A cell for each field of an included row, and one for each list. A path is a JSON array of names. */
+/** Returns a cell for each field of an included row, and one for each included list. A path is a JSON array of names. */
 function includedCells(
   included: string,
   above: readonly string[] = [],
@@ -108,13 +108,13 @@ function valueColumns(entries: readonly string[], fields: readonly string[], mos
   return { names, hasOthers, fieldsLeftOut: all.size - names.length, cellsOf };
 }
 
-/** The members of an object that have these names. */
+/** Returns the JSON of the named members of an object, in the order of `names`. */
 export function memberCells(json: string, names: readonly string[]): Cells {
   const members = new Map(membersOf(json));
   return names.map((name) => members.get(name));
 }
 
-/** A path that leads through an array gives an array of what its items have there. A name may have dots, as in a filter. */
+/** Returns the JSON at a path. A path through an array gives an array of what the items have there. A member's name may contain dots, as in a filter. */
 function valueAt(json: string | undefined, path: readonly string[], showsEmpty = true): string | undefined {
   if (json === undefined || path.length === 0) return json;
   if (json.startsWith('{')) {

@@ -8,17 +8,17 @@ import { type ConfigFile, fileOptions } from '../server/config-file.ts';
 import { options } from '../server/options.ts';
 import type { Output } from './output.ts';
 
-/** As `takes`: the argument stands for --config-file. */
+/** A command whose `takes` is this text treats its argument as the value of --config-file. */
 export const configFileArgument = '[CONFIG_FILE]';
 
 export interface CliContext {
-  /** For a command, flags and the options of CONFIG_FILE stand here as variables. */
+  /** The environment variables. When a command runs, its flags and the options of CONFIG_FILE are included as variables. */
   readonly environment: NodeJS.ProcessEnv;
   readonly stdin: Readable;
   readonly output: Output;
-  /** Writes a line to stderr: for people, not for pipes. */
+  /** Writes a line to stderr, for text that is meant for people and not for pipes. */
   note(line: string): void;
-  /** Aborts at the first SIGINT or SIGTERM; a second one ends the process. */
+  /** Returns a signal that aborts at the first SIGINT or SIGTERM. A second SIGINT or SIGTERM ends the process. */
   interrupted(): AbortSignal;
 }
 
@@ -26,24 +26,25 @@ export interface CommandInput<O> {
   readonly flags: ValuesOf<O>;
   readonly positionals: readonly string[];
   readonly file?: ConfigFile | undefined;
-  /** Where the value of each flag comes from. Defaults are absent. */
+  /** The source of each flag's value, by the flag's name. A flag that has its default value is not listed. */
   readonly sources?: ReadonlyMap<string, string>;
 }
 
 export interface Command<O = Options, Input = CommandInput<O>> {
-  /** `['topics', 'create']` */
+  /** The words that name the command, such as `['topics', 'create']`. */
   readonly path: readonly string[];
   readonly summary: string;
   /**
-   * Arguments other than flags: `NAME` is one, `NAME...` is one or more, `[NAME]` is one or none, `KEY [VALUE]` is one or two, absent is none.
+   * The arguments other than flags. `NAME` means one, `NAME...` one or more, `[NAME]` one or none, and `KEY [VALUE]` one or two. A command without
+   * `takes` accepts no arguments.
    */
   readonly takes?: string;
   readonly flags: O;
   /** Flags that the help leaves out, because a note refers to them. */
   readonly unlistedFlags?: Options;
-  /** Runs until it is stopped. */
+  /** Whether the command is a server, which runs until it is stopped. */
   readonly isServer?: true;
-  /** What a user must know before the first use. */
+  /** Paragraphs of the help that a user should read before using the command. */
   readonly notes?: readonly string[];
   readonly examples?: readonly string[];
   run(input: Input, context: CliContext): Promise<void>;
@@ -57,8 +58,8 @@ export const toolConfigFile = {
 const fileVariables = new Set([...fileOptions.values()].map(({ env }) => env));
 
 /**
- * Infers the types of a command's flags for its `run`, and hides them from the table of commands. A command takes CONFIG_FILE if that can
- * set one of its options.
+ * Defines a command. It infers the types of the flags for `run`, and erases them so that all commands fit into one list. The command also gets the
+ * flag --config-file if such a file can set one of its options.
  */
 export function command<const O extends Options>(definition: Command<O>): Command {
   const takesFile = Object.values(definition.flags).some((flag) => takesValue(flag) && fileVariables.has(flag.env));
@@ -66,7 +67,7 @@ export function command<const O extends Options>(definition: Command<O>): Comman
   return { ...definition, flags } as unknown as Command;
 }
 
-/** A command that connects to Kafka, and takes the options for that. */
+/** Defines a command that connects to Kafka, and adds the options of the connection to its flags. */
 export function kafkaCommand<const O extends Options>(
   definition: Command<O, CommandInput<O> & { readonly connection: KafkaConnection }>,
 ): Command {

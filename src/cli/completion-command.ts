@@ -24,7 +24,7 @@ export function completionCommand(commands: readonly Command[]): Command {
   });
 }
 
-/** The words that may come next, by the words before them. */
+/** Returns each start of a command, such as `topics`, with the words that may follow it. */
 function nextWords(commands: readonly Command[]): [before: string, words: string][] {
   const befores = new Set(commands.flatMap(({ path }) => path.map((_, i) => path.slice(0, i).join(' '))));
   return [...befores].map((before) => {
@@ -41,7 +41,7 @@ function flagWords({ flags }: Command): string {
   return ['--help', ...names].join(' ');
 }
 
-/** Where nothing matches, the shell completes names of files. */
+/** Returns the completion script for bash. Where no command or flag matches, the shell completes file names. */
 function bashScript(commands: readonly Command[]): string {
   return `_bitacora() {
   local word="\${COMP_WORDS[COMP_CWORD]}" words=

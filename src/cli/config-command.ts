@@ -113,36 +113,39 @@ function indexWarning({ name, indexes }: TableSettings, view: NamedView): string
   return `Queries of view "${view.name}" may read all rows of table "${name}". Check the spelling of "${claimed[0]}", and give the table an index that begins with it.`;
 }
 
-/** With issuers, a mistake in the access file throws a `FatalError`. The file may be missing, because the check may run on another machine. */
+/**
+ * Returns warnings about the access file. If issuers are configured, a mistake in the file throws a `FatalError`. The file may be missing, because the
+ * check may run on another machine than the node.
+ */
 function accessWarnings({ accessFile: path, issuers = [], tables }: Config): string[] {
   if (path === undefined) return [];
-  // Reading a pipe would take its content from the node.
+  // Only a regular file is read, because reading a pipe would consume the content that is meant for the node.
   if (!attempt(() => statSync(path).isFile() && readFileSync(path)))
     return ['ACCESS_FILE was not checked, because it is no readable file here.'];
   try {
     const { jwtLines } = new AccessList({ path, clock: systemClock, logger: loggerTo() });
     return warningsOf(jwtLines, issuers, namesIn(tables));
   } catch (error) {
-    // Earlier releases had no issuers and did not read the file, so their users may check with a template in its place.
+    // Earlier releases had no issuers and did not read the access file here, so users without issuers may run this check on a template of the file.
     if (issuers.length > 0) throw error;
     return [`A node would not start with this file: ${(error as Error).message}`];
   }
 }
 
-/** A source in a file ends in the option's name, which the row has already. */
+/** Returns the source as the report shows it. A source in a file ends with the option's name, which is cut off because the row shows it already. */
 function sourceText(source: string | undefined): string {
   return source?.replace(/: \w+$/, '').replace(/^the text in /, '') ?? byDefault;
 }
 
 function valueText(option: Option, source: string | undefined, variables: NodeJS.ProcessEnv): string {
   if (source === undefined) return option.default ?? option.defaultNote ?? '';
-  // In a client.properties, a line may have run into the next one, which has a secret.
+  // Values from a client.properties are hidden too, because a line there may have run into the next one, which may have a secret.
   if (option.secret || option.hidden || source === options.kafkaConfigFile.env) return hidden;
   const text = variables[option.env!]!;
   return mayHaveSecret(text) ? hidden : text;
 }
 
-/** The options of the file that have no effect on a node. */
+/** Returns the options in the file that have no effect on a node, each with the reason. */
 function unusedIn(file: ConfigFile | undefined): { source: string; reason: string }[] {
   return [...(file?.variables ?? [])].flatMap(([env, { source }]) => {
     if (file!.overridden.has(env)) return [{ source, reason: 'a flag or a variable wins over it' }];

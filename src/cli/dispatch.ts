@@ -9,21 +9,21 @@ import { commandHelp, overview } from './help.ts';
 const helpWords = ['--help', '-h'];
 const versionWords = ['--version', '-v'];
 
-/** Without a command, a node is started. */
+/** Returns the arguments with `start` in front if they name no command. */
 export function withDefault(argv: readonly string[]): readonly string[] {
   const [first] = argv;
   const isBare = first === undefined || (first.startsWith('-') && ![...helpWords, ...versionWords].includes(first));
   return isBare ? ['start', ...argv] : argv;
 }
 
-/** Runs the command that the arguments name. Returns the exit code: 0 done, 1 failed, 2 wrong arguments, or what the error says. */
+/** Runs the command that the arguments name. Returns the exit code: 0 for success, 2 for wrong arguments, or else the error's own, which is usually 1. */
 export async function dispatch(
   commands: readonly Command[],
   argv: readonly string[],
   context: CliContext,
 ): Promise<number> {
   const { output } = context;
-  // Messages quote servers, files and keys.
+  // Notes are escaped, because they quote text from servers, files and keys.
   const note = (line: string): void => context.note(printable(line));
   const words = withDefault(argv);
   const command = commands.find(({ path }) => path.every((word, i) => words[i] === word));
@@ -47,7 +47,7 @@ export async function dispatch(
     note(`bitacora: ${error.message}`);
     if (!(error instanceof UsageError)) return error.exitCode;
     note(`Run "${['bitacora', ...path, '--help'].join(' ')}" for help.`);
-    // Servers fail with 1 whatever keeps them from starting.
+    // A server exits with 1 for any reason that keeps it from starting, even for wrong arguments.
     return command?.isServer ? 1 : 2;
   }
 }

@@ -60,7 +60,10 @@ function unchecked(topic: string): (error: Error) => Problem {
   });
 }
 
-/** The clusters that serve the topics, except those that are named after one of them: its rights include their topic. */
+/**
+ * Returns the names of the clusters that serve the topics. A cluster that is named after one of the topics is left out, because the check of that
+ * topic's rights covers the cluster's topic too.
+ */
 function clusterNames({ kafka, nodes }: Findings, topics: Examination['topics'], given: string | undefined): string[] {
   if (typeof kafka === 'string') return [];
   const serving = nodes.filter(({ served }) => served?.some(({ topic }) => topics.has(topic)));

@@ -8,8 +8,8 @@ import { patienceMs } from './survey.ts';
 const keyLengthMax = 80;
 
 /**
- * Names some keys of the topic with records in several partitions, such as `"sku-7" (partitions 1 and 4)`. Nodes tell anybody where these
- * are, and only a login that may read the topic gets the keys from Kafka.
+ * Names some keys of the topic that have records in several partitions, such as `"sku-7" (partitions 1 and 4)`. Nodes tell any client only the
+ * partitions and offsets of these records. The keys come from Kafka, so only a login that may read the topic sees them.
  */
 export function splitKeyNames(brokers: Brokers, topic: string, facts: readonly NodeFacts[]): Promise<string[]> {
   const known = facts.map(({ splitExamples = {} }) =>

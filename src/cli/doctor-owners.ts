@@ -2,14 +2,14 @@ import type { NodeFacts } from '../cluster/node-facts.ts';
 import type { TopicDescription } from '../kafka/log.ts';
 import type { Findings, Problem } from './findings.ts';
 
-// The checks of `bitacora doctor` that `bitacora rehome` cures.
+// This file has the checks of `bitacora doctor` for faults that `bitacora rehome` fixes.
 
 /** What each node of a table says about the agreement of its owners. */
 export type Owners = readonly (NonNullable<NodeFacts['ownership']>[string] & {
   readonly id: string;
-  /** Where this command reaches the node. */
+  /** The address at which this command reaches the node. */
   readonly address: string;
-  /** What the node calls the table. */
+  /** The name of the table at this node. */
   readonly table: string;
   readonly isReadOnly: boolean;
   readonly hasShard: boolean;
@@ -62,7 +62,7 @@ export function oldRecordFaults(topic: string, owners: Owners): Problem[] {
   return problems;
 }
 
-/** The command goes to the first node of `owners` that takes writes. */
+/** Returns the advice to run `bitacora rehome` on the first node in `owners` that takes writes. */
 export function rehomeAdvice(topic: string, owners: Owners, flags = ''): string {
   const node = owners.find(({ isReadOnly }) => !isReadOnly);
   const removal = owners.some(({ oldRecords }) => oldRecords) ? ' --remove-old-records' : '';

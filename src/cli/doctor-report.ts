@@ -8,13 +8,13 @@ import type { Findings, Problem } from './findings.ts';
 import { count, duration } from './status-report.ts';
 import { type Swap, swapsOf } from './status-swaps.ts';
 
-/** What `bitacora doctor` asks besides what `bitacora status` does. */
+/** The facts that `bitacora doctor` collects in addition to the findings of `bitacora status`. */
 export interface Examination {
-  /** What each node that responds says of itself, or why it does not, by its id. */
+  /** The facts that each responding node reports about itself, by the node's id. A string says why the node did not report them. */
   readonly facts: ReadonlyMap<string, (NodeFacts & { readonly clockAheadMs: number }) | string>;
-  /** By name. undefined: there is no such topic. Text: why Kafka does not tell. */
+  /** The description of each topic, by name. It is undefined if the topic does not exist. A string says why Kafka did not describe it. */
   readonly topics: ReadonlyMap<string, TopicDescription | string | undefined>;
-  /** By topic, the names of some keys with records in several partitions. */
+  /** The names of some keys that have records in several partitions, by topic. */
   readonly splitKeys?: ReadonlyMap<string, readonly string[]>;
 }
 
@@ -22,16 +22,16 @@ type Facts = readonly (readonly [id: string, facts: NodeFacts & { readonly clock
 
 type Harm = 'fails' | 'risks';
 
-/** Machines that use NTP differ by less. */
+/** Clocks that differ by more than this are reported. Machines that use NTP stay within it. */
 const clocksDifferMsMax = 1_000;
-/** Nodes refuse new values at 90%. */
+/** A node is reported once it has used this share of its memory. At 90%, it refuses new values. */
 const memoryPercentMax = 80;
 const fullPercent = 90;
-/** By chance, some keys fit any partitioner. */
+/** Another partitioner counts as a better fit only if it leads by more than this, because some keys fit any partitioner by chance. */
 const leadPercentMin = 5;
 const mebibyte = 1024 * 1024;
 
-/** How to make clients choose partitions like each partitioner. */
+/** Advice for each partitioner on how to make Kafka clients choose the same partitions. */
 const producers: Readonly<Record<PartitionerName, string>> = {
   murmur2: 'Java clients do so by default, librdkafka with partitioner=murmur2_random',
   crc32: 'librdkafka does so by default',
@@ -39,7 +39,7 @@ const producers: Readonly<Record<PartitionerName, string>> = {
   'murmur2-tag': 'only bitacora does so: let all others write through a node',
 };
 
-/** In the order of what matters: what fails now, what gives wrong results, what will fail soon, and last what is only a risk. */
+/** Returns the problems in order of importance: what fails now, what gives wrong results, what will fail soon, and last what is only a risk. */
 export function faultsOf(findings: Findings, { facts: all, topics, splitKeys }: Examination): Problem[] {
   const facts = [...all].flatMap(([id, each]) => (typeof each === 'string' ? [] : [[id, each] as const]));
   const mute = [...all].flatMap(([id, each]) => (typeof each === 'string' ? [id] : []));
@@ -54,7 +54,7 @@ export function faultsOf(findings: Findings, { facts: all, topics, splitKeys }: 
     ...[...topics].flatMap(([topic, description]) => {
       const owners = ownersOf(topic, facts, findings);
       const unused = typeof description === 'object' ? unusedPartitions(description, owners) : [];
-      // Keys in added partitions look like those of another partitioner.
+      // Added partitions are checked first, because keys in them look as if another partitioner had placed them.
       const homes = unused.length > 0 ? unused : partitionerFaults(topic, facts, owners);
       return homes.map((problem) => withKeys(problem, splitKeys?.get(topic) ?? []));
     }),
@@ -80,7 +80,10 @@ function withKeys({ problem, advice }: Problem, keys: readonly string[]): Proble
   };
 }
 
-/** Says which settings suit a topic better, and when values vanish if its nodes allow that. Otherwise that is a problem. */
+/**
+ * Returns notes on settings that would suit a topic better, and on when its values vanish. If the nodes do not allow retention, `faultsOf` reports the
+ * vanishing values as a problem instead.
+ */
 export function notesOf({ facts: all, topics }: Examination): string[] {
   const facts = [...all].flatMap(([id, each]) => (typeof each === 'string' ? [] : [[id, each] as const]));
   return [...topics].flatMap(([topic, description]) => {
@@ -104,7 +107,7 @@ export function notesOf({ facts: all, topics }: Examination): string[] {
   });
 }
 
-/** A setting in which tables differ lists `TABLE:VALUE` in the order of the topics. */
+/** Returns whether all nodes allow retention for the topic. If a node's tables differ in a setting, it reports `TABLE:VALUE` in the order of its topics. */
 function allowRetention(topic: string, nodes: Facts): boolean {
   const allows = ([, facts]: Facts[number]): boolean => {
     const setting = facts.settings.ALLOW_RETENTION ?? '';
@@ -118,11 +121,11 @@ function hasRecords(topic: string, facts: NodeFacts): boolean {
 }
 
 export function topicsOf({ settings, tables }: NodeFacts): string[] {
-  // The report has them in commands, and anything may have responded. Kafka has no other names.
+  // Only valid topic names pass, because the report puts them into commands, and the response may have come from any server.
   return (settings.KAFKA_TOPIC ?? Object.keys(tables).join()).split(',').filter((name) => /^[\w.-]+$/.test(name));
 }
 
-/** Nodes that serve a common topic have to work together. Others only share the Kafka. */
+/** Groups the nodes into clusters. Nodes that serve a common topic have to work together, while other nodes only share the same Kafka. */
 function clustersOf(facts: Facts): Facts[] {
   let clusters: Facts[] = [];
   for (const node of facts) {
@@ -138,7 +141,7 @@ function serving(topic: string, facts: Facts): Facts {
 }
 
 function absence({ kafka, nodes }: Findings): Problem[] {
-  // A broker that is silent may have the heartbeats.
+  // If a broker does not respond, it may be the one that has the heartbeats of the nodes.
   const isComplete = typeof kafka === 'object' && kafka.brokers.every(({ state }) => state === 'responding');
   if (nodes.length > 0 || !isComplete) return [];
   const advice = 'Start one with "bitacora start". If nodes use PEERS or ZOOKEEPER_HOST, name them: HOST:PORT.';
@@ -158,7 +161,7 @@ function faultsOfTopic(
     const advice = `Run "bitacora topics create ${topic} --config cleanup.policy=compact", or start a node with CREATE_TOPIC=true.`;
     return [{ problem: `Topic "${topic}" does not exist.`, advice, harm: 'fails' }];
   }
-  // A topic that no node serves yet should suit any of them.
+  // A topic that no node serves yet is checked against the settings of all nodes.
   const own = serving(topic, facts);
   // A table of records takes any topic, and never writes to it.
   if (own.length > 0 && own.every(([, each]) => hasRecords(topic, each))) return [];
@@ -222,7 +225,7 @@ function bestFit({ partitioner, fits }: NodeFacts['tables'][string]): Partitione
   return fits[best]! > (fits[partitioner] ?? 0) + leadPercentMin ? best : partitioner;
 }
 
-/** Finds what should be the same on all nodes of a cluster, and is not. */
+/** Reports the versions and settings that differ between the nodes of a cluster, although they should be the same. */
 function differences(facts: Facts, swaps: readonly Swap[]): Problem[] {
   const valuesOf = (pick: (facts: NodeFacts) => string | undefined): string | undefined => {
     const ids = new Map<string, string[]>();
@@ -297,7 +300,7 @@ function peerFaults(id: string, { peers: { known, reachable } }: NodeFacts, node
       },
     ];
   }
-  // Nodes that do not respond to this command either have a problem of their own.
+  // `nodes` counts only the nodes that respond to this command. The others are reported as problems of their own.
   if (reachable >= nodes - 1) return [];
   return [
     {

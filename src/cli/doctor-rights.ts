@@ -7,7 +7,7 @@ const reading: readonly TopicRight[] = ['Read', 'Describe', 'DescribeConfigs'];
 const otherLogin = 'If nodes have another login, run this command with theirs.';
 const list = new Intl.ListFormat('en-GB');
 
-/** The rights that a node with this login would lack for the table in `topic`. */
+/** Reports the rights that a node with this login would lack for serving `topic`. */
 export async function rightsFaults(brokers: Brokers, topic: string, isReadOnly: boolean): Promise<Problem[]> {
   const problems: Problem[] = [];
   const lacks = (rights: readonly string[], resource: string, effect: string, otherwise = otherLogin): void => {
@@ -29,7 +29,7 @@ export async function rightsFaults(brokers: Brokers, topic: string, isReadOnly: 
     "nodes cannot meet there, and write their own records into the table's topic",
   );
   const ids = Array.from({ length: partitions || 1 }, (_, partition) => `bitacora:${topic}:${partition}`);
-  // A Kafka without transactions does not answer.
+  // A Kafka without transactions does not answer this request, so a failure does not count as a missing right.
   const allowed = await Promise.all(ids.map((id) => mayUseTransactionalId(brokers, id).catch(() => true)));
   if (allowed.includes(false)) {
     const resource = `the transactional ids that begin with "bitacora:${topic}:"`;
@@ -38,7 +38,7 @@ export async function rightsFaults(brokers: Brokers, topic: string, isReadOnly: 
   return problems;
 }
 
-/** The rights that a node with this login would lack for a cluster that is not named after one of its topics. */
+/** Reports the rights that a node with this login would lack for the topic of a cluster that is not named after one of its tables' topics. */
 export async function clusterRightsFaults(brokers: Brokers, name: string): Promise<Problem[]> {
   const topic = name + membersSuffix;
   const { missing } = await topicRights(brokers, topic);

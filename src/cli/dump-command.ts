@@ -86,7 +86,10 @@ async function* entryPages(flags: DumpFlags, note: (line: string) => void): Asyn
   if (expiring > 0) note(`The dump leaves out when values expire. That concerns ${expiring} of them.`);
 }
 
-/** A node refuses the position of another topic, so a dump never mixes two. */
+/**
+ * Returns the next page of the scan. It sends the first page's position, which a node refuses if the table's topic has changed, so a dump never mixes
+ * two topics.
+ */
 async function scanPage(flags: DumpFlags, after: Buffer | undefined, position: string): Promise<string> {
   const query = { after, where: flags.where, limit: pageEntries, consistency: position === '' ? undefined : 'session' };
   const headers = position === '' ? {} : { 'bitacora-position': position };
@@ -114,7 +117,7 @@ function dumpEntry(entry: ReadonlyMap<string, string>, isStoredAsText: boolean):
   return { key, json: object ?? compact(json), isText: object !== undefined };
 }
 
-/** The text, if it is a JSON object that `load` would write in just this way. */
+/** Returns the text if it is JSON that `load` would write in exactly this way, and undefined otherwise. */
 function compactObject(text: string): string | undefined {
   try {
     JSON.parse(text);

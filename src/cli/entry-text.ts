@@ -5,12 +5,12 @@ import { type Destination, escaped } from './escapes.ts';
 export interface EntryJson {
   readonly key: string;
   readonly keyEncoding?: 'base64';
-  /** Text, unless the table has a format. Absent if only keys were asked for, or the key was deleted. */
+  /** The value, which is text unless the table has a format. It is absent if only keys were asked for, or if the key was deleted. */
   readonly value?: unknown;
   readonly encoding?: 'base64';
 }
 
-/** The flag of commands that print a line for each entry. */
+/** The flag --raw of the commands that print a line for each entry. */
 export const rawFlag = {
   help: 'Print the bytes of keys and values as they are. Default: escapes such as \\n and \\u001b for control characters, so that each entry is one line.',
 } as const;
@@ -20,20 +20,20 @@ export function destinationOf(raw: boolean, isTerminal: boolean): Destination {
   return isTerminal ? 'terminal' : 'pipe';
 }
 
-/** The key, then a tab and the value if there is one. */
+/** Returns the line for an entry: the key, followed by a tab and the value if the entry has one. */
 export function entryLine(json: string, destination: Destination): Buffer {
   const { key, keyEncoding, value } = JSON.parse(json) as EntryJson;
   const rest = value === undefined ? [] : [Buffer.from('\t'), escaped(valueBytes(json), destination, '\t')];
   return Buffer.concat([escaped(Buffer.from(key, keyEncoding), destination), ...rest, Buffer.from('\n')]);
 }
 
-/** The value as `set` takes it: text and bytes as they are. If the format of the table makes it something else, its JSON. */
+/** Returns an entry's value as `bitacora set` takes it. Text and bytes stay as they are. A value that the table's format has decoded becomes JSON. */
 export function valueBytes(json: string): Buffer {
   const { value, encoding } = JSON.parse(json) as EntryJson;
   return typeof value === 'string' ? Buffer.from(value, encoding) : Buffer.from(memberOf(json, 'value'));
 }
 
-/** The text of a member of an object. Unlike `JSON.parse`, it keeps all digits of a number. The object must be valid JSON. */
+/** Returns the JSON of an object's member, or '' if it is missing. Unlike `JSON.parse`, this keeps all digits of a number. `json` must be valid. */
 export function memberOf(json: string, name: string): string {
   return membersOf(json).find(([each]) => each === name)?.[1] ?? '';
 }

@@ -18,7 +18,7 @@ import { percentEncoded } from './node-request.ts';
 
 /** The first query on a field of a large topic takes some seconds, and a person would rather wait than ask again. */
 const readTimeoutMs = 30_000;
-/** Not the port of a node, so that `bitacora start` can run beside it. */
+/** The console's default port differs from a node's, so that `bitacora start` can run beside `bitacora explore`. */
 const defaultPort = 8092;
 
 const viewAddress: OptionType<string> = {
@@ -114,7 +114,7 @@ export function readerSetUp(values: ValuesOf<typeof readerOptions>, { environmen
   const { brokerPort } = readOptions({ brokerPort: options.brokerPort }, [], environment).values;
   const kafkaClientId = values.kafkaClientId ?? 'bitacora-explore';
   const all = { ...readOptions(options, [], {}).values, ...values, brokerPort, kafkaClientId, readTimeoutMs };
-  // The suggested file names the client only if the user has.
+  // The suggested configuration file has a client id only if the user has set one.
   const config = { ...nodeConfig(all), kafkaClientId: values.kafkaClientId };
   for (const problem of config.schemaFiles?.check() ?? []) note(`bitacora: warning: ${problem}`);
   const connection = withRenewal(config.kafka, environment, logger, systemClock);
@@ -125,7 +125,7 @@ export function readerSetUp(values: ValuesOf<typeof readerOptions>, { environmen
   return { config, connection, registry, logger, explain };
 }
 
-/** Reads the options again, with the argument as the flag that it stands for. The environment has the other flags by now. */
+/** Reads the options again, with the argument `kafka` as --broker-list or --kafka-config-file. The context's environment has the other flags already. */
 export function readWith<O extends Options>(
   known: O,
   kafka: string | undefined,
@@ -133,7 +133,7 @@ export function readWith<O extends Options>(
   context: CliContext,
 ) {
   if (kafka === undefined) return readOptions(known, [], context.environment);
-  // `statSync` alone throws for a list of brokers that is too long for the name of a file.
+  // `existsSync` comes first, because `statSync` throws for a list of brokers that is too long to be a file name.
   const isFile = /\.(properties|conf|config)$/.test(kafka) || (existsSync(kafka) && statSync(kafka).isFile());
   const [name, flag] = isFile ? ['kafkaConfigFile', '--kafka-config-file'] : ['brokerList', '--broker-list'];
   if (sources?.get(name)?.startsWith('--')) throw new UsageError(`"${kafka}" and ${flag} say the same: remove one`);
@@ -142,7 +142,7 @@ export function readWith<O extends Options>(
   return read;
 }
 
-/** Does nothing where there is no browser: the link is printed anyway. */
+/** Opens the URL in a browser. It does nothing if there is no browser, since the link is printed anyway. */
 function openBrowser(url: string, { DISPLAY, WAYLAND_DISPLAY, SSH_CONNECTION }: NodeJS.ProcessEnv): void {
   const { platform } = process;
   const hasDesktop = platform === 'darwin' || platform === 'win32' || Boolean(DISPLAY || WAYLAND_DISPLAY);

@@ -48,7 +48,7 @@ export const exportCommand = kafkaCommand({
     const start = { kind: 'positions', positions } as const;
     const stop = AbortSignal.any([interrupted(), output.closed]);
     if (follow) await readTopic(connection, topic, { start, stopsAtEnd: false }, sink, stop);
-    // Records that were written before Ctrl-C belong to the export.
+    // With --follow, this second read exports the remaining records that were written before Ctrl-C.
     await readTopic(connection, topic, { start, stopsAtEnd: true }, sink, follow ? output.closed : stop);
     await output.flush();
     if (output.closed.aborted) throw new FatalError('the export is incomplete: its reader has stopped');

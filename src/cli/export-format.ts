@@ -24,9 +24,9 @@ const format = 'bitacora-export';
 const version = 1;
 const lineFeed = Buffer.from('\n');
 const trailerStart = Buffer.from('{"records":');
-/** The highest VALUE_BYTES_MAX of a node is 64 MiB. In JSON, a byte takes up to six. */
+/** The longest line that an export may have. A value has at most 64 MiB (the highest VALUE_BYTES_MAX), and a byte takes up to six bytes in JSON. */
 const lineBytesMax = 400 * 1024 * 1024;
-/** Begins the keys of records that the nodes of a topic write for each other. They mean nothing in another topic. */
+/** The key prefix of the records that nodes write for each other. An export leaves them out, because they mean nothing in another topic. */
 const reservedPrefix = Buffer.from('\0bitacora/');
 
 export class ExportEncoder {
@@ -69,7 +69,7 @@ export class ExportDecoder {
   #records = 0;
   #isComplete = false;
 
-  /** undefined until its line has arrived. */
+  /** The header of the export, or undefined until its line has arrived. */
   get header(): ExportHeader | undefined {
     return this.#header;
   }
@@ -81,7 +81,7 @@ export class ExportDecoder {
 
   #decode({ before, lines }: Lines): ExportedRecord[] {
     const records: ExportedRecord[] = [];
-    // One update for all lines is much faster than one for each.
+    // The lines are hashed together, because one update of the digest is much faster than one for each line.
     const undigested: Buffer[] = [];
     for (let i = 0; i < lines.length; i += 1) {
       const line = lines[i]!;
@@ -125,10 +125,10 @@ function startsWith(bytes: Buffer, start: Buffer): boolean {
   return true;
 }
 
-/** `fingerprint` puts the fields of a record here. It grows with the largest record. */
+/** The buffer in which `fingerprint` assembles the fields of a record. It grows to fit the largest record. */
 let fields = Buffer.allocUnsafeSlow(64 * 1024);
 
-/** Equal for records with the same partition, key, value, headers and timestamp: 48 bits of their SHA-256. */
+/** Returns 48 bits of the SHA-256 of a record's partition, key, value, headers and timestamp. */
 export function fingerprint({ partition, timestampMs = -1, key, value, headers }: ExportedRecord): number {
   fields.writeDoubleLE(timestampMs, fields.writeInt32LE(partition, 0));
   let end = putField(value, putField(key, 12));
@@ -141,7 +141,7 @@ export function fingerprint({ partition, timestampMs = -1, key, value, headers }
   return bits;
 }
 
-/** The length comes first, so that bytes cannot pass for those of the next field. Returns the end. */
+/** Writes a field into `fields`, and returns where it ends. The length comes first, so that no bytes can be mistaken for those of the next field. */
 function putField(bytes: Buffer | null, start: number): number {
   const end = start + 4 + (bytes?.length ?? 0);
   if (end > fields.length) {
@@ -159,7 +159,7 @@ function headerOf(line: Buffer): ExportHeader {
   try {
     json = JSON.parse(line.toString('utf8'));
   } catch {
-    // Reported below.
+    // The check below reports a line that is not JSON.
   }
   if (json?.format !== format) throw new FatalError('the input is not an export: make one with "bitacora export"');
   if (json.version !== version) {

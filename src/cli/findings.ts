@@ -2,24 +2,24 @@ import type { Health } from '../cluster/health.ts';
 import type { ClusterState, ControllerState } from '../kafka/cluster-state.ts';
 
 export interface NodeState {
-  /** `host:port` */
+  /** The node's id, as `host:port`. */
   readonly id: string;
-  /** Where this command reaches it. Absent: at its id. */
+  /** The address at which this command reaches the node. It is absent if the id is that address. */
   readonly address?: string;
   /** The health that the node reports, or the reason why there is no report, such as "does not respond". */
   readonly health: Health | string;
   /** How long ago the node announced itself in Kafka, or undefined if it did not. */
   readonly heardMs: number | undefined;
-  /** The name of its cluster: by default, the first topic of KAFKA_TOPIC. Absent if it did not announce itself. */
+  /** The name of the node's cluster, which by default is the first topic of KAFKA_TOPIC. It is absent if the node did not announce itself. */
   readonly firstTopic?: string | undefined;
-  /** Its tables. Absent if it does not tell. */
+  /** The node's tables. They are absent if the node does not list them. */
   readonly served?: readonly NodeTable[];
 }
 
 export interface Findings {
-  /** Or why Kafka does not respond. */
+  /** The state of the Kafka cluster, or the reason why Kafka does not respond. */
   readonly kafka: ClusterState | string;
-  /** Whether `kafka` says why TLS or the login failed. */
+  /** Whether TLS or the login failed. `kafka` then has the reason. */
   readonly isLoginRefused?: boolean;
   /** Advice for a refused login, as a part of a sentence. It is absent if the brokers give no reason. */
   readonly loginAdvice?: string;
@@ -38,10 +38,10 @@ export interface NodeTable {
   readonly table: string;
   /** The topic that reads come from. */
   readonly topic: string;
-  /** `topic` is the one that the table switches to. */
+  /** The swap that is under way or has failed, if any. Its `topic` is the one that the table switches to. */
   readonly swap?: { readonly topic: string; readonly state: string; readonly reason?: string };
   readonly skipped?: NodeSkipped;
-  /** Whether the node has read its partitions, and found no key. Absent: the node does not say. */
+  /** Whether the node has read its partitions and found no key. It is absent if the node does not report this. */
   readonly isEmpty?: boolean;
 }
 
@@ -49,6 +49,6 @@ export interface NodeTable {
 export interface NodeSkipped {
   readonly summary: string;
   readonly advice: string;
-  /** The records that may have been rows. */
+  /** The number of skipped records that may have been rows. */
   readonly lost: number;
 }

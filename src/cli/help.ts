@@ -4,7 +4,7 @@ import type { Command } from './command.ts';
 
 const widthMax = 110;
 
-/** The text of `bitacora topics create --help`. */
+/** Returns the help of one command, such as the output of `bitacora topics create --help`. */
 export function commandHelp(command: Command, { withConnection } = { withConnection: true }): string {
   const { path, summary, takes, isServer, unlistedFlags = {}, notes = [], examples = [] } = command;
   const flags = Object.fromEntries(Object.entries(command.flags).filter(([name]) => !(name in unlistedFlags)));
@@ -26,7 +26,7 @@ export function commandHelp(command: Command, { withConnection } = { withConnect
   ].join('\n');
 }
 
-/** The text of `bitacora --help`, or of `bitacora topics --help` for the commands of a `group`. */
+/** Returns the output of `bitacora --help`. With a `group` such as `topics`, it lists only the commands of that group. */
 export function overview(commands: readonly Command[], group: readonly string[]): string {
   const listed = commands.filter(({ path }) => group.every((word, i) => path[i] === word));
   const names = listed.map(({ path, takes = '' }) => `${path.join(' ')} ${takes}`.trim());

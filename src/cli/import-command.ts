@@ -11,9 +11,9 @@ import { progressTo } from './output.ts';
 import type { LoggedRecord } from './record-json.ts';
 import { anyText } from './value-types.ts';
 
-/** How much to hold back until it is certain that the topic has no other records. */
+/** An import holds back at most this many bytes of records while it is not yet certain that the topic has no records from elsewhere. */
 const heldBytesMax = 256 * 1024 * 1024;
-/** With larger chunks, more records live long enough for the garbage collector to copy them. */
+/** The file is read in chunks of this size. With larger chunks, more records live long enough for the garbage collector to copy them. */
 const chunkBytes = 128 * 1024;
 
 export const importCommand = kafkaCommand({
@@ -36,11 +36,11 @@ export const importCommand = kafkaCommand({
     const { append, verify } = flags;
     if (append && verify) throw new UsageError('--verify does not work with --append');
     if (path === undefined) {
-      // In a pipe, both programs get Ctrl-C. "export --follow" then sends the rest.
+      // In a pipe, both programs get Ctrl-C. The import keeps reading, because "export --follow" then sends the rest of the export.
       const rest = 'reading the rest of the export; press Ctrl-C again to stop at once';
       interrupted().addEventListener('abort', () => note(rest), { once: true });
     } else {
-      // Find damage before anything is written.
+      // A first pass over the file finds any damage before a record is written.
       const check = new ExportDecoder();
       for await (const chunk of fileChunks(path)) check.push(chunk);
       check.finish();
@@ -93,21 +93,21 @@ interface Present {
 }
 
 /**
- * The topic that an import writes to. Nobody else writes to it, so the n-th record of a partition in the export gets offset n. An import
- * that is started again therefore knows from the end of each partition which records to skip. The last record there must be the one of the
- * export; otherwise the topic has other records.
+ * The topic that an import writes to. No other producer may write to it, so the n-th record of a partition in the export gets offset n. An import that
+ * is started again therefore knows from the end of each partition which records to skip. The partition's last record must equal the export's record at
+ * that offset. Otherwise, the topic has records from elsewhere.
  */
 class ImportTarget {
   readonly #options: ImportOptions;
   readonly #writer: RecordWriter;
   readonly #present: ReadonlyMap<number, Present>;
-  /** Partitions whose last record has not come up in the export yet. Until then, records are held back. */
+  /** The partitions whose last existing record has not come up in the export yet. New records are held back until this set is empty. */
   readonly #unconfirmed: Set<number>;
   #held: ExportedRecord[] = [];
   #heldBytes = 0;
   /** Number of records in the export, by partition. */
   readonly #exported = new Map<number, number>();
-  /** Of the records in the export, by partition and offset. */
+  /** The fingerprints of the records in the export, by partition and offset. They are kept only with --verify. */
   readonly #fingerprints = new Map<number, number[]>();
 
   private constructor(options: ImportOptions, writer: RecordWriter, present: ReadonlyMap<number, Present>) {
@@ -198,7 +198,7 @@ class ImportTarget {
     let compared = 0;
     await readToEnd(this.#options, { kind: 'beginning' }, (record) => {
       const { partition, offset } = record;
-      // Others may write again.
+      // Other producers may write to the topic once the import has finished, so later records are not compared.
       if (offset >= (this.#exported.get(partition) ?? 0)) return;
       if (fingerprint(record) !== this.#fingerprints.get(partition)?.[offset]) {
         throw new FatalError(
@@ -217,7 +217,7 @@ class ImportTarget {
   }
 }
 
-/** Reads up to the present end. */
+/** Calls `visit` for each record from `start` to the current end of the topic. */
 function readToEnd(
   { connection, topic }: ImportOptions,
   start: Start,

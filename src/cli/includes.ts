@@ -5,7 +5,7 @@ import { printable } from '../runtime/terminal-text.ts';
 import { memberOf } from './entry-text.ts';
 import { NodeError, olderNode } from './node-request.ts';
 
-// The flag --include, and what the commands say about includes.
+// This file has the flag --include, and the messages of the commands about includes.
 
 export const includeFlag = {
   type: text(/^.+$/s, 'names of relations, such as customer,lines, or a JSON object', 'RELATION,...|JSON'),
@@ -14,13 +14,13 @@ export const includeFlag = {
 } as const;
 
 export interface Include {
-  /** For a URL. */
+  /** The includes as the value of a URL parameter. */
   readonly parameter: string;
-  /** For the body of a query. */
+  /** The includes as JSON for the body of a query. */
   readonly json: string;
 }
 
-/** undefined: the flag is not given. Throws a `UsageError`. */
+/** Parses the values of --include. Returns undefined if the flag is not given. Throws a `UsageError` if the values are invalid. */
 export function includeOf(values: readonly string[]): Include | undefined {
   if (values.length === 0) return undefined;
   if (!values.some((value) => value.trimStart().startsWith('{'))) {
@@ -33,12 +33,12 @@ export function includeOf(values: readonly string[]): Include | undefined {
   } catch (error) {
     throw new UsageError(`--include is not JSON (${(error as Error).message}). Put it in single quotes for the shell`);
   }
-  // It stays text, so that the numbers of its filters keep their digits.
+  // The include stays text, so that the numbers in its filters keep all their digits.
   const json = compact(values[0]!);
   return { parameter: json, json };
 }
 
-/** Says so if the node has refused a request because it is too old for includes. Returns other errors as they are. */
+/** Returns an error that advises an upgrade if the node has refused a request because it is too old for includes. Returns other errors unchanged. */
 export function explainInclude<E>(flags: { readonly node: string }, error: E): E | NodeError {
   const isOlder =
     error instanceof NodeError &&
@@ -47,7 +47,7 @@ export function explainInclude<E>(flags: { readonly node: string }, error: E): E
   return isOlder ? olderNode(flags, 'includes', error) : error;
 }
 
-/** The names of the lists that were cut in these entries, without the places of their parents. */
+/** Returns the names of the included lists that were cut in these entries. A nested list's name omits the array index of its parent row. */
 export function cutLists(entries: readonly string[]): string[] {
   const paths = entries.flatMap((entry) => JSON.parse(memberOf(entry, 'cut') || '[]') as string[]);
   return [...new Set(paths.map((path) => path.replace(/\.\d+\./, '.')))];

@@ -81,7 +81,7 @@ export const loadCommand = command({
     let target: LoadTarget | undefined;
     let file: RowFile | undefined;
     try {
-      // A wrong address or table should not show only after a large file has been read.
+      // The target is opened first, so that a wrong address or table is reported before a large file has been read.
       if (!dryRun) target = await open();
       const onProgress = (rows: number): void => progress(`${counted(rows, 'row')} read`);
       file = await checkRowFile(path === '-' ? stdin : path, { ...rowOptions, onProgress });
@@ -135,7 +135,7 @@ async function preview(file: RowFile, output: Output): Promise<void> {
   }
 }
 
-/** Checks the rows against the target. `stale` has the ids of the stored keys, and keeps those to delete. */
+/** Checks the rows against the target. `stale` comes with the ids of all stored keys, and is left with the ids of the keys to delete. */
 async function check(
   file: RowFile,
   target: LoadTarget,
@@ -150,7 +150,7 @@ async function check(
   await checkRows(file, target, stale, (rows) => progress(`${counted(rows, 'row')} checked`));
 }
 
-/** `hidden` has the keys of the rows that the deletions may hide. */
+/** Writes the rows, and deletes the `stale` keys. Then it writes the rows with the keys in `hidden` again, because the deletions may have hidden them. */
 async function write(
   file: RowFile,
   stale: ReadonlySet<string>,

@@ -9,7 +9,7 @@ export async function diagnosisOf(error: unknown, connection: KafkaConnection): 
   return [...layers(error)].some(mayBeCausedByLogin) ? diagnose(connection, systemClock) : undefined;
 }
 
-/** The same as the error of a command. `doing` completes "cannot ...". */
+/** Returns the result of `diagnosisOf` as a `FatalError`, or undefined if there is no diagnosis. The message begins with "cannot" and `doing`. */
 export async function loginFault(
   cause: unknown,
   doing: string,
@@ -28,7 +28,7 @@ function mayBeCausedByLogin(error: Error): boolean {
   return /^KafkaJS(Connection|SASL)/.test(error.name) || /SASL/.test(String((error as { type?: unknown }).type));
 }
 
-/** An error and what it wraps, outermost first. Of several errors in one (kafkajs has its own aggregate), the first counts. */
+/** Yields an error and its causes, outermost first. In an aggregate error, such as those of kafkajs, it follows only the first error. */
 export function* layers(error: unknown): Generator<Error> {
   let current = error;
   for (let depth = 0; depth < 10 && current instanceof Error; depth += 1) {

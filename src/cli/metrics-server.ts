@@ -6,7 +6,7 @@ export interface Health {
   readonly details: unknown;
 }
 
-/** Serves `/metrics`, and `/health` if there is one, to whoever can connect. `health` is called before the metrics are read. */
+/** Returns a server for `/metrics`, and for `/health` if `health` is given. It needs no login. `health` is also called before the metrics are read. */
 export function metricsServer(metrics: Metrics, health?: () => Promise<Health>): Server {
   return createServer((request, response) => {
     response.setHeader('Cache-Control', 'no-cache');

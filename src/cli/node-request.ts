@@ -23,11 +23,11 @@ export const nodeFlags = {
 
 export interface NodeRequest {
   readonly method?: 'PUT' | 'POST' | 'DELETE';
-  /** The request changes nothing, although it has a `method`. */
+  /** Whether the request changes nothing, although it has a `method`. */
   readonly isRead?: boolean;
-  /** Below `/rpc`. */
+  /** The part of the path after `/rpc`. */
   readonly path?: string;
-  /** A status page, in place of `path`. */
+  /** The whole path of a status page, such as `/tables`. It replaces `path`. */
   readonly page?: string;
   readonly query: Readonly<Record<string, string | Uint8Array | undefined>>;
   readonly headers?: Readonly<Record<string, string>>;
@@ -35,15 +35,15 @@ export interface NodeRequest {
   readonly signal?: AbortSignal;
 }
 
-/** Longer than a node waits for Kafka by default, so that the node reports what became of a write. */
+/** The timeout is longer than a node waits for Kafka by default, so that the node can report the outcome of a write. */
 const timeoutMs = 30_000;
-/** Errors after which the node has not seen the request. */
+/** With these error codes, the request has not reached the node. */
 const notSent = /^(ECONNREFUSED|ENOTFOUND|EAI_AGAIN|EHOSTUNREACH|ENETUNREACH|UND_ERR_CONNECT_TIMEOUT)$/;
 
-/** The node refused the request, or nobody knows what became of it. */
+/** The error for a request that the node has refused, or whose outcome is unknown. */
 export class NodeError extends FatalError {
   override readonly exitCode: number;
-  /** From the table in docs/OPERATIONS.md; undefined: there was no response of a node. */
+  /** An error code from the table in docs/OPERATIONS.md, or undefined if the error does not carry a node's response. */
   readonly code: string | undefined;
   /** Whether the same request may succeed later. */
   readonly isPassing: boolean;
@@ -58,7 +58,7 @@ export class NodeError extends FatalError {
     this.code = code;
     this.problem = problem;
     this.isPassing = status >= 502 || status === 429;
-    // Scripts must not take a node that is down for a key that does not exist.
+    // The exit codes differ so that scripts do not mistake a node that is down for a key that does not exist.
     this.exitCode = code === 'key_not_found' || code === 'condition_failed' ? 1 : 3;
   }
 }
@@ -69,7 +69,7 @@ export async function askNode(flags: ValuesOf<typeof nodeFlags>, request: NodeRe
   return (await response.text().catch((error) => fail(flags.node, error, request))).trimEnd();
 }
 
-/** The same, but leaves the body to the caller. */
+/** Sends a request, and returns the response with its body unread. Throws a `NodeError` unless the request has succeeded. */
 export async function openResponse(
   { node, table, token }: ValuesOf<typeof nodeFlags>,
   request: NodeRequest,
@@ -87,7 +87,7 @@ export async function openResponse(
   throw errorOf(node, response.status, await response.text().catch(() => ''));
 }
 
-/** The error for a node that does not know a request. */
+/** Returns the error for a node that is too old to have the feature `lacking`. */
 export function olderNode({ node }: { readonly node: string }, lacking: string, cause: NodeError): NodeError {
   return new NodeError(`${node} is of an older version, which has no ${lacking}. Upgrade it`, { status: 404, cause });
 }
@@ -119,7 +119,7 @@ function errorOf(node: string, status: number, body: string): NodeError {
   try {
     problem = JSON.parse(body);
   } catch {
-    // Something else than the HTTP API of a node has responded.
+    // A body that is not JSON does not come from the HTTP API of a node. The check below reports that.
   }
   const { code, detail } = problem ?? {};
   if (typeof code !== 'string') {

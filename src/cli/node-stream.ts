@@ -3,7 +3,7 @@ import { Backoff } from '../runtime/clock.ts';
 import type { ValuesOf } from '../runtime/options/read-options.ts';
 import { NodeError, type NodeRequest, type nodeFlags, openResponse } from './node-request.ts';
 
-/** A node sends something every 15 s. */
+/** A connection that is silent for this long counts as lost. A node sends something every 15 s. */
 const silenceMsMax = 45_000;
 const retryFirstMs = 200;
 const retryCapMs = 5_000;
@@ -14,7 +14,7 @@ export interface StreamEvents {
   lost(): void | Promise<void>;
 }
 
-/** A response of a node that does not end. It reconnects when the connection breaks, but not if the first attempt fails. */
+/** Reads an endless response from a node. It reconnects when the connection breaks, but not if the first attempt fails. */
 export class NodeStream {
   readonly #flags: ValuesOf<typeof nodeFlags>;
   readonly #stop: AbortSignal;
@@ -27,7 +27,7 @@ export class NodeStream {
     this.#events = events;
   }
 
-  /** Yields the lines that are JSON objects, until `stop` aborts. It calls `request` for each connection. Throws a `NodeError` that will not pass. */
+  /** Yields the lines that are JSON objects, until `stop` aborts. It calls `request` for each connection, and throws a `NodeError` that is not temporary. */
   async *lines(request: () => NodeRequest): AsyncGenerator<string, void> {
     const stop = this.#stop;
     const backoff = new Backoff(retryFirstMs, retryCapMs);

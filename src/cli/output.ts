@@ -29,7 +29,7 @@ export class Output {
     return (this.#stream as Partial<WriteStream>).isTTY === true;
   }
 
-  /** The size of the terminal now. A terminal that does not tell gets the usual one. */
+  /** The current size of the terminal, or 80 columns and 24 rows if the terminal does not report it. */
   get size(): { readonly columns: number; readonly rows: number } {
     const { columns, rows } = this.#stream as Partial<WriteStream>;
     return { columns: columns || 80, rows: rows || 24 };
@@ -66,7 +66,7 @@ export class Output {
   /** Resolves once everything has left the process. */
   async flush(): Promise<void> {
     this.#check();
-    // Even an empty write can fail, and that must not end a server that only logs.
+    // A stream that was never written to is left alone. Even an empty write can fail, and that must not end a server that only logs.
     if (this.closed.aborted || !this.#hasWritten) return;
     await new Promise<void>((resolve) => {
       this.closed.addEventListener('abort', () => resolve(), { once: true });
@@ -117,13 +117,13 @@ export type OutputFormat = (typeof outputFormats)[number];
 export interface FormatOptions {
   readonly format: OutputFormat;
   readonly keySeparator: string;
-  /** Stands for a key or value that is null. */
+  /** The text to print for a key or value that is null. */
   readonly nullValue: string;
 }
 
 const lineEnd = Buffer.from('\n');
 
-/** Records as lines. Except in JSON and on a terminal, the bytes of keys and values are not changed. */
+/** Returns a line for each record. The bytes of keys and values stay unchanged, except in JSON and on a terminal. */
 export function formatRecords(records: readonly LoggedRecord[], options: FormatOptions, isTerminal = false): Buffer {
   if (options.format === 'json') return Buffer.from(`${records.map(recordToJson).join('\n')}\n`);
   const separator = Buffer.from(options.keySeparator);

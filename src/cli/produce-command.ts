@@ -15,7 +15,7 @@ import {
 } from './record-input.ts';
 import { anyText, nameValue, partitionId, separator } from './value-types.ts';
 
-/** The highest VALUE_BYTES_MAX of a node. */
+/** The longest line of input. It equals the highest VALUE_BYTES_MAX of a node. */
 const lineBytesMax = 64 * 1024 * 1024;
 
 const flags = {
@@ -103,7 +103,7 @@ async function produceAll(
   context: CliContext,
 ): Promise<void> {
   const interrupted = context.interrupted();
-  // Reading may wait forever for input.
+  // An interrupt destroys standard input, because reading might otherwise wait forever.
   const stop = (): void => void context.stdin.destroy(new FatalError('interrupted before the end of the input'));
   interrupted.addEventListener('abort', stop, { once: true });
   const splitter = raw

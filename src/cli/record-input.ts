@@ -6,7 +6,7 @@ import { type NewRecord, RecordError, recordFromLine } from './record-json.ts';
 /** How a line becomes a record. */
 export interface LineRules {
   readonly format: 'line' | 'json';
-  /** Text between key and value. undefined: the whole line is the value. */
+  /** The text between key and value, or undefined if the whole line is the value. */
   readonly keySeparator: string | undefined;
   readonly key: string | undefined;
   readonly headers: ReadonlyArray<readonly [name: string, value: string]>;
@@ -23,7 +23,7 @@ export interface Lines {
   readonly lines: Buffer[];
 }
 
-/** Splits a stream at line feeds and removes them. The last line needs none. */
+/** Splits a stream into lines, without their line feeds. The last line need not end with a line feed. */
 export class LineSplitter {
   readonly #lineBytesMax: number;
   #rest: Buffer[] = [];
@@ -106,7 +106,7 @@ export class TextSplitter {
   }
 }
 
-/** A warning about the first line that looks like text in a form that would be stored by mistake. */
+/** Returns a warning about the first line that would probably be stored in a form that the user does not intend, or undefined if there is none. */
 export function doubtAbout({ before, lines }: Lines, keySeparator?: string): string | undefined {
   for (const [i, line] of lines.entries()) {
     const doubt = doubtAboutBytes(line) ?? doubtAboutQuotes(line, keySeparator);
@@ -123,7 +123,7 @@ function doubtAboutBytes(line: Buffer): string | undefined {
   return isUtf8(line) ? undefined : `is not UTF-8. ${outcome}`;
 }
 
-/** Spreadsheets put quotes around fields, but so does JSON around a string, so they cannot be removed. */
+/** Returns a warning if a line has quotes as in CSV. They cannot simply be removed, because a JSON string has the same quotes. */
 function doubtAboutQuotes(line: Buffer, keySeparator: string | undefined): string | undefined {
   if (keySeparator !== ',' && keySeparator !== ';') return undefined;
   const quote = 0x22;
@@ -131,7 +131,7 @@ function doubtAboutQuotes(line: Buffer, keySeparator: string | undefined): strin
   return 'has a key or value in quotes, as in CSV. The quotes are written too: remove them, use --format json';
 }
 
-/** Turns lines into records. Skips blank lines, unless they are valid records. Throws a `FatalError` that names the line. */
+/** Returns a function that turns lines into records. It skips blank lines unless they are valid records, and throws a `FatalError` that names a bad line. */
 export function recordReader(rules: LineRules): (lines: readonly Buffer[], before: number) => NewRecord[] {
   const toRecord = rules.format === 'json' ? recordFromLine : plainRecord(rules);
   return (lines, before) =>
@@ -147,7 +147,7 @@ export function recordReader(rules: LineRules): (lines: readonly Buffer[], befor
     });
 }
 
-/** The whole input as one record's value. */
+/** Returns one record whose value is the whole input. */
 export function wholeRecord(value: Buffer, rules: LineRules): NewRecord {
   return plainRecord({ ...rules, keySeparator: undefined })(value);
 }

@@ -4,13 +4,13 @@ import { printable } from '../runtime/terminal-text.ts';
 /** A record to write. */
 export interface NewRecord {
   readonly key: Buffer | null;
-  /** null deletes the key if the topic is compacted. */
+  /** The value, or null for a tombstone, which deletes the key if the topic is compacted. */
   readonly value: Buffer | null;
-  /** A name may have several values. null is a header without a value. */
+  /** The values of the headers, by name. A name may have several values, and null stands for a header without a value. */
   readonly headers: ReadonlyMap<string, ReadonlyArray<Buffer | null>>;
-  /** undefined: chosen by the key. */
+  /** The partition, or undefined to choose it by the key. */
   readonly partition: number | undefined;
-  /** undefined: the current time. */
+  /** The timestamp, or undefined for the current time. */
   readonly timestampMs: number | undefined;
 }
 
@@ -25,9 +25,9 @@ export interface LoggedRecord {
   readonly headers: ReadonlyMap<string, ReadonlyArray<Buffer | null>>;
 }
 
-/** A line is not a valid record. The message completes "line 3: ". */
+/** The error for a line that is not a valid record. Its message is printed after the number of the line. */
 export class RecordError extends Error {
-  /** What to do, for somebody who has written the line. */
+  /** Advice for the person who wrote the line. */
   readonly advice: string | undefined;
 
   constructor(message: string, advice?: string) {
@@ -36,7 +36,7 @@ export class RecordError extends Error {
   }
 }
 
-/** A string if the bytes are valid UTF-8, base64 otherwise, so that nothing is lost. */
+/** Bytes in JSON. They are a string if they are valid UTF-8, and base64 otherwise, so that nothing is lost. */
 type JsonBytes = string | null | { readonly base64: string };
 
 export function recordToJson(record: LoggedRecord): string {
@@ -57,11 +57,11 @@ export function recordToJson(record: LoggedRecord): string {
   return printable(json);
 }
 
-/** `consume` prints these fields, and `produce` takes its output. */
+/** These fields are accepted and ignored, so that `produce` can read the output of `consume`. */
 const ignored = new Set(['topic', 'offset']);
 const known = new Set(['key', 'value', 'headers', 'partition', 'timestamp']);
 
-/** Throws a `RecordError`. */
+/** Parses a line of JSON in UTF-8. Throws a `RecordError` if it is not a valid record. */
 export function recordFromLine(line: Buffer): NewRecord {
   if (isUtf8(line)) return recordFromJson(line.toString('utf8'));
   throw new RecordError(
@@ -70,7 +70,7 @@ export function recordFromLine(line: Buffer): NewRecord {
   );
 }
 
-/** Throws a `RecordError`. */
+/** Parses a record from JSON. Throws a `RecordError` if it is not a valid record. */
 export function recordFromJson(text: string): NewRecord {
   let json: unknown;
   try {
@@ -92,7 +92,7 @@ export function recordFromJson(text: string): NewRecord {
     value: fromJson('value', json.value),
     headers: headersFromJson(json.headers),
     partition: integerFromJson('partition', json.partition, 2 ** 31 - 1),
-    // -1: the record has no timestamp.
+    // A timestamp of -1 means that the record has none.
     timestampMs: integerFromJson('timestamp', json.timestamp, Number.MAX_SAFE_INTEGER, -1),
   };
 }
@@ -126,13 +126,13 @@ function toJson(bytes: Buffer | null): JsonBytes {
 function fromJson(what: string, json: unknown): Buffer | null {
   if (json === null) return null;
   if (typeof json === 'string') {
-    // UTF-8 has no bytes for it, so Node.js would write U+FFFD.
+    // UTF-8 cannot encode half of a surrogate pair, so Node.js would write U+FFFD in its place.
     if (/\p{Surrogate}/u.test(json)) throw new RecordError(`${what} has half of a surrogate pair`);
     return Buffer.from(json, 'utf8');
   }
   if (isObject(json) && typeof json.base64 === 'string' && Object.keys(json).length === 1) {
     const bytes = Buffer.from(json.base64, 'base64');
-    // Node.js skips invalid characters, which would lose data.
+    // The bytes are encoded again and compared, because Node.js skips invalid characters in base64, which would lose data.
     if (bytes.toString('base64').replace(/=+$/, '') === json.base64.replace(/=+$/, '')) return bytes;
     throw new RecordError(`${what} is not base64`);
   }

@@ -17,7 +17,7 @@ interface RehomedJson {
   readonly removedRecords: number;
 }
 
-/** The node takes every partition over, and a topic may have thousands. */
+/** The timeout is long because the node takes over every partition, and a topic may have thousands. */
 const timeoutMs = 300_000;
 
 export const rehomeCommand = command({

@@ -5,9 +5,9 @@ import { type Cells, entryColumns, memberCells } from './cells.ts';
 import type { EntryJson } from './entry-text.ts';
 import { escaped } from './escapes.ts';
 
-/** Values that are maps may have other names in each row. */
+/** The most fields that get a column. A limit is needed because values that are maps may have different field names in each row. */
 export const columnsMax = 100;
-/** Wider cells are cut on a terminal. Elsewhere they are whole, but other rows are not padded to their width. */
+/** A terminal gets wider cells cut to this width. Other output gets them whole, but a cell of more than twice this width does not widen its column. */
 const cellWidthMax = 40;
 const missing = '-';
 const ascii = /^[ -~]*$/;
@@ -15,7 +15,7 @@ const wide =
   /^[\p{Emoji_Presentation}\u1100-\u115f\u2e80-\ua4cf\uac00-\ud7a3\uf900-\ufaff\uff01-\uff60\u{20000}-\u{3fffd}]|\ufe0f/u;
 
 export interface RowTableOptions {
-  /** The paths of the columns. Empty: every field that a value has. */
+  /** The paths of the columns. An empty list means every field that any value has. */
   readonly fields: readonly string[];
   readonly isTerminal: boolean;
 }
@@ -26,7 +26,7 @@ export interface RowTable {
   readonly fieldsLeftOut: number;
 }
 
-/** Entries of the HTTP API as a table: the key, and a column for each field. Values that are not objects get one column. */
+/** Formats entries of the HTTP API as a table, with a column for the key and one for each field. Values that are not objects share one column. */
 export function rowTable(entries: readonly string[], { fields, isTerminal }: RowTableOptions): RowTable {
   const { names, hasOthers, fieldsLeftOut, cellsOf } = entryColumns(entries, fields, columnsMax);
   const headings = [...names, ...(hasOthers ? ['VALUE'] : [])];
@@ -34,7 +34,7 @@ export function rowTable(entries: readonly string[], { fields, isTerminal }: Row
   return { lines: linesOf(columns, isTerminal), fieldsLeftOut };
 }
 
-/** Groups of the HTTP API as a table, with a column for each of the names. */
+/** Formats groups of the HTTP API as a table, with a column for each of the names. */
 export function groupTable(groups: readonly string[], names: readonly string[], isTerminal: boolean): string[] {
   const rows = groups.map((group) => memberCells(group, names));
   return cellTable(names, rows, isTerminal);
@@ -69,7 +69,10 @@ export function keyOf(entry: string): string {
   return escaped(Buffer.from(key, keyEncoding), 'terminal').toString();
 }
 
-/** A text keeps its quotes if it would look like no text, or like one of the `others` in its column. */
+/**
+ * Returns the text of a cell. A string keeps its quotes if it would otherwise look blank, missing, or like one of the `others` (non-strings) in its
+ * column.
+ */
 function cellOf(json: string | undefined, others: ReadonlySet<string | undefined>): string {
   if (json === undefined) return missing;
   if (!json.startsWith('"')) return printable(compact(json));
@@ -77,7 +80,7 @@ function cellOf(json: string | undefined, others: ReadonlySet<string | undefined
   return text.trim() === '' || text === missing || others.has(text) ? printable(json) : printable(text);
 }
 
-/** The first cell is the heading. A column of numbers is aligned to the right. */
+/** Pads the cells of a column to one width. The first cell is the heading. A column of numbers is aligned to the right. */
 function aligned(cells: readonly string[]): string[] {
   const widths = cells.map(widthOf);
   const width = widths.reduce((most, each) => (each > 2 * cellWidthMax ? most : Math.max(most, each)), 0);
@@ -89,7 +92,7 @@ function aligned(cells: readonly string[]): string[] {
   });
 }
 
-/** The text within `width` columns of a terminal. It ends with an ellipsis if it was longer. */
+/** Cuts the text to `width` columns of a terminal. A text that was cut ends with an ellipsis. */
 export function cut(text: string, width: number): string {
   if (widthOf(text) <= width) return text;
   let [kept, keptWidth] = ['', 0];
@@ -101,7 +104,7 @@ export function cut(text: string, width: number): string {
   return `${kept}…`;
 }
 
-/** The columns that the text takes on a terminal. The result for a very long text is too low, but beyond every limit here. */
+/** Returns the number of columns that the text takes on a terminal. For a very long text, the result is too low, but still above the limits in this file. */
 export function widthOf(text: string): number {
   if (ascii.test(text)) return text.length;
   return charactersOf(text).reduce((sum, character) => sum + (wide.test(character) ? 2 : 1), 0);
@@ -109,7 +112,7 @@ export function widthOf(text: string): number {
 
 let segmenter: Intl.Segmenter | undefined;
 
-/** Only the start of the text, because the time of a segmenter grows with the square of the length. */
+/** Splits the start of the text into graphemes. The rest is left out, because a segmenter's time grows with the square of the length. */
 function charactersOf(text: string): string[] {
   segmenter ??= new Intl.Segmenter();
   return Array.from(segmenter.segment(text.slice(0, 10 * cellWidthMax)), ({ segment }) => segment);

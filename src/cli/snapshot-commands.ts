@@ -68,7 +68,7 @@ export async function withSnapshot(path: string, use: (snapshot: SnapshotReader)
   }
 }
 
-/** Everything but the hash seed, which lets people write keys that collide. */
+/** Returns the metadata of a snapshot. The hash seed is left out, because it would let people write keys that collide. */
 function factsOf({ header, summary, bytes, blocks }: SnapshotReader) {
   const { topic, topicId, clusterId, partitioner, ordered, entryLayout, deleteRetentionMs } = header;
   const { tombstones, splitKeys, keyBytes, valueBytes } = summary;
@@ -99,7 +99,7 @@ function factsOf({ header, summary, bytes, blocks }: SnapshotReader) {
   };
 }
 
-/** Shows a number as it is if it is not a valid time. */
+/** Returns the time in ISO 8601, or the plain number if it is not a valid time. */
 function timeText(ms: number): string {
   return ms <= 8.64e15 ? new Date(ms).toISOString() : String(ms);
 }

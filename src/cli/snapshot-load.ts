@@ -14,7 +14,7 @@ import type { NewRecord } from './record-json.ts';
 import { withSnapshot } from './snapshot-commands.ts';
 import { anyText } from './value-types.ts';
 
-/** Room beside a value of the default VALUE_BYTES_MAX, as a node asks for when it creates a topic. */
+/** The lowest max.message.bytes for a new topic. It is the default VALUE_BYTES_MAX plus the room that a node adds when it creates a topic. */
 const messageBytesMin = 1024 * 1024 + 69_632;
 const recordsAtOnce = 500;
 

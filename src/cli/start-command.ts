@@ -19,7 +19,7 @@ export const startCommand = command({
     const kafka = withRenewal(config.kafka, environment, logger, systemClock);
     const schemaRegistry = config.schemaRegistry && renewedRegistry(environment, logger);
     if (config.mayHostBroker) await prepareBroker(config.brokerPort, systemClock);
-    // The tools start faster without it.
+    // The node's code is imported only here, so that the other commands start faster.
     const { runNode } = await import('../server/node.ts');
     await runNode({ ...config, kafka, schemaRegistry });
   },

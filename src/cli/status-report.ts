@@ -12,7 +12,7 @@ import { swapProblems, swapsOf, swapText } from './status-swaps.ts';
 const columns = 80;
 const namedMax = 6;
 
-/** What is wrong, what hurts clients first. */
+/** Returns the problems in the findings. Those that hurt clients most come first. */
 export function problemsOf({ kafka, isLoginRefused, loginAdvice, controllers, nodes }: Findings): Problem[] {
   if (isLoginRefused) {
     const cure = loginAdvice ?? 'correct KAFKA_CONFIG_FILE, or the KAFKA_SSL and KAFKA_SASL options';
@@ -161,12 +161,12 @@ function nodeProblems(nodes: readonly NodeState[]): Problem[] {
   });
 }
 
-/** Ends a command with exit code 1 if there are any. */
+/** Throws a `FatalError` if there are problems, which ends the command with exit code 1. */
 export function failWith(problems: readonly Problem[]): void {
   if (problems.length > 0) throw new FatalError(`found ${count(problems.length, 'problem')}`);
 }
 
-/** The report for people: problems first, then everything. */
+/** Returns the report for people: first the problems, then notes and the state of Kafka and the nodes. */
 export function reportText(findings: Findings, problems: readonly Problem[]): string {
   const { kafka, controllers = [], nodes } = findings;
   return [
@@ -178,7 +178,7 @@ export function reportText(findings: Findings, problems: readonly Problem[]): st
   ].join('\n\n');
 }
 
-/** Only what is wrong, or that nothing is. */
+/** Returns the text of the problems, or a sentence that says that all is well. */
 export function problemsText(findings: Findings, problems: readonly Problem[]): string {
   return problems.length === 0 ? wellText(findings) : problems.map(problemText).join('\n\n');
 }
@@ -239,7 +239,7 @@ function kafkaTables(
   ];
 }
 
-/** The topics that nodes serve or switch to. A label is `TABLE`, or `TABLE (TOPIC)` if the names differ. */
+/** Returns the topics that nodes serve or switch to, by label. A label is `TABLE`, or `TABLE (TOPIC)` if the names differ. */
 function topicsByLabel(nodes: readonly NodeState[]): Map<string, string> {
   const labels = new Map<string, string>();
   for (const { health, served } of nodes) {
@@ -269,7 +269,7 @@ function missingReplicas({ replicas, inSync }: PartitionState): number[] {
   return replicas.filter((id) => !inSync.includes(id));
 }
 
-/** `orders 0-2, 5; prices 1`. Kafka's own topics come last. */
+/** Lists partitions by topic, as in `orders 0-2, 5; prices 1`. Kafka's own topics come last. */
 function nameAll(partitions: readonly PartitionState[]): string {
   const topics = [...new Set(partitions.map(({ topic }) => topic))];
   const inOrder = [...topics.filter((topic) => !isInternal(topic)), ...topics.filter(isInternal)];
@@ -281,7 +281,7 @@ function nameAll(partitions: readonly PartitionState[]): string {
   return more > 0 ? `${names.join('; ')}; and ${count(more, 'more topic')}` : names.join('; ');
 }
 
-/** `0-2, 5` for sorted numbers. */
+/** Writes sorted numbers as ranges, such as `0-2, 5`. */
 function ranges(numbers: readonly number[]): string {
   const starts = numbers.filter((number) => !numbers.includes(number - 1));
   const ends = numbers.filter((number) => !numbers.includes(number + 1));

@@ -2,14 +2,14 @@ import type { NodeSkipped, NodeState, Problem } from './findings.ts';
 
 const textLengthMax = 1_000;
 
-/** undefined for anything that a node does not say. */
+/** Parses a node's report on skipped records. Returns undefined if the value is not such a report. */
 export function parseSkipped(skipped: unknown): NodeSkipped | undefined {
   const { summary, advice, withoutKey, keyTooLong, headersTooLong, truncations } = (skipped ?? {}) as Record<
     string,
     unknown
   >;
   if (typeof summary !== 'string' || typeof advice !== 'string') return undefined;
-  // `withoutKey` includes truncations, which are no lost rows.
+  // `withoutKey` includes truncations, which are subtracted because they are not lost rows.
   const counts = [withoutKey, keyTooLong, headersTooLong, -Number(truncations)].filter(
     Number.isSafeInteger,
   ) as number[];
@@ -27,7 +27,7 @@ export function skippedIn(nodes: readonly NodeState[]): { readonly problems: Pro
   const notes: string[] = [];
   for (const topic of new Set(all.map((each) => each.topic))) {
     const serving = all.filter((each) => each.topic === topic);
-    // With SHARD, each node reads other partitions.
+    // The node that has lost most is reported, because with SHARD each node reads different partitions.
     const [worst] = serving.filter(({ skipped }) => skipped).sort((a, b) => b.skipped!.lost - a.skipped!.lost);
     if (worst === undefined) continue;
     const { summary, advice, lost } = worst.skipped!;

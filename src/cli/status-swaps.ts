@@ -7,7 +7,7 @@ import { parseSkipped } from './status-skipped.ts';
 /** A table that is being swapped, or that nodes of one cluster serve from different topics. */
 export interface Swap {
   readonly table: string;
-  /** The topic that it switches to; undefined: no node tells. */
+  /** The topic that the table switches to, or undefined if no node reports a swap. */
   readonly topic: string | undefined;
   readonly nodes: readonly {
     readonly id: string;
@@ -21,7 +21,7 @@ export interface Swap {
 const bodyBytesMax = 4 * 1024 * 1024;
 const reasonLengthMax = 1_000;
 
-/** Asks `/health/ready`, since `/tables` needs a login. Rejects with a `PeerRequestError`. */
+/** Returns the tables of a node. It asks `/health/ready`, because `/tables` needs a login. Rejects with a `PeerRequestError`. */
 export async function askTables(http: PeerHttp, timeoutMs: number): Promise<NodeTable[]> {
   const { body } = await http.send({ path: '/health/ready', accept: 'application/json', timeoutMs, bodyBytesMax });
   try {
@@ -31,7 +31,7 @@ export async function askTables(http: PeerHttp, timeoutMs: number): Promise<Node
   }
 }
 
-/** Throws if the text is not what a node says. */
+/** Returns the tables that a response of `/health/ready` lists. Throws if the text is not such a response. */
 export function parseTables(text: string): NodeTable[] {
   type Fields = Record<string, unknown>;
   const page = JSON.parse(text) as { tables?: Record<string, Fields>; partitions: Fields[]; swaps?: Fields[] };
@@ -49,7 +49,10 @@ export function parseTables(text: string): NodeTable[] {
   });
 }
 
-/** Other clusters on the same Kafka may have tables of the same name. Nodes that were named, and not found, count as one cluster. */
+/**
+ * Returns the swaps that the nodes report. Tables are compared within each cluster, because other clusters on the same Kafka may have tables of the
+ * same name. Nodes that the user has named and that have no heartbeat in Kafka count as one cluster.
+ */
 export function swapsOf(nodes: readonly NodeState[]): Swap[] {
   const groups = new Map<string, (NodeTable & { readonly id: string })[]>();
   for (const { id, firstTopic = '', served = [] } of nodes) {
@@ -70,7 +73,7 @@ export function swapsOf(nodes: readonly NodeState[]): Swap[] {
     });
 }
 
-/** A swap that is under way is no problem. One that has failed is. */
+/** Returns a problem for each node at which a swap has failed. A swap that is still under way is not a problem. */
 export function swapProblems(swaps: readonly Swap[]): Problem[] {
   return swaps.flatMap(({ table, topic, nodes }) =>
     nodes
@@ -95,7 +98,7 @@ export function swapText({ table, topic: target, nodes }: Swap): string {
   return `${title}\n${textTable(['NODE', 'SERVES TOPIC', 'SWAP'], rows)}`;
 }
 
-/** Names go to a terminal. */
+/** Returns whether the value is a valid name. Names are printed on a terminal, so only harmless characters are allowed. */
 function isName(value: unknown): value is string {
   return typeof value === 'string' && /^[\w.-]{1,249}$/.test(value);
 }

@@ -66,9 +66,10 @@ export const streamCommand = kafkaCommand({
     stopping.addEventListener('abort', () => limitStopping());
     try {
       const start = async (stream: Topology): Promise<void> => {
-        // The stream makes its own client, because the file has another copy of this package, which does not know the errors of this one.
+        // The stream gets settings and makes its own client, because the user's file may import another copy of this package, which would not
+        // recognize this copy's errors.
         const started = await stream.run({ ...connection, logger, onError: flags.onError });
-        // The race below reports it.
+        // `Promise.race` below reports the error if the stream fails.
         started.ended.catch(() => {});
         running.push(started);
       };

@@ -14,10 +14,10 @@ import { diagnosisOf } from './login-fault.ts';
 import { askTables } from './status-swaps.ts';
 import { withBrokers } from './with-brokers.ts';
 
-/** Longer than a healthy server needs under load. */
+/** The time to wait for an answer. It is longer than a healthy server needs under load. */
 export const patienceMs = 3_000;
 
-/** How Kafka and the nodes are: those that announce themselves in Kafka, and those that `names` has as HOST:PORT. */
+/** Returns the state of Kafka and the nodes. It asks the nodes that announce themselves in Kafka, and those that `names` lists as HOST:PORT. */
 export async function survey(connection: KafkaConnection, names: readonly string[]): Promise<Findings> {
   const named = names.map(addressOf);
   const controllers = withBrokers(connection, 'ask the controllers', (brokers) =>
@@ -52,7 +52,7 @@ export async function survey(connection: KafkaConnection, names: readonly string
   });
 }
 
-/** Takes a URL too, as `--node` does. */
+/** Returns a node's address as HOST:PORT. It also accepts a URL, as `--node` does. */
 function addressOf(text: string): string {
   const url = /^https?:\/\/[^/@?#]+\/?$/i.test(text) && URL.canParse(text) ? new URL(text) : undefined;
   const port = url?.port || (url?.protocol === 'https:' ? 443 : 80);
@@ -62,8 +62,8 @@ function addressOf(text: string): string {
 }
 
 /**
- * A user may name a node by any address that leads to it: another name, a forwarded port, a load balancer. Such a node is listed once, under
- * its own id. It keeps the user's address as its id only if another process responds at that id, since that is a fault of NODENAME.
+ * Lists each node once, under its own id. A user may name a node by any address that leads to it, such as another name, a forwarded port or a load
+ * balancer. The node keeps the user's address as its id only if another process responds at the node's own id, since NODENAME is then wrong.
  */
 export function byOwnIds(asked: readonly NodeState[]): NodeState[] {
   const nodes = new Map(asked.map((node) => [node.id, node]));
@@ -95,12 +95,12 @@ async function announced(brokers: Brokers, topics: readonly string[]): Promise<R
         const heartbeat = parseHeartbeat(key, value, offset);
         if (typeof heartbeat !== 'object') continue;
         const heardMs = Math.max(0, Date.now() - timestampMs);
-        // A node may have been in another cluster before.
+        // Only the latest heartbeat counts, because a node may have been in another cluster before.
         if (heardMs > (heard.get(heartbeat.id)?.heardMs ?? heardMs)) continue;
         heard.set(heartbeat.id, { heardMs, firstTopic: topic.slice(0, -membersSuffix.length) });
       }
     });
-  // The report says why a topic cannot be read.
+  // Failures are ignored here, because the report on Kafka says why a topic cannot be read.
   await Promise.allSettled(read);
   return heard;
 }
@@ -113,7 +113,7 @@ export async function fromNode<T extends object>(id: string, ask: (http: PeerHtt
       return await ask(http);
     } catch (error) {
       const { fault, message } = error as PeerRequestError;
-      // A node that speaks TLS closes the connection.
+      // A node that speaks TLS closes a plain connection at once, so a timeout is no reason to try TLS.
       if (fault === 'timeout') return 'does not respond';
       if (tls) return `cannot be reached (${message})`;
     } finally {

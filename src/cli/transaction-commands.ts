@@ -40,7 +40,7 @@ export const transactionCommands = [
     async run({ positionals: [id = ''], connection }, { note }) {
       await withBrokers(connection, `abort the transaction of "${id}"`, async (brokers) => {
         const open = await openTransactions(brokers);
-        // For a misspelled id, Kafka would create a new one.
+        // The id is checked first, because Kafka would create a new transactional id from a misspelled one.
         if (!open.some(({ transactionalId }) => transactionalId === id)) {
           throw new FatalError(`"${id}" has no open transaction; "bitacora transactions list" shows all open ones`);
         }

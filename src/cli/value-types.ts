@@ -29,7 +29,7 @@ export const separator: OptionType<string> = {
 /** A topic and some of its partitions. */
 export interface TopicPartitions {
   readonly topic: string;
-  /** undefined: all. */
+  /** The chosen partitions, or undefined for all of them. */
   readonly partitions: readonly number[] | undefined;
 }
 
@@ -81,7 +81,7 @@ export const nodeUrl: OptionType<string> = {
   parse: (value) => (isHostPort(value) ? `http://${value}` : httpUrl.parse(value)),
 };
 
-/** In milliseconds. A number needs a unit, because other tools disagree about the one to assume. */
+/** Parses a duration into milliseconds. A number needs a unit, because other tools disagree about the default unit. */
 export const duration: OptionType<number> = {
   label: 'a number with a unit: 500ms, 30s, 5m, 12h or 7d',
   placeholder: 'DURATION',

@@ -20,17 +20,17 @@ export const filterFlags = { where, filter };
 
 export const notJsonNote = 'Some values are not JSON. They match no query.';
 
-/** Says that a table of records lacks a part of its topic, if it does. */
+/** Returns a note if a table of records lacks the older records of its topic. */
 export function sinceNotes(completeSince: string | undefined): string[] {
   if (completeSince === undefined || Number.isNaN(Date.parse(completeSince))) return [];
   const time = new Date(completeSince).toISOString();
   return [`Records from before ${time} may be missing: the table keeps only the newest ones.`];
 }
 
-/** The filter, as JSON, for the values of `--where` and `--filter`. Throws a `UsageError`. */
+/** Returns the filter, as JSON, for the values of `--where` and `--filter`. Throws a `UsageError` if a condition is invalid. */
 export function filterOf(conditions: readonly string[], filters: readonly string[] = []): string {
   const refusal = (start: string) => (condition: string, why: string) => {
-    // The shell takes `<500` away as a redirection.
+    // A condition without an operator was probably not quoted, so that the shell took `<500` for a redirection.
     const shell = /[=<>{]/.test(condition) ? '' : " Quote it for the shell: 'price<500'";
     return new UsageError(`${start} ${JSON.stringify(condition)}. ${why}${shell}`);
   };

@@ -6,7 +6,7 @@ import { FatalError } from '../runtime/errors.ts';
 import { createLogger } from '../runtime/logger.ts';
 import { diagnosisOf, faultOf, loginFault } from './login-fault.ts';
 
-/** For requests that kafkajs lacks: the node's Kafka client. `doing` completes "Cannot ...". */
+/** Calls `use` with bitacora's own Kafka client, for requests that kafkajs lacks. An error's message begins with "Cannot" and `doing`. */
 export async function withBrokers<T>(
   connection: KafkaConnection,
   doing: string,
@@ -25,7 +25,7 @@ export async function withBrokers<T>(
   }
 }
 
-/** For commands that wait for Kafka: rejects with a `FatalError` if they would wait in vain, because TLS or the login does not fit. */
+/** Rejects with a `FatalError` if the settings for TLS or the login do not fit Kafka. Commands that wait for Kafka call it so as not to wait in vain. */
 export function checkLogin(connection: KafkaConnection, doing: string): Promise<void> {
   return withBrokers(connection, doing, async (brokers) => {
     await brokers.nodeIds().catch(async (error: unknown) => {

@@ -22,8 +22,9 @@ interface Metadata {
 
 type MetadataCall = (wanted: { readonly topics: readonly string[] }) => { readonly response: object };
 
-// Before most requests, kafkajs asks about all topics, and fails if any partition in the cluster has no leader. That must not concern a command
-// about another topic. A question about topics by name still fails, because consumers wait for leaders that way.
+// Before most requests, kafkajs asks for the metadata of all topics, and fails if any partition in the cluster has no leader. This patch
+// drops topics with errors from that answer, so that they cannot fail a command about another topic. A request that names topics still fails, because
+// consumers rely on that to wait for leaders.
 const metadataApi = require('kafkajs/src/protocol/requests/metadata') as { protocol(version: object): MetadataCall };
 const { protocol } = metadataApi;
 metadataApi.protocol = (version) => (wanted) => {
@@ -41,7 +42,10 @@ const disconnectTimeoutMs = 1_000;
 const readyTriesMax = 40;
 const readyPauseMs = 250;
 
-/** Connects, runs `use` with kafkajs and the node's client, and disconnects. Rejects with a `FatalError` of one line. `doing` completes "cannot ...". */
+/**
+ * Connects, calls `use` with a kafkajs admin and bitacora's own Kafka client, and disconnects. Rejects with a `FatalError` of one line, whose message
+ * begins with "cannot" and `doing`.
+ */
 export async function withAdmin<T>(
   connection: KafkaConnection,
   doing: string,
@@ -50,7 +54,7 @@ export async function withAdmin<T>(
   const admin = kafkajsClient(connection).admin();
   const brokers = new Brokers({ connection, clock: systemClock, logger: createLogger('silent', { terminal: false }) });
   try {
-    // Something that is not Kafka may accept the connection and never answer.
+    // A server that is not Kafka may accept the connection and never answer.
     const timeout = AbortSignal.timeout(connectTimeoutMs);
     await unlessAborted(admin.connect(), timeout);
     if (timeout.aborted) throw new Error(`no response within ${connectTimeoutMs / 1_000} s`);
@@ -59,12 +63,12 @@ export async function withAdmin<T>(
     throw (await loginFault(error, doing, connection)) ?? asFatal(inKafkajsWords(error), doing, connection);
   } finally {
     brokers.close();
-    // The work is done, so it does not matter if this fails. It waits for requests that are not answered.
+    // A failure to disconnect does not matter, because the work is done. The timeout is needed because kafkajs waits for unanswered requests.
     await unlessAborted(admin.disconnect(), AbortSignal.timeout(disconnectTimeoutMs)).catch(() => undefined);
   }
 }
 
-/** One line that says what failed, why, and what to check. */
+/** Returns a `FatalError` of one line that says what failed, why, and what to check. */
 export function asFatal(cause: unknown, doing: string, { brokers }: KafkaConnection): FatalError {
   if (cause instanceof FatalError) return cause;
   const answer = protocolAnswer(cause);
@@ -83,7 +87,7 @@ export function asFatal(cause: unknown, doing: string, { brokers }: KafkaConnect
   return new FatalError(`cannot ${doing}: ${why}`, { cause });
 }
 
-/** A broker's answer to the node's client as kafkajs reports it, so that all commands use the same words. Other errors stay as they are. */
+/** Converts a broker's error from bitacora's own Kafka client to kafkajs's form, so that all commands use the same words. Other errors stay unchanged. */
 export function inKafkajsWords(error: unknown): unknown {
   const answer = [...layers(error)].find((layer) => layer instanceof KafkaError);
   if (answer === undefined || error instanceof FatalError) return error;
@@ -93,7 +97,7 @@ export function inKafkajsWords(error: unknown): unknown {
   return Object.assign(new Error(answer.message), { type: answer.error, code: answer.code });
 }
 
-/** Retries while the broker asks for that, for example while it loads its groups. kafkajs does so for some requests only. */
+/** Retries a request while the broker's error is retriable, for example while it loads its groups. kafkajs itself retries only some requests. */
 export async function untilReady<T>(request: () => Promise<T>): Promise<T> {
   for (let tries = 1; ; tries += 1) {
     try {
@@ -105,7 +109,7 @@ export async function untilReady<T>(request: () => Promise<T>): Promise<T> {
   }
 }
 
-/** What a broker would say, with a message that names the partition. */
+/** Returns the error LEADER_NOT_AVAILABLE as a broker would send it, but with a message that names the partition. */
 export function noLeader(topic: string, partition: number): Error {
   const message = `partition ${partition} of topic "${topic}" has no leader; try again when its brokers are back`;
   return Object.assign(createErrorFromCode(kafkaErrors.LEADER_NOT_AVAILABLE.code), { message });
@@ -121,7 +125,7 @@ export interface ProtocolAnswer {
   readonly retriable: boolean;
 }
 
-/** undefined if the error does not come from a broker. */
+/** Returns the broker's error that `error` is or wraps, or undefined if the error does not come from a broker. */
 export function protocolAnswer(error: unknown): ProtocolAnswer | undefined {
   for (const layer of layers(error)) {
     const { type, retriable, code } = layer as { type?: unknown; retriable?: unknown; code?: unknown };

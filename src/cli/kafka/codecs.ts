@@ -27,7 +27,7 @@ export function registerCodecs(): void {
   }
 }
 
-/** Marks errors as final, because kafkajs would retry without a word. */
+/** Decompresses a batch. Its errors are marked as not retriable, because kafkajs would otherwise retry silently. */
 async function unpack(name: Codec, compressed: Buffer): Promise<Buffer> {
   try {
     return await decompress(name, compressed, decompressedBytesMax);

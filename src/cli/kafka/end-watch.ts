@@ -9,21 +9,21 @@ export interface WatchedPartition {
   readonly partition: number;
   /** The next offset to read. */
   position: number;
-  /** Where to stop. */
+  /** The offset at which reading stops. */
   readonly end: number;
 }
 
-/** A position at which a partition was found by `examine`. */
+/** The position at which `examine` last found a partition, and the state of the checks while the partition stays there. */
 interface Halt {
   readonly position: number;
-  /** When to look at what follows, by the monotonic clock. */
+  /** The time at which to check whether a record follows the position, by the monotonic clock. */
   lookAtMs: number;
-  /** Since when Kafka cannot tell whether a record follows, by the monotonic clock. */
+  /** The time since which these checks have failed, by the monotonic clock. It is undefined if the last check did not fail. */
   failsSinceMs: number | undefined;
 }
 
 const giveUpAfterMs = 30_000;
-/** If a record follows, the consumer will move on, unless Kafka deletes the record first. */
+/** A partition in which a record follows is checked again after this time, because Kafka may delete the record before the consumer reads it. */
 const lookAgainMs = 10_000;
 
 export function keyOf(topic: string, partition: number): string {
@@ -31,16 +31,16 @@ export function keyOf(topic: string, partition: number): string {
 }
 
 /**
- * Knows when a kafkajs consumer has reached the end of its partitions. Positions come from the records that it delivers, and from its
- * instrumentation events if a batch has no readable records. It stays silent in front of batches that compaction has emptied, and also while
- * tiered storage withholds records. So the node's client looks at what follows a position that does not move.
+ * Detects when a kafkajs consumer has reached the end of its partitions. Positions come from the records that the consumer delivers, and from its
+ * instrumentation events if a batch has no readable records. The consumer reports nothing in front of batches that compaction has emptied, or while
+ * tiered storage withholds records. So if a position does not move, bitacora's own Kafka client checks whether a record follows it.
  */
 export class EndWatch {
   readonly #partitions: ReadonlyMap<string, WatchedPartition>;
   readonly #brokers: Brokers;
   readonly #isolation: IsolationLevel;
   readonly #halts = new Map<WatchedPartition, Halt>();
-  /** The partitions of this member. undefined before the first join. */
+  /** The partitions that are assigned to this consumer, or undefined until it has joined its group. */
   #assigned: ReadonlySet<string> | undefined;
 
   constructor(partitions: readonly WatchedPartition[], brokers: Brokers, isolation: IsolationLevel) {
@@ -56,13 +56,13 @@ export class EndWatch {
     });
   }
 
-  /** The member has joined its group, and has these partitions by topic. */
+  /** Records the partitions, by topic, that the consumer got when it joined its group. */
   assign(assignment: Readonly<Record<string, readonly number[]>>): void {
     const keys = Object.entries(assignment).flatMap(([topic, ids]) => ids.map((id) => keyOf(topic, id)));
     this.#assigned = new Set(keys);
   }
 
-  /** Everything below `position` has been processed. */
+  /** Records that all offsets of the partition below `position` have been processed. */
   advance(topic: string, partition: number, position: number): void {
     const watched = this.#partitions.get(keyOf(topic, partition));
     if (watched !== undefined && position > watched.position) watched.position = position;
@@ -73,7 +73,7 @@ export class EndWatch {
     return this.#assigned !== undefined && this.#unread().length === 0;
   }
 
-  /** Checks the partitions that have not moved since the last call. Call it repeatedly until `done`. Rejects if one stays unreadable. */
+  /** Checks the partitions that have not moved since the last call. Call it repeatedly until `done`. Rejects if a partition stays unreadable. */
   async examine(): Promise<void> {
     const { clock } = this.#brokers;
     for (const watched of this.#unread()) {
@@ -89,7 +89,7 @@ export class EndWatch {
         } catch (error) {
           halt.failsSinceMs ??= startedMs;
           if (watched.position === position && clock.monotonicMs() - halt.failsSinceMs >= giveUpAfterMs) throw error;
-          // The other partitions would probably take as long.
+          // The other partitions wait for the next call, because their checks would probably take just as long to fail.
           return;
         }
       }
@@ -100,7 +100,7 @@ export class EndWatch {
     const brokers = this.#brokers;
     const { errorCode, partitions } = brokers.known(topic) ?? (await brokers.metadata(topic));
     if (errorCode !== 0) throw kafkaErrorOf(errorCode, `topic ${topic}`);
-    // Like the consumer, this waits for a leader however long it takes.
+    // Like the consumer, this check waits for a leader however long that takes.
     if (partitions[partition]?.leader === -1) return void (await brokers.metadata(topic));
     const admin = new TopicAdmin({ brokers, topic, clock: brokers.clock });
     if (await admin.hasRecords(partition, halt.position, end, this.#isolation))

@@ -9,7 +9,7 @@ import { untilReady, withAdmin } from './client.ts';
 import { boundsIfAny, type PartitionBounds, partitionBounds, topicMetadata } from './topics.ts';
 
 export interface GroupSummary extends Pick<Group, 'group' | 'type' | 'state'> {
-  /** The number is undefined if this client cannot list the members of such a group. */
+  /** The number of members, or undefined if this client cannot list the members of a group of this type. */
   readonly members: number | undefined;
 }
 
@@ -17,7 +17,7 @@ export interface GroupOffset {
   readonly topic: string;
   readonly partition: number;
   readonly offset: number;
-  /** undefined: the topic does not exist any more. */
+  /** The end of the partition, or undefined if the topic no longer exists or one of its partitions has no leader. */
   readonly end: number | undefined;
   readonly lag: number | undefined;
 }
@@ -29,7 +29,7 @@ export interface GroupDetails extends Group {
 export interface OffsetChange {
   readonly topic: string;
   readonly partition: number;
-  /** undefined: the group had no offset. */
+  /** The group's offset before the change, or undefined if it had none. */
   readonly before: number | undefined;
   readonly after: number;
 }
@@ -71,7 +71,7 @@ export async function deleteGroup(connection: KafkaConnection, group: string): P
     try {
       await admin.deleteGroups([group]);
     } catch (error) {
-      // The error of the group says more than the message of this one.
+      // kafkajs wraps the error of each group in a general error, whose message says less.
       const { groups } = error as { groups?: ReadonlyArray<{ error?: Error }> };
       throw groups?.[0]?.error ?? error;
     }
@@ -107,7 +107,7 @@ export async function planReset(
   });
 }
 
-/** Rejects if the group has got members since `planReset`. */
+/** Commits the offsets that `planReset` has returned. Rejects if members have joined the group since then. */
 export async function commitOffsets(
   connection: KafkaConnection,
   group: string,
@@ -156,7 +156,7 @@ export async function committedOffsets(admin: Admin, groupId: string): Promise<C
     .sort((a, b) => (a.topic === b.topic ? a.partition - b.partition : a.topic < b.topic ? -1 : 1));
 }
 
-/** An offset outside a partition becomes the nearest valid one. */
+/** Returns the offset of `target` in each partition. An offset outside a partition becomes the nearest valid one. */
 async function offsetsAt(
   admin: Admin,
   brokers: Brokers,

@@ -23,27 +23,27 @@ export type Start =
   | { readonly kind: 'beginning' | 'end' }
   | { readonly kind: 'offset'; readonly offset: number }
   | { readonly kind: 'back'; readonly records: number }
-  /** By partition. The others start with the oldest record. */
+  /** `positions` has the start offset of each partition. A partition that is not listed starts with its oldest record. */
   | { readonly kind: 'positions'; readonly positions: ReadonlyMap<number, number> };
 
 export interface ReadRequest {
   readonly topics: readonly string[];
-  /** The group whose offsets to continue from and to commit. undefined: none. */
+  /** The group whose offsets the reader continues from and commits, or undefined to read without a group. */
   readonly group: string | undefined;
-  /** With a group, this counts only for partitions without a committed offset. */
+  /** Where to start reading. With a group, it applies only to partitions without a committed offset. */
   readonly start: Start;
   readonly partition: number | undefined;
   readonly recordsMax: number | undefined;
-  /** Stop where the partitions end now. */
+  /** Whether to stop at the ends that the partitions have when reading starts. */
   readonly stopsAtEnd: boolean;
   readonly readUncommitted: boolean;
 }
 
-/** Resolves when the records are processed. Only then are they committed, and more are read. */
+/** Processes records. The reader commits them and reads on only after the promise has resolved. */
 export type RecordSink = (records: readonly LoggedRecord[]) => Promise<void>;
 
 const mebibyte = 1024 * 1024;
-/** Below the limit of brokers for a response (`fetch.max.bytes`, 55 MiB). */
+/** The size limit of a fetch. It is below the brokers' own limit for a response (`fetch.max.bytes`, 55 MiB). */
 const fetchBytesMax = 50 * mebibyte;
 const partitionBytesMax = 4 * mebibyte;
 const recordsAtOnce = 500;
@@ -68,7 +68,7 @@ export async function readRecords(
       await reading.run(admin, signal);
     } finally {
       await reading.close();
-      // kafkajs always needs a group. Remove the one that the user did not ask for.
+      // kafkajs always needs a group. If the user did not ask for one, the temporary group is deleted.
       if (request.group === undefined) await admin.deleteGroups([reading.groupId]).catch(() => undefined);
     }
   });
@@ -159,7 +159,7 @@ class Reading {
     this.#positions = new Map(partitions.map((each) => [keyOf(each.topic, each.partition), each]));
     this.#watch = new EndWatch(partitions, brokers, request.readUncommitted ? 'read_uncommitted' : 'read_committed');
     const share = Math.min(partitionBytesMax, Math.floor(fetchBytesMax / partitions.length));
-    // The brokers were there a moment ago, so it retries forever if they go away.
+    // The consumer retries forever if the brokers go away, since they responded a moment ago.
     this.#consumer = kafkajsClient(connection, Number.MAX_SAFE_INTEGER).consumer({
       groupId: this.groupId,
       allowAutoTopicCreation: false,
@@ -191,7 +191,7 @@ class Reading {
     if (group === undefined) consumer.on(consumer.events.GROUP_JOIN, () => this.#seek());
     const reads = async (): Promise<void> => {
       await consumer.connect();
-      // Without a group, this counts only if records are deleted before they are read.
+      // Without a group, `fromBeginning` matters only if Kafka deletes records before they are read.
       await consumer.subscribe({
         topics: [...topics],
         fromBeginning: group === undefined || start.kind === 'beginning',
@@ -201,7 +201,7 @@ class Reading {
         eachBatchAutoResolve: false,
         eachBatch: (payload) => this.#onBatch(payload, ends),
       });
-      // Then `close` was called before there was anything to close.
+      // If reading has ended meanwhile, `close` ran before the consumer had started, so it has to run again.
       if (ends.aborted) await this.close();
     };
     await unlessAborted(reads(), ends);
@@ -238,7 +238,10 @@ class Reading {
     this.#finishAtEnd();
   }
 
-  /** kafkajs continues where the group is, and does not say so: another member may have moved it, or Kafka may have deleted its offset. */
+  /**
+   * Moves the watched positions to the group's committed offsets, because kafkajs continues from there without telling. Another member may have moved
+   * an offset, or Kafka may have deleted it.
+   */
   async #followGroup(admin: Admin): Promise<void> {
     const committed = await committedOffsets(admin, this.groupId).catch(() => undefined);
     if (committed === undefined) return;
@@ -271,9 +274,9 @@ class Reading {
     }
   }
 
-  /** Sends heartbeats to the group while the output is slow. */
+  /** Passes the records to the sink, and sends heartbeats to the group while the sink is busy. */
   async #hand(records: readonly LoggedRecord[], heartbeat: () => Promise<void>): Promise<void> {
-    // If a heartbeat fails, as in a rebalance, the next one of kafkajs fails too.
+    // A failed heartbeat, as in a rebalance, can be ignored, because the next heartbeat of kafkajs fails too.
     const beating = setInterval(() => void heartbeat().catch(() => undefined), heartbeatEveryMs);
     try {
       await this.#sink(records);

@@ -24,9 +24,9 @@ export interface RecordWriterOptions {
 const retries = 15;
 const firstPauseMs = 100;
 const pauseMsMax = 2_000;
-/** When more is waiting, `add` waits too. */
+/** `add` waits while the queue holds more bytes than this. */
 const queueBytesMax = 8 * 1024 * 1024;
-/** The encoder is exact for timestamps that are closer than this. */
+/** The timestamps in one batch must differ by less than this, so that the encoder writes them exactly. */
 const timestampSpanMs = 2 ** 52;
 
 interface Batch {
@@ -43,7 +43,7 @@ interface Batch {
 export class RecordWriter {
   readonly #options: RecordWriterOptions;
   readonly #brokers: Brokers;
-  /** By partition. */
+  /** The writer of each partition, indexed by partition. */
   readonly #writers: readonly PartitionWriter[];
   readonly #batchBytesMax: number;
   /** The batches that wait, by partition. No list is empty. */
@@ -52,9 +52,9 @@ export class RecordWriter {
   #written = 0;
   #sending: Promise<void> | undefined;
   #failure: unknown;
-  /** Called when the queue has room again. */
+  /** Wakes a waiting `add`. It is called after each round of requests, when the queue may have room again. */
   #onRound: () => void = () => {};
-  /** For records without a key. It changes with every batch. */
+  /** The partition that gets records without a key. It moves on to the next partition whenever one of its batches is sent. */
   #keylessPartition: number;
 
   private constructor(options: RecordWriterOptions, partitions: number, bytesMax: number) {
@@ -121,7 +121,7 @@ export class RecordWriter {
     });
   }
 
-  /** Never rejects: the next `add` or `finish` reports the failure. */
+  /** Sends batches until the queue is empty or a batch has failed. It never rejects: the next `add` or `finish` reports the failure. */
   async #sendQueue(): Promise<void> {
     do {
       await Promise.all([...this.#queue].map(([partition, batches]) => this.#sendFirst(partition, batches)));
@@ -182,21 +182,21 @@ async function append(writer: PartitionWriter, records: readonly EncodableRecord
     const outcome = await writer.send(records);
     if (outcome.kind === 'appended') return;
     const { error } = outcome;
-    // A quota delays the batch, however often.
+    // Throttling by a quota only delays the batch, so it does not count as a failure.
     if (!(error instanceof Throttled)) failures += 1;
     mayBeWritten ||= outcome.kind === 'unknown';
-    // Kafka does not recognize a batch that comes again with a new producer id.
+    // A batch that may have been written is not sent again with a new producer id, because Kafka would not recognize the duplicate.
     const mayHelp =
       outcome.kind === 'rejected'
         ? outcome.retry === 'same' || (outcome.retry === 'anew' && !mayBeWritten)
         : isRetriable(error) || !(error instanceof KafkaError || isLoginFault(error));
     if (!mayHelp || failures > retries) throw inKafkajsWords(error);
-    // This timer keeps the process alive while it has no connection.
+    // This timer keeps the process alive while no connection is open.
     await setTimeout(Math.min(pauseMsMax, firstPauseMs * 2 ** Math.max(0, failures - 1)));
   }
 }
 
-/** What Kafka's own messages do not say. */
+/** Returns the likely cause of an error where Kafka's own message does not give it, or an empty string. */
 function hintOf(error: unknown): string {
   const isTooLarge = hasAnswer(error, 'MESSAGE_TOO_LARGE') || hasAnswer(error, 'RECORD_LIST_TOO_LARGE');
   if (isTooLarge) return ' (a record is larger than the topic’s max.message.bytes)';

@@ -27,32 +27,32 @@ export interface TopicSummary {
 
 export interface PartitionDescription {
   readonly partition: number;
-  /** Broker id; undefined while the partition has no leader. */
+  /** The id of the leading broker, or undefined while the partition has no leader. */
   readonly leader: number | undefined;
   readonly replicas: readonly number[];
   readonly isr: readonly number[];
-  /** First offset; undefined while any partition has no leader. */
+  /** The first offset, or undefined while any partition of the topic has no leader. */
   readonly earliest: number | undefined;
-  /** The last stable offset; undefined while any partition has no leader. */
+  /** The last stable offset, or undefined while any partition of the topic has no leader. */
   readonly end: number | undefined;
 }
 
 export interface TopicDescription {
   readonly topic: string;
   readonly partitions: readonly PartitionDescription[];
-  /** Settings that differ from the defaults. null: Kafka hides the value. */
+  /** The settings that differ from the defaults. A value is null if Kafka hides it. */
   readonly configs: Readonly<Record<string, string | null>>;
 }
 
 export interface NewTopic {
   readonly topic: string;
-  /** undefined: the cluster's default. */
+  /** The number of partitions, or undefined for the cluster's default. */
   readonly partitions: number | undefined;
   readonly replicationFactor: number | undefined;
   readonly configs: ReadonlyArray<readonly [name: string, value: string]>;
 }
 
-/** Kafka's own topics: `__consumer_offsets` and the like. */
+/** Returns whether the topic is one of Kafka's own, such as `__consumer_offsets`. */
 export function isInternal(topic: string): boolean {
   return topic.startsWith('__');
 }
@@ -79,7 +79,7 @@ export async function createTopic(connection: KafkaConnection, wanted: NewTopic,
   return isCreated;
 }
 
-/** Creates the topic unless it exists, for settings that the user has not chosen: it leaves out those that Kafka refuses, if it can. */
+/** Creates the topic unless it exists. Use it for settings that the user has not chosen, because it leaves out those that Kafka refuses, if it can. */
 export async function ensureTopic(connection: KafkaConnection, wanted: NewTopic, note: Note): Promise<void> {
   const { topic } = wanted;
   const creation = await withAdmin(connection, `create topic "${topic}"`, (admin) =>
@@ -100,12 +100,12 @@ function createBy(admin: Admin, wanted: NewTopic, validateOnly: boolean): Promis
   const { topic, partitions, replicationFactor, configs } = wanted;
   return admin.createTopics({
     validateOnly,
-    // While it waits, kafkajs fails if the broker has not heard of the topic yet.
+    // If kafkajs waits for leaders, it fails when the broker has not heard of the topic yet.
     waitForLeaders: false,
     topics: [
       {
         topic,
-        // -1 is kafkajs' own default and asks for the cluster's (KIP-464).
+        // Where a number is left out, kafkajs sends -1, which asks for the cluster's default (KIP-464).
         ...(partitions === undefined ? {} : { numPartitions: partitions }),
         ...(replicationFactor === undefined ? {} : { replicationFactor }),
         configEntries: configs.map(([name, value]) => ({ name, value })),
@@ -117,7 +117,7 @@ function createBy(admin: Admin, wanted: NewTopic, validateOnly: boolean): Promis
 export async function deleteTopic(connection: KafkaConnection, topic: string, note: Note): Promise<void> {
   const doing = `delete topic "${topic}"`;
   const deletedId = await withAdmin(connection, doing, async (admin, brokers) => {
-    // For an unknown topic, kafkajs retries for long, and its error does not name the topic.
+    // The topic is looked up first, because kafkajs retries an unknown topic for a long time, and its error does not name the topic.
     const [metadata] = await topicMetadata(brokers, [topic]);
     await admin.deleteTopics({ topics: [topic] });
     return metadata!.topicId;
@@ -153,12 +153,12 @@ export async function describeTopics(
   });
 }
 
-/** Their defaults may differ in another cluster, which would delete or refuse records. */
+/** An export always has these settings, because another cluster may have other defaults, which would delete or refuse records. */
 const alwaysExported = ['cleanup.policy', 'max.message.bytes'];
-/** These depend on the cluster, or would replace the timestamps of imported records. */
+/** An export never has these settings, because they depend on the cluster, or would replace the timestamps of imported records. */
 const neverExported = /^min\.insync\.replicas$|^message\.timestamp\.type$|\.throttled\.replicas$/;
 
-/** What it takes to create the topic in another cluster. */
+/** Returns the number of partitions and the settings that are needed to create the topic in another cluster. */
 export async function exportedTopic(
   connection: KafkaConnection,
   topic: string,
@@ -171,7 +171,7 @@ export async function exportedTopic(
   });
 }
 
-/** The end of each partition. */
+/** Returns the end of each partition. */
 export async function topicEnds(connection: KafkaConnection, topic: string): Promise<Map<number, number>> {
   return withAdmin(connection, `read the offsets of topic "${topic}"`, async (admin, brokers) => {
     return new Map([...(await partitionBounds(admin, brokers, topic))].map(([partition, { end }]) => [partition, end]));
@@ -215,8 +215,8 @@ export async function alterConfigs(
 }
 
 /**
- * Before 2.3, Kafka only has AlterConfigs, which resets all settings that it does not name. So this sends the present ones back with the
- * changes. It overwrites what somebody else has changed since they were read.
+ * Changes settings on Kafka before 2.3, which only has AlterConfigs. That request resets all settings that it does not name, so this function sends
+ * the present settings along with the changes. It overwrites any change that somebody else has made since the settings were read.
  */
 async function replaceConfigs(
   admin: Admin,
@@ -235,7 +235,7 @@ async function replaceConfigs(
   });
 }
 
-/** Kafka has accepted the change, so a broker that is too late causes only a warning. */
+/** Waits until all brokers show a change. Kafka has accepted the change already, so a broker that takes too long causes only a warning. */
 async function waitForBrokers(
   connection: KafkaConnection,
   topic: string,
@@ -270,7 +270,10 @@ export interface PartitionBounds {
   readonly end: number;
 }
 
-/** Empty if the topic does not exist, or if any partition has no leader, since kafkajs then returns none. */
+/**
+ * Returns the bounds of each partition. The map is empty if the topic does not exist, or if any partition has no leader, since kafkajs then returns no
+ * offsets.
+ */
 export async function boundsIfAny(
   admin: Admin,
   brokers: Brokers,
@@ -282,7 +285,7 @@ export async function boundsIfAny(
     : new Map();
 }
 
-/** Waits a while for partitions that have no leader. */
+/** Returns the bounds of each partition. If a partition has no leader, it retries for a while before it rejects. */
 export async function partitionBounds(
   admin: Admin,
   brokers: Brokers,
@@ -307,7 +310,7 @@ interface OwnConfig {
   readonly isSensitive: boolean;
 }
 
-/** Settings of the topic itself, without those of the broker and Kafka's defaults, but for those in `always`. */
+/** Returns the settings that are set on the topic itself. Settings from the broker and Kafka's defaults are included only if `always` names them. */
 async function ownConfigs(admin: Admin, topic: string, always: readonly string[] = []): Promise<OwnConfig[]> {
   const { resources } = await admin.describeConfigs({
     includeSynonyms: false,

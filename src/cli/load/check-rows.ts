@@ -6,16 +6,13 @@ import { type Row, RowError, type RowFile } from '../rows/row-file.ts';
 import type { LoadTarget } from './target.ts';
 import { chunksOf } from './write-rows.ts';
 
-/** These errors are about one row. */
+/** Errors with these codes are caused by a single row. */
 const misfitCodes = /^(parameter_invalid|value_mismatch|value_too_large|key_\w+)$/;
 
-/** No key of this size is too long. */
+/** A key of up to this many bytes is never too long. */
 const smallBytes = 65_536;
 
-/**
- * Throws a `RowError` about the first row that the target would refuse. It removes the keys of the file from `stale`, so that those to
- * delete are left.
- */
+/** Throws a `RowError` about the first row that the target would refuse. It also removes the file's keys from `stale`, which leaves the keys to delete. */
 export async function checkRows(
   file: RowFile,
   target: LoadTarget,
@@ -51,14 +48,14 @@ export async function checkRows(
 function checkSizes({ line, key, json }: Row, { valueBytesMax, hasValueFormat }: LoadTarget): void {
   const problem = keyProblem(key);
   if (problem !== undefined) throw misfit(line, problem);
-  // A character has up to three bytes. A format may make the value smaller.
+  // A character takes at most three bytes, so short values need no count. A value with a format is not checked here, because encoding may shrink it.
   if (hasValueFormat || json.length * 3 <= valueBytesMax) return;
   const bytes = Buffer.byteLength(json.startsWith('"') ? (JSON.parse(json) as string) : json);
   if (bytes <= valueBytesMax) return;
   throw misfit(line, `The value has ${bytes} bytes; up to ${valueBytesMax} are allowed (VALUE_BYTES_MAX).`);
 }
 
-/** A node refuses a whole batch, so this halves it until one row is left. */
+/** Returns the ids of the rows' keys. A node refuses a batch as a whole, so a refused batch is halved until the faulty row is found. */
 async function idsOf(rows: readonly Row[], target: LoadTarget): Promise<readonly string[]> {
   try {
     return await target.check(rows);

@@ -8,9 +8,9 @@ import type { CliContext } from '../command.ts';
 export const answerWithinMs = 30_000;
 
 /**
- * Asks the user at a terminal whether `loss` is meant, and throws unless it is. Without a terminal, it returns at once. Scripts run on
- * terminals too, but a person who has stepped away is as silent as a script, and deletions cannot be taken back.
- * So silence means yes only where the variable CI says that nobody is expected.
+ * Asks the user at a terminal to confirm the deletions that `loss` describes, and throws if the user declines. Without a terminal, it returns at once.
+ * Scripts run on terminals too, but a person who has stepped away is as silent as a script, and deletions cannot be undone. So silence counts as yes
+ * only if the variable CI is set.
  */
 export async function confirmDeletions(
   loss: string,
@@ -21,7 +21,7 @@ export async function confirmDeletions(
   const { stdin, output, note, environment } = context;
   const own = isFilePiped && output.isTerminal ? openTerminal() : undefined;
   const keyboard = own ?? ((stdin as Partial<ReadStream>).isTTY ? stdin : undefined);
-  // A question that goes to a log would wait for ever.
+  // If the output goes to a log, nobody would see the question, and the command would wait forever.
   if (keyboard === undefined || !(output.isTerminal || process.stderr.isTTY)) return;
   const isUnattended = !/^(|0|false)$/i.test(environment.CI ?? '');
   const otherwise = isUnattended

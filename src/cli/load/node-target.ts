@@ -29,7 +29,7 @@ interface ScanJson {
 
 const bodyBytesMax = 1024 * 1024;
 const headers = { 'content-type': 'application/json' };
-/** Begins the id of a key that is shown in base64. No text has half of a surrogate pair. */
+/** The prefix of the id of a key that the node shows in base64. It is half of a surrogate pair, which no valid text has. */
 const bytesMark = '\ud800';
 /** With the format `auto`, the node's answer to this text tells whether the table has a schema. */
 const probe = 'not JSON';
@@ -86,7 +86,7 @@ export class NodeTarget implements LoadTarget {
     const ids = rows.map(({ key }) => key);
     const stored = this.#stored;
     if (!this.hasKeyFormat && (stored.size === 0 || this.#format.key === 'string')) return ids;
-    // A key that the scan has shown with this text needs no question.
+    // The node is not asked about a key that the scan has returned with the same text, because that text is the id already.
     const asked = [...ids.keys()].filter((i) => !stored.has(ids[i]!));
     const shown = await this.#shown(asked.map((i) => ids[i]!));
     for (const [at, i] of asked.entries()) ids[i] = shown[at]!;
@@ -107,7 +107,7 @@ export class NodeTarget implements LoadTarget {
     try {
       if (body.length > bodyBytesMax) return await this.#put(entries[0]!);
       const response = await this.#batch(body);
-      // Only the result of a write that has failed has this member.
+      // Only the result of a failed write has the member `status`, so a response without it need not be parsed.
       if (response.startsWith('{"written":[') && !response.includes(',"status":')) return [];
       const { written } = JSON.parse(response) as { written: readonly ResultJson[] };
       return written.flatMap(({ code, detail = '' }, index) => (code === undefined ? [] : { index, code, detail }));
@@ -131,7 +131,7 @@ export class NodeTarget implements LoadTarget {
 
   async #findFormats(): Promise<void> {
     const { key, value } = this.#format;
-    // A client may have the right to write but not to read, and nodes of release 0.1.0 have no dry run.
+    // Two errors say nothing about the format: a client may have the right to write but not to read, and nodes of release 0.1.0 have no dry run.
     const isRefused = (error: unknown): boolean => {
       if (!(error instanceof NodeError) || error.code === undefined) throw error;
       return error.code !== 'access_denied' && error.code !== 'parameter_unknown';
@@ -141,7 +141,7 @@ export class NodeTarget implements LoadTarget {
     }
     this.hasJsonKeys = key === 'json';
     if (key === 'connect' && this.hasKeyFormat) {
-      // The space stays only if the keys are strings, which the node shows without quotes.
+      // The leading space survives only if the keys are strings, which the node shows without quotes.
       this.hasJsonKeys = await this.#shown([' 1']).then(([id]) => id !== ' 1', isRefused);
     }
     if (!['string', 'bytes', 'json'].includes(value)) {
@@ -150,7 +150,7 @@ export class NodeTarget implements LoadTarget {
     }
   }
 
-  /** The ids of the keys, as the node shows them. */
+  /** Asks the node how it shows each key, and returns these texts as the ids. */
   async #shown(keys: readonly string[]): Promise<string[]> {
     if (keys.length === 0) return [];
     const body = Buffer.from(JSON.stringify({ keys }));
@@ -161,7 +161,7 @@ export class NodeTarget implements LoadTarget {
     return (JSON.parse(await patiently(() => this.#batch(body))) as { values: ResultJson[] }).values.map(idOf);
   }
 
-  /** A value that is too large for a batch is checked when it is written. */
+  /** Checks the values with a dry run at the node. A value that is too large for a batch is checked only when it is written. */
   async #checkValues(rows: readonly Entry[]): Promise<void> {
     const body = Buffer.from(`{"dryRun":true,"writes":${this.#writes(rows)}}`);
     if (body.length <= bodyBytesMax) await patiently(() => this.#batch(body));
@@ -171,7 +171,7 @@ export class NodeTarget implements LoadTarget {
     }
   }
 
-  /** Values go as text, because a batch limits the number of nested JSON values. */
+  /** Returns the JSON of a batch's writes. Values are sent as text, because a batch limits the number of nested JSON values. */
   #writes(entries: readonly Entry[]): string {
     const format = this.#format.value;
     return JSON.stringify(

@@ -7,17 +7,17 @@ const cure =
   'Set KEY_FORMAT and SCHEMA_REGISTRY_URL as the nodes have them, or KEY_FORMAT=string if keys are plain text. Nothing was written';
 
 /**
- * `load --topic` cannot ask the nodes for their KEY_FORMAT. If they take a key to delete for another spelling of a key in the file, its
- * tombstone hides the row that was just written. Returns the keys of these rows, which have to be written again after the deletions.
- * Throws if that would not help: the nodes may have keys in binary and so cannot read those of the file, or the tombstone would be dated
- * later than the row. `stale` has the bytes of the keys to delete, one character for each.
+ * Returns the keys of the rows that have to be written again after the deletions. `load --topic` cannot ask the nodes for their KEY_FORMAT. If the
+ * nodes take a deleted key for another spelling of a key in the file, the tombstone hides the row that was just written. Throws if writing the row
+ * again would not help: when the nodes may have binary keys and so cannot read the file's keys, or when the tombstone would be dated later than the
+ * row. `stale` has the bytes of the keys to delete, one character for each byte.
  */
 export async function keysWithOtherSpellings(
   file: RowFile,
   stale: ReadonlySet<string>,
   { hasRegistry, isDatedAhead }: KeyDoubt,
 ): Promise<ReadonlySet<string>> {
-  // It understands the most spellings: any JSON, with Connect's envelope or without.
+  // The key format `connect` understands the most spellings: any JSON, with or without the envelope of Kafka Connect.
   const values = tableFormat({ topic: '', key: 'connect', value: 'auto', registry: undefined }).keyValues!;
   const keys = [...stale].map((id) => Buffer.from(id, 'latin1'));
   if (!hasRegistry && keys.some((key) => key[0]! < 2)) {
@@ -25,7 +25,7 @@ export async function keysWithOtherSpellings(
       `--sync would delete keys that are numbers in binary or name a schema, and so may be those of the file. ${cure}`,
     );
   }
-  // The sort texts are final only when all keys have been seen.
+  // Every key passes through `valueOf` once before its result is kept, because the results are final only when all keys have been seen.
   const known = keys.filter((key) => typeof values.valueOf(key) === 'string');
   const staleValues = new Set(known.map((key) => values.valueOf(key, false)));
   const aheadByValue = new Map(known.filter(isDatedAhead).map((key) => [values.valueOf(key, false), key]));
@@ -48,7 +48,7 @@ export async function keysWithOtherSpellings(
   return hidden;
 }
 
-/** What the key is with KEY_FORMAT=int or long. */
+/** Returns the number that the key means with KEY_FORMAT=int or long. The list is empty if the key has neither 4 nor 8 bytes. */
 function integerIn(key: Buffer): string[] {
   return key.length === 4 ? [String(key.readInt32BE())] : key.length === 8 ? [String(key.readBigInt64BE())] : [];
 }

@@ -2,10 +2,10 @@ import { setTimeout as delay } from 'node:timers/promises';
 import { Backoff } from '../../runtime/clock.ts';
 import { NodeError } from '../node-request.ts';
 
-/** Long enough for a node or a broker to restart. */
+/** A request is retried for this long, which is enough for a node or a broker to restart. */
 const patienceMs = 60_000;
 
-/** The same request may succeed after these errors. A swap is not among them: the rest of the rows would go to another topic. */
+/** A request may succeed when it is repeated after these errors. The error of a swap is not listed, because the remaining rows would go to another topic. */
 export const passingCodes: ReadonlySet<string> = new Set([
   'log_unavailable',
   'write_outcome_unknown',
@@ -34,7 +34,7 @@ export class Retries {
   }
 }
 
-/** Repeats a request to a node that changes nothing. */
+/** Calls `ask`, and retries it after temporary errors. The request must not change anything at the node. */
 export async function patiently<T>(ask: () => Promise<T>): Promise<T> {
   const retries = new Retries();
   for (;;) {

@@ -1,46 +1,46 @@
 /** A row to write. */
 export interface Entry {
-  /** The text that `?key=` takes. In a deletion, it is an id from `storedKeys`. */
+  /** The key, as `?key=` takes it. In a deletion, it is an id from `storedKeys`. */
   readonly key: string;
-  /** null deletes the key. */
+  /** The value as JSON, or null to delete the key. */
   readonly json: string | null;
 }
 
 /** An entry that was not written, or whose outcome is unknown. */
 export interface Failure {
-  /** Its place among the entries of the call. */
+  /** The index of the entry among those that were passed to `write`. */
   readonly index: number;
-  /** From the table in docs/OPERATIONS.md. */
+  /** An error code from the table in docs/OPERATIONS.md. */
   readonly code: string;
   readonly detail: string;
 }
 
 export interface KeyDoubt {
   readonly hasRegistry: boolean;
-  /** Whether the key has a record from the future. Its tombstone then wins over rows that are written to other partitions now. */
+  /** Returns whether the key has a record with a future timestamp. The key's tombstone then wins over rows that are written to other partitions now. */
   readonly isDatedAhead: (key: Buffer) => boolean;
 }
 
 /** Where `bitacora load` writes: a table of a node, or a topic. The *id* of a key is the same for all texts that mean this key. */
 export interface LoadTarget {
-  /** For users, such as `table "products"`. */
+  /** The target's name in messages, such as `table "products"`. */
   readonly name: string;
   readonly valueBytesMax: number;
-  /** Whether keys may be refused, or have several texts. */
+  /** Whether keys have a format, so that a key may be refused, or several texts may mean the same key. */
   readonly hasKeyFormat: boolean;
   /** Whether ids are JSON. The spellings of a new key, such as `1` and `1.0`, then have different ids. */
   readonly hasJsonKeys: boolean;
   /** Whether values may be refused for another reason than their size. */
   readonly hasValueFormat: boolean;
-  /** Set if the nodes may take more keys for the same than this target does. Its ids are the bytes of the keys then. */
+  /** Set if the nodes may treat keys as equal that this target tells apart. The ids are then the bytes of the keys. */
   readonly keyDoubt?: KeyDoubt | undefined;
-  /** The ids of all keys that have a value. The caller may remove those that `check` has returned. */
+  /** Returns the ids of all keys that have a value. The caller may remove from the set the ids that `check` has returned. */
   storedKeys(): Promise<Set<string>>;
   /** Returns the ids of the keys, and writes nothing. If a row does not fit, it rejects with an error whose `code` says why. */
   check(rows: readonly Entry[]): Promise<readonly string[]>;
   begin(): Promise<void>;
   write(entries: readonly Entry[]): Promise<readonly Failure[]>;
-  /** All entries have been written. */
+  /** Call this after all entries have been written. */
   finish(): Promise<void>;
   close(): Promise<void>;
 }

@@ -15,7 +15,7 @@ import type { CliContext, CommandInput } from '../command.ts';
 import { checkLogin } from '../with-brokers.ts';
 import type { LoadTarget } from './target.ts';
 
-/** The options of a node that count for `--topic`. */
+/** The options of a node that also apply to `load --topic`. */
 export const topicFlags = {
   keyFormat: options.keyFormat,
   valueFormat: options.valueFormat,
@@ -48,7 +48,7 @@ export async function openTopic(
     ...flags,
     keyFormat: formatOf(flags.keyFormat, name),
     valueFormat: formatOf(flags.valueFormat, name),
-    // A flag of this command is meant for this very table.
+    // A flag on the command line wins over the table's setting in the file, because the flag is meant for this very table.
     ...Object.fromEntries(Object.entries(own).filter(([setting]) => !sources?.get(setting)?.startsWith('--'))),
   };
   const { keyFormat, valueFormat } = settings;
@@ -65,7 +65,7 @@ export async function openTopic(
   return TopicLoad.open({ ...settings, topic, kafka, schemaRegistry, schemaFiles, listsKeys: flags.sync });
 }
 
-/** The table whose settings count. undefined: the file has no tables. */
+/** Returns the file's table whose settings apply to the topic, or undefined if the file has no tables. */
 function entryOf({ path, tables }: ConfigFile, topic: string, table: string | undefined): FileTable | undefined {
   if (tables === undefined) return undefined;
   const names = tables.map(({ name }) => name);

@@ -4,7 +4,7 @@ import type { Entry, LoadTarget } from './target.ts';
 
 type Chunks<T> = AsyncIterable<readonly T[]> | Iterable<readonly T[]>;
 
-/** The most that a node takes in one batch. */
+/** The largest number of writes that a node takes in one batch. */
 const chunkEntriesMax = 1_000;
 const chunkLengthMax = 512 * 1024;
 const chunksInFlight = 4;
@@ -27,10 +27,10 @@ export async function* chunksOf<T extends Entry>(groups: Chunks<T>): AsyncGenera
   if (chunk.length > 0) yield chunk;
 }
 
-/** Writes entries, several chunks at a time, and counts what becomes of them. Each key comes once, so order and repetition do no harm. */
+/** Writes entries, several chunks at a time, and counts the outcomes. Each key occurs only once, so reordering or repeating writes does no harm. */
 export class EntryWriter {
   written = 0;
-  /** Entries that were sent without an answer, so that they may be in the topic. */
+  /** The number of entries that were sent but not answered, and so may be in the topic. */
   unknown = 0;
   readonly #target: LoadTarget;
   readonly #signal: AbortSignal;
@@ -41,7 +41,7 @@ export class EntryWriter {
     this.#signal = signal;
   }
 
-  /** Rejects with the first fault, when no write is under way any more. */
+  /** Writes all entries. After a fault, it waits for the writes that are under way, and then rejects with the first fault. */
   async writeAll(groups: Chunks<Entry & { readonly line?: number }>, onProgress: () => void): Promise<void> {
     const flying: Promise<void>[] = [];
     try {

@@ -4,12 +4,12 @@ import type { Shown } from './result-text.ts';
 
 /** Shows results that replace each other. */
 export interface LiveView {
-  /** Prints only what differs from the last call. */
+  /** Shows a result. It prints nothing if the result is the same as in the last call. */
   show(shown: Shown): Promise<void>;
   close(): void;
 }
 
-/** One result after another, each with `ending` after it. Notes go to `note`. */
+/** Prints one result after another, each followed by `ending`. New notes go to `note`. */
 export class ResultLog implements LiveView {
   readonly #output: Output;
   readonly #note: (line: string) => void;
@@ -35,7 +35,7 @@ export class ResultLog implements LiveView {
 
 const clearScreen = '\x1b[H\x1b[J';
 
-/** Draws each result over the last one on a terminal. What stands above it stays, and the last result stays after the end. */
+/** Draws each result over the previous one on a terminal. The text above the result stays, and so does the last result when the command ends. */
 export class ResultScreen implements LiveView {
   readonly #output: Output;
   #shown: Shown = { lines: [], notes: [] };
@@ -44,7 +44,7 @@ export class ResultScreen implements LiveView {
 
   constructor(output: Output) {
     this.#output = output;
-    // The terminal may have wrapped the old lines, so nobody knows where they begin. A fault shows at the next write.
+    // A resize clears the screen, because the terminal may have wrapped the old lines, so their start is unknown. The next write reports any fault.
     this.close = output.onResize(() => void this.#draw(this.#fitted(), clearScreen).catch(() => {}));
   }
 
@@ -60,7 +60,7 @@ export class ResultScreen implements LiveView {
     return this.#output.write(erase + lines.map((line) => `${line}\n`).join(''));
   }
 
-  /** The cursor cannot go back over a line that has wrapped or left the screen. */
+  /** Returns the lines, cut to the size of the terminal, because the cursor cannot go back over a line that has wrapped or left the screen. */
   #fitted(): string[] {
     const { columns, rows } = this.#output.size;
     const height = Math.max(1, rows - 1);

@@ -41,7 +41,7 @@ export async function printLive(flags: QueryFlags, question: Question, context: 
         await view.show(shown);
       } else if (error !== undefined) {
         const { status, code, detail } = JSON.parse(error) as ProblemJson;
-        // The table may change so that a query is no longer too slow or has fewer groups, which is 422.
+        // Status 422 (too slow, or too many groups) does not end the command, because the table may change so that the query succeeds.
         if (status === 501 || (status < 500 && status !== 422)) throw new NodeError(detail, { code, status });
         await warn(`bitacora: ${detail} The node tries again.`);
       }
@@ -60,7 +60,7 @@ function viewOf({ json }: QueryFlags, { kind }: Question, { output, note, enviro
   return new ResultLog(output, note, json || kind === 'count' ? '\n' : '\n\n');
 }
 
-/** In JSON a result is one line, so that a program knows where it ends. */
+/** Returns the lines and notes for a result. With --json, a result is one line, so that a program knows where it ends. */
 function shownOf({ json, include }: QueryFlags, question: Question, result: string, isTerminal: boolean): Shown {
   const { kind, limit } = question;
   const answer = answerOf(question, result);

@@ -9,11 +9,11 @@ import { type Answer, answerOf, notesOn, type Question, workNote } from './quest
 import { csvOf, tableOf } from './result-text.ts';
 
 const linesPerWrite = 1_000;
-/** A query that has run out of time while the node builds its columns is tried so often. */
+/** The most attempts for a query that runs out of time while the node builds its columns. */
 const attemptsMax = 30;
 const retryMs = 250;
 
-/** Prints all pages up to the limit. JSON leaves page by page, but the columns of a table and of CSV depend on all rows. */
+/** Prints all pages up to the limit. JSON is printed page by page. A table or CSV is printed at the end, because its columns depend on all rows. */
 export async function printOnce(flags: QueryFlags, question: Question, { output, note }: CliContext): Promise<void> {
   const { kind, limit } = question;
   const kept: string[] = [];

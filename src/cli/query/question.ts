@@ -8,15 +8,15 @@ import { filterOf, notJsonNote, sinceNotes } from '../where.ts';
 import { defaultLimit, type QueryFlags } from './flags.ts';
 import { filterInZone, groupInZone, zoneOf } from './zoned.ts';
 
-/** What the flags ask of a node. */
+/** The query that the flags describe. */
 export interface Question {
   /** The member of the response that has the result. */
   readonly kind: 'entries' | 'groups' | 'count';
-  /** The names of the columns. Empty for entries: every field that a value has. */
+  /** The names of the columns. For entries, an empty list means every field that any value has. */
   readonly columns: readonly string[];
   /** The limit of all pages together. */
   readonly limit: number;
-  /** The JSON of the query, for a page after `found` items. `more` has further members. */
+  /** Returns the JSON of the query for the page that follows `found` items. The members of `more` are added to it. */
   body(found: number, more: object): string;
   /** Returns the JSON to print for an entry or a group. */
   shown(item: string): string;
@@ -28,9 +28,9 @@ export interface Answer {
   readonly items: readonly string[];
   readonly after: string | undefined;
   readonly hasNotJson: boolean;
-  /** Only for a table of records. */
+  /** The time from which a table of records has all records. It is undefined for other tables. */
   readonly completeSince: string | undefined;
-  /** undefined: the node used none. */
+  /** The index that the node used, or undefined if it used none. */
   readonly index: string | undefined;
   readonly examined: number;
   readonly hints: readonly { readonly code: string; readonly message: string }[];
@@ -88,7 +88,7 @@ function shapeOf(flags: QueryFlags): Pick<Question, 'kind' | 'columns'> & { read
   return { kind: 'count', columns: ['count'], members: { count: true } };
 }
 
-/** Values get names such as `sum_price`, which need no quotes in a shell. */
+/** Returns the `group` of the query and the names of its columns. Computed columns get names such as `sum_price`, which need no quotes in a shell. */
 function groupOf(flags: QueryFlags): { readonly columns: readonly string[]; readonly group: object } {
   const ranges = flags.every.map((item) => (typeof item.every === 'number' ? item : { ...item, zone: flags.zone }));
   const ranged = ranges.map(({ field }) => field);
@@ -110,7 +110,7 @@ function groupOf(flags: QueryFlags): { readonly columns: readonly string[]; read
   return { columns, group: { ...(by.length > 0 && { by }), values } };
 }
 
-/** `json` is the body of a response. */
+/** Parses the body of a response to the question. */
 export function answerOf({ kind, shown }: Question, json: string): Answer {
   const members = new Map(membersOf(json));
   const result = members.get(kind) ?? '';
@@ -125,7 +125,7 @@ export function answerOf({ kind, shown }: Question, json: string): Answer {
   };
 }
 
-/** What a reader must know about an answer, other than that it is empty or cut. */
+/** Returns the notes that a user needs about an answer. The callers add those about an empty or cut result. */
 export function notesOn({ hints, hasNotJson, completeSince }: Answer): string[] {
   const said = hints.map(
     ({ code, message }) =>
@@ -134,7 +134,7 @@ export function notesOn({ hints, hasNotJson, completeSince }: Answer): string[] 
   return [...said, ...(hasNotJson ? [notJsonNote] : []), ...sinceNotes(completeSince)];
 }
 
-/** How much work the pages of an answer took. */
+/** Returns a note on how many rows the node examined for all pages, and with which index. */
 export function workNote(pages: readonly Pick<Answer, 'index' | 'examined'>[]): string {
   const examined = pages.reduce((sum, page) => sum + page.examined, 0);
   const indexes = [...new Set(pages.flatMap(({ index }) => index ?? []))];

@@ -8,7 +8,7 @@ import { keyColumn, valueColumn } from '../rows/dump-cells.ts';
 import { columnsMax as csvColumnsMax } from '../rows/row.ts';
 import type { Question } from './question.ts';
 
-/** Text for people: the lines of a result, and what there is to say about it. */
+/** A result as text for people: its lines, and the notes about it. */
 export interface Shown {
   readonly lines: readonly string[];
   readonly notes: readonly string[];
@@ -22,7 +22,7 @@ export function tableOf({ kind, columns }: Question, items: readonly string[], i
   return { lines, notes: fieldsLeftOut > 0 ? [advice] : [] };
 }
 
-/** The header and the rows, each with its line feed. Throws a `FatalError` if there are too many columns. */
+/** Returns the header and the rows as lines of CSV, each with its line feed. Throws a `FatalError` if there are too many columns. */
 export function csvOf({ kind, columns }: Question, items: readonly string[]): string[] {
   if (kind === 'count') return [resultLine(columns), ...items.map((count) => resultLine([count]))];
   if (kind === 'groups') {

@@ -17,21 +17,24 @@ interface TableJson {
 const withoutOffset = /"\d{4}-\d\d-\d\d([T ][\d:.]+)?"/;
 const comparison = /^\$(eq|ne|gte?|lte?|n?in|not)$/;
 
-/** Throws a `UsageError`. */
+/** Returns the time zone with this name. Throws a `UsageError` if there is none. */
 export function zoneOf(name: string): Zone {
   const zone = Zone.named(name);
   if (zone !== undefined) return zone;
   throw new UsageError(`there is no time zone ${JSON.stringify(name)}: write a name such as Europe/Madrid`);
 }
 
-/** Gives the times of a filter that have no offset that of --zone. The node says which fields hold times. Throws a `UsageError`. */
+/**
+ * Returns the filter with each time that lacks an offset read in --zone and converted to UTC. It asks the node which fields hold times, and throws a
+ * `UsageError` if such a time is compared with another field.
+ */
 export async function filterInZone(flags: QueryFlags, where: string): Promise<string> {
   if (flags.zone === undefined || !withoutOffset.test(where)) return where;
   const zone = zoneOf(flags.zone);
   const page = await askNode({ ...flags, table: undefined }, { page: '/tables', query: {} });
   const { tables } = JSON.parse(page) as { tables: readonly TableJson[] };
   const table = tables.find((each) => each.table === (flags.table ?? each.table));
-  // The query itself says what is wrong with the table's name.
+  // If the table is unknown, the query itself will report that.
   if (table === undefined) return where;
   const { types = {}, timeFields = [], dateFields = [] } = table;
   const constant = (field: string, json: string): string => {
@@ -60,7 +63,7 @@ export async function filterInZone(flags: QueryFlags, where: string): Promise<st
   return adjusted(where.trim());
 }
 
-/** Returns a group with the starts of its ranges of time in --zone. */
+/** Returns the group with the start of each time range written in --zone. */
 export function groupInZone({ zone: name, every }: QueryFlags, group: string): string {
   if (name === undefined) return group;
   const zone = zoneOf(name);
@@ -69,7 +72,7 @@ export function groupInZone({ zone: name, every }: QueryFlags, group: string): s
     const startMs =
       typeof length === 'string' && /^"\d{4}-.*Z"$/.test(json) ? Date.parse(json.slice(1, -1)) : Number.NaN;
     const offsetMs = Number.isNaN(startMs) ? 0 : zone.offsetAt(startMs);
-    // The node groups a date without a time in UTC, and it keeps its day.
+    // The node groups dates without a time in UTC, so such a date is not converted, which could change its day.
     const isDate = !/\d[smh]$/.test(String(length)) && json.endsWith('T00:00:00.000Z"');
     if (offsetMs === 0 || isDate) return `${JSON.stringify(field)}:${json}`;
     const offset = new Date(Math.abs(offsetMs)).toISOString().slice(11, offsetMs % 60_000 === 0 ? 16 : 19);

@@ -10,7 +10,7 @@ const chunkBytes = 64 * 1024;
 
 /** Bytes that can be read several times. */
 export interface ByteSource {
-  /** From the start, and unpacked if they are gzip. */
+  /** Yields the bytes from the start, and decompresses them if they are gzip. */
   chunks(): AsyncIterable<Buffer>;
   close(): Promise<void>;
 }
@@ -61,7 +61,7 @@ async function openPath(path: string): Promise<FileHandle> {
   }
 }
 
-/** The file loses its name at once, so that nothing is left however the process ends. */
+/** Copies the chunks to a temporary file. The file is unlinked at once, so that nothing is left behind however the process ends. */
 async function spool(chunks: AsyncIterable<Buffer | string>): Promise<FileHandle> {
   const fail = (error: Error): never => {
     throw new RowError(`cannot write a temporary file in ${tmpdir()} (${error.message}): set TMPDIR to another folder`);

@@ -2,9 +2,9 @@ import { fitsFloat, plainNumber } from '../../formats/numbers.ts';
 
 export type Decimal = 'point' | 'comma';
 
-/** An integer that every JSON parser keeps. */
+/** Matches an integer that every JSON parser reads exactly. */
 const smallInteger = /^(?:0|-?[1-9]\d{0,14})$/;
-/** The same with a decimal point that cannot be a thousands separator. */
+/** Matches a fraction that every JSON parser reads exactly, and whose decimal point cannot be a thousands separator. */
 const smallFraction = /^-?(?:0|[1-9]\d{0,8})\.(?:\d{1,2}|\d{4,6})$/;
 const unsigned = /^\d+(?:\.\d+)?$/;
 const jsonNumber = /^-?(?:0|[1-9]\d*)(?:\.\d+)?(?:[eE][-+]?\d+)?$/;
@@ -14,17 +14,17 @@ const numerals: Readonly<Record<Decimal, RegExp>> = {
 };
 /** `+34600123456`, `007`, `.5` and `12E3` are more often codes than numbers. */
 const likeCode = /^\+|^-?0\d|^-?[.,]|[eE]\d/;
-/** `.097` and `1.5e10` are numbers among measurements. */
+/** Matches cells such as `.097` and `1.5e10`, which look like codes but are ordinary numbers in measurements. */
 const pointedNumber = /^-?(?:0|[1-9]\d*)?\.\d+(?:[eE][-+]?\d+)?$/;
-/** Every number passes this test, which most text fails early. */
+/** A quick first test, which every number passes and most text fails early. */
 const likeNumber = /^[\s+\u2212-]*[\d.,][\d.,'’\s]*(?:[eE][-+\u2212]?\d+\s*)?$/;
-/** `1.234,5` and `3,05` are no lists of integers. */
+/** Matches cells such as `1.234,5` and `3,05`, which cannot be lists of integers. */
 const unlikeList = /\d\D\d{3},|,0\d|^[-\u2212]|[eE]/;
 
-/** An amount as a spreadsheet shows it, such as `$12.50`, `(3)` or `15 %`. */
+/** Matches an amount as a spreadsheet shows it, such as `$12.50`, `(3)` or `15 %`. */
 const likeAmount = /^[\p{Sc}(\s-]*\p{Nd}[\p{Nd}.,．\s]*[\p{Sc}%)\s-]*$/u;
 
-/** The JSON of a number as people write it, with all its digits. */
+/** Converts a number as people write it to JSON, and keeps all its digits. Returns undefined if the cell is not a number. */
 export function numberOf(cell: string, decimal: Decimal): string | undefined {
   if (decimal === 'point' && jsonNumber.test(cell)) return cell;
   const [, sign, whole = '', fraction, exponent = ''] =
@@ -43,7 +43,7 @@ export function booleanOf(cell: string): string | undefined {
   return word === 'true' || word === 'false' ? word : undefined;
 }
 
-/** Whether a program that reads numbers as doubles gets this one back. */
+/** Returns whether the number stays the same when a program reads it as a double. */
 function survives(json: string): boolean {
   if (json.length <= 15 && !/e/i.test(json)) return true;
   const number = Number(json);
@@ -57,8 +57,8 @@ export interface Example {
 }
 
 /**
- * Which cells are numbers. `exact` is for keys and dumps, whose types must never change: a number must come back from a double as it is
- * written. `ordinary` takes any fraction. With `declared`, the user has said that the column has numbers, so only the decimal mark is open.
+ * The rules for which cells are numbers. `exact` is for keys and dumps, whose types must never change: a number must survive a double unchanged.
+ * `ordinary` accepts any fraction. With `declared`, the user has said that the column has numbers, so only the decimal mark has to be found.
  */
 export type NumberRules = 'exact' | 'ordinary' | 'declared';
 
@@ -67,9 +67,9 @@ type Kind = 'empty' | 'number' | 'boolean' | 'text';
 /** Finds the type of a column from its cells. Blank cells and markers of null fit every type. */
 export class ColumnEvidence {
   readonly rules: NumberRules;
-  /** The first cell that is a number with only this decimal mark. */
+  /** For each decimal mark, the first cell that is a number only with that mark. */
   readonly only: { point?: Example; comma?: Example } = {};
-  /** The first cell that is another number with each mark, such as 1.234, or may be none, such as 10.100.200.250. */
+  /** The first cell whose value depends on the decimal mark, such as 1.234, or that may not be a number at all, such as 10.100.200.250. */
   doubt: Example | undefined;
   /** The first cell that is no number at all. */
   word: Example | undefined;
@@ -77,13 +77,13 @@ export class ColumnEvidence {
   code: Example | undefined;
   /** The first fraction that has more digits than a double. */
   rounded: Example | undefined;
-  /** The first cell with each marker of null. */
+  /** The first cell with each null marker, such as NA, by the marker's text. */
   readonly markers = new Map<string, Example>();
   markerCount = 0;
   /** Whether all cells are integers as JSON writes them. */
   isPlain = true;
   readonly #markerTexts: ReadonlySet<string>;
-  /** Most cells are longer, and need no look-up. */
+  /** The length of the longest null marker. Most cells are longer, and so need no look-up among the markers. */
   readonly #markerLengthMax: number;
   #kind: Kind = 'empty';
   #numberCount = 0;
@@ -105,7 +105,7 @@ export class ColumnEvidence {
     return this.#kind;
   }
 
-  /** Whether the user may expect numbers in a column of text. */
+  /** Whether the user may expect the column to have numbers, although its type is text. */
   get looksLikeNumbers(): boolean {
     const isMostly = this.#numberCount > 0 && this.#numberCount >= this.#wordCount;
     return isMostly || this.#beginsWithNumber || this.hasAmount;
@@ -126,12 +126,15 @@ export class ColumnEvidence {
     return this.#hasUnlikeList;
   }
 
-  /** Whether the commas are hardly those of lists: a cell such as 3,05 proves it, or all cells have two decimals. */
+  /** Whether the commas are probably decimal marks and not list separators: a cell such as 3,05 proves it, or all cells have two decimals. */
   get showsDecimalCommas(): boolean {
     return this.only.comma !== undefined && (this.#hasUnlikeList || this.#hasOnlyCents);
   }
 
-  /** A cell such as 1.10 in a column that also has one such as 1.9. Programs write numbers with a fixed width, or without such zeros. */
+  /**
+   * A cell such as 1.10 in a column that also has a cell such as 1.9, which suggests version numbers. Programs write real numbers either with a fixed
+   * number of decimals or without trailing zeros.
+   */
   get version(): Example | undefined {
     return this.#hasTenths ? this.#trailingZero : undefined;
   }

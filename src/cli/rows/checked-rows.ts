@@ -4,11 +4,11 @@ import type { Column, Row } from './row.ts';
 /** What the check of a file has found, whatever its format. */
 export interface CheckedRows {
   readonly columns: readonly Column[];
-  /** As the file spells them. */
+  /** The names of the key columns, as the file spells them. */
   readonly keyColumns: readonly string[];
   /** Sentences for the user about what was assumed or left out, such as a title above the header. */
   readonly notes: readonly string[];
-  /** No key or value has more bytes, and no key begins with a zero byte. Absent: that is not known. */
+  /** An upper bound on the bytes of any key or value. A finite bound also means that no key begins with a zero byte. It is absent if unknown. */
   readonly bytesMax?: number | undefined;
   readonly keys: KeySet;
   /** Reads the file again. Throws a `RowError` if it has changed since the check. */

@@ -4,19 +4,19 @@ import type { Heading } from './dump-cells.ts';
 import { type ColumnType, RowError, shown, typedFlag } from './row.ts';
 import type { RowOptions } from './row-flags.ts';
 
-/** Exports write these for a missing number. */
+/** The null markers that exporting programs usually write for a missing number. */
 const usualMarkers: ReadonlySet<string> = new Set('NA N/A n/a #N/A <NA> NULL null \\N NaN nan None'.split(' '));
-/** These are hardly ever meant as text. */
+/** The null markers that databases write. They are hardly ever meant as text. */
 const databaseMarkers = ['\\N', 'NULL'];
 export const noMarkers: ReadonlySet<string> = new Set();
 
-/** A column with all that its cells have shown. */
+/** A column, with the evidence about its type that its cells have given. */
 export interface SurveyedColumn extends Heading {
   readonly index: number;
   readonly isKey: boolean;
   /** These cells may stand for null. */
   readonly markers: ReadonlySet<string>;
-  /** A column that is declared as anything but numbers needs none. */
+  /** The evidence from the cells. It is undefined if the column is declared with another type than number. */
   readonly evidence: ColumnEvidence | undefined;
 }
 
@@ -28,7 +28,7 @@ export interface TypedColumn extends SurveyedColumn {
   readonly notes: readonly string[];
 }
 
-/** Whether some column of numbers has a cell that only this decimal mark explains. */
+/** For each decimal mark, whether some column of numbers has a cell that is a number only with that mark. */
 interface Marks {
   readonly hasPoints: boolean;
   readonly hasCommas: boolean;
@@ -38,19 +38,19 @@ interface FileFacts {
   readonly options: RowOptions;
   readonly delimiter: string;
   readonly marks: Marks;
-  /** The same for the columns that are numbers by the exact rules too. */
+  /** The decimal marks in only those columns that have numbers by the `exact` rules too. */
   readonly exactMarks: Marks;
   /** The markers that are null in some column, or that the user has named. */
   readonly nulls: readonly string[];
 }
 
-/** A column has numbers if it has a decimal mark. The note tells of a doubt, either way. */
+/** The decision whether a column has numbers, which it has if `decimal` is set. `note` tells the user of any doubt about the decision. */
 interface NumberVerdict {
   readonly decimal?: Decimal;
   readonly note?: string;
 }
 
-/** The cells that may stand for null in a column that is no key, and not part of a dump. */
+/** Returns the texts that may stand for null in a column that is neither a key nor part of a dump. */
 export function markersOf(declared: ColumnType | undefined, { nullValues }: RowOptions): ReadonlySet<string> {
   if (declared === 'text') return noMarkers;
   if (nullValues !== undefined) return new Set(nullValues.map((marker) => marker.trim()).filter(Boolean));
@@ -86,7 +86,7 @@ export function typedColumns(
     const { name, type: declared, evidence } = column;
     let verdict: NumberVerdict = {};
     if (evidence?.kind === 'number') {
-      // --decimal comma would turn the columns with decimal points into text.
+      // If other columns have decimal points, the advice is --type, because --decimal comma would turn those columns into text.
       const cure = hasPoints ? typedFlag('type', `${name}=number`) : '--decimal comma';
       verdict = isList(evidence)
         ? { note: `${isText(name, evidence.only.comma!)} That may be a list. If it is a number, add ${cure}.` }
@@ -101,7 +101,7 @@ export function typedColumns(
       options.nullValues === undefined ? markerNote(column, type, file) : undefined,
     ];
     const isMarked = takesMarkers && (evidence === undefined || evidence.markers.size > 0);
-    // Copies by spreading have several shapes, which slows the loop over all cells.
+    // The members are listed one by one, because objects made by spreading get several hidden classes, which slows the loop over all cells.
     const { index, isKey, isOptional, markers } = column;
     return {
       name,
@@ -130,7 +130,7 @@ function numberVerdict(name: string, evidence: ColumnEvidence, file: FileFacts):
     return { note: `${isText(name, misfit)} That is a number only with --decimal ${other}.` };
   };
   const ambiguous = (problem: string): NumberVerdict => {
-    // Earlier releases load such a column as text, and scripts rely on that.
+    // Earlier releases load such a column as text, and scripts rely on that, so it gets a note and not an error.
     if (evidence.needsTolerance) return { note: `The column ${shown(name)} is text, because it ${problem}.` };
     throw new RowError(`the column ${shown(name)} ${problem}`);
   };
@@ -143,7 +143,7 @@ function numberVerdict(name: string, evidence: ColumnEvidence, file: FileFacts):
   if (own !== undefined || doubt === undefined) return fitting(own ?? 'point');
 
   const isSemicolons = file.delimiter === ';';
-  // A column that earlier releases load as text must not unsettle the others, which may be keys.
+  // A column that earlier releases load as text must not make the decimal mark of other columns ambiguous, since those may be keys.
   for (const { hasPoints, hasCommas } of evidence.needsTolerance ? [file.marks] : [file.exactMarks, file.marks]) {
     if (hasCommas && !hasPoints && isSemicolons) return { decimal: 'comma' };
     if (!hasCommas && (hasPoints || (!isSemicolons && isJsonNumber(doubt.cell)))) return fitting('point');
@@ -186,7 +186,7 @@ function lossNote(
   return rounded && `${start}, and programs that read doubles round ${placed(rounded)}. If that matters, ${cure}`;
 }
 
-/** Says what became of the usual markers in a column. */
+/** Returns a note on whether the usual null markers in a column became null or stayed text. */
 function markerNote({ name, evidence }: SurveyedColumn, type: ColumnType, file: FileFacts): string | undefined {
   if (evidence === undefined || evidence.markers.size === 0) return undefined;
   const found = [...evidence.markers.values()];
@@ -205,7 +205,7 @@ function markerNote({ name, evidence }: SurveyedColumn, type: ColumnType, file: 
   return `In the column ${shown(name)}, ${placed(marker)} stays text. ${cure}`;
 }
 
-/** The flag replaces the usual markers, so advice must repeat those that are in use. */
+/** Returns the --null-value flags to advise for `markers`. The flag replaces the usual markers, so the advice repeats those that are in use. */
 function nullFlags(file: FileFacts, markers: readonly string[]): string {
   return [...new Set([...file.nulls, ...markers])].map((marker) => typedFlag('null-value', marker)).join(' ');
 }

@@ -10,9 +10,9 @@ import { type ColumnType, columnsMax, shown } from './row.ts';
 
 export interface DumpEntry {
   readonly key: string;
-  /** Compact JSON. */
+  /** The value as compact JSON. */
   readonly json: string;
-  /** The table stores this object as text, so the order of its members is part of the value. */
+  /** Whether the table stores this object as text, so that the order of its members is part of the value. */
   readonly isText: boolean;
 }
 
@@ -61,12 +61,12 @@ class DumpColumn {
   }
 }
 
-/** A column for each member, as long as all values are objects that can be rebuilt from such columns. */
+/** Collects a column for each member of the values. This works as long as all values are objects that can be rebuilt from such columns. */
 class MemberColumns {
   readonly list: DumpColumn[] = [];
   readonly #places = new Map<string, number>();
 
-  /** Returns false if the value does not fit. */
+  /** Adds the members of a value to the columns. Returns false if the value could not be rebuilt from them. */
   add({ json, isText }: DumpEntry): boolean {
     if (!json.startsWith('{')) return false;
     const members = membersOf(json);
@@ -91,13 +91,13 @@ class MemberColumns {
   }
 }
 
-/** CSV that `load` reads back. The header depends on all entries, so they wait in a temporary file. */
+/** Yields the entries as CSV that `load` reads back. The header depends on all entries, so they are first collected in a temporary file. */
 export async function* csvDump(pages: AsyncIterable<readonly DumpEntry[]>): AsyncIterable<string> {
   let members: MemberColumns | undefined = new MemberColumns();
   const whole = new DumpColumn(valueColumn);
   let count = 0;
   let isAscii = true;
-  // In a table of text, an object and its text are the same value. As text, it shares a column with the other values.
+  // In a table of text, an object and its text are the same value. The object is written as text, so that it can share a text column with other values.
   const wholeJson = (json: string, isText: boolean): string => (isText ? JSON.stringify(json) : json);
 
   async function* surveyed(): AsyncIterable<string> {

@@ -7,7 +7,7 @@ export interface Parsed {
   readonly records: string[][];
   /** The place in the text after the last record. It means nothing if there is a fault. */
   readonly end: number;
-  /** The next record has text after a closing quote. */
+  /** Whether the next record is faulty, because it has text after a closing quote. */
   readonly hasFault: boolean;
 }
 
@@ -15,11 +15,11 @@ export type Parse = (text: string, delimiter: string, recordsMax?: number) => Pa
 
 let library: Promise<{ readonly default: typeof import('papaparse') }> | undefined;
 
-/** `isSpaced`: a space follows each delimiter, so spaces may come before an opening quote. */
+/** Returns the parser for a style of quotes. `isSpaced` says that a space follows each delimiter, so spaces may come before an opening quote. */
 export async function parserFor(quotes: QuoteStyle, isSpaced = false): Promise<Parse> {
   if (quotes === 'double' && isSpaced) return parseSpaced;
   if (quotes !== 'double') return quotes === 'none' ? parseUnquoted : parseBackslashes;
-  // Every start of the program loads this module, and few need the library.
+  // Papa Parse is imported on first use, because every start of the program loads this module, and few need the library.
   library ??= import('papaparse');
   const { Parser } = (await library).default;
   return (text, delimiter, preview = 0) => {
@@ -43,10 +43,13 @@ function parseUnquoted(text: string, delimiter: string, recordsMax = Number.POSI
   return { records, end, hasFault: false };
 }
 
-/** The library cannot do this: it takes the end of `"C:\\"` for an escaped quote. */
+/** Parses CSV with backslash escapes. Papa Parse cannot, because it takes the end of `"C:\\"` for an escaped quote. */
 const parseBackslashes: Parse = (...given) => parseCells(true, ...given);
 
-/** The library cannot do this: it takes a quote after a space for an ordinary character. Such a cell keeps its spaces and quotes here. */
+/**
+ * Parses CSV with spaces before opening quotes. Papa Parse cannot, because it takes a quote after a space for an ordinary character. Such a cell keeps
+ * its spaces and quotes in the result.
+ */
 const parseSpaced: Parse = (...given) => parseCells(false, ...given);
 
 function parseCells(
@@ -84,7 +87,7 @@ function parseCells(
   return { records, end, hasFault: false };
 }
 
-/** Passes spaces, quoted text on one line, and the spaces after it. Returns `start` if the text has something else there. */
+/** Returns the index after any spaces, a quoted text on one line, and the spaces that follow it. Returns `start` if no such quoted text is there. */
 function passSpacedQuotes(text: string, start: number): number {
   let opening = start;
   while (text[opening] === ' ') opening += 1;
@@ -95,7 +98,7 @@ function passSpacedQuotes(text: string, start: number): number {
   return at;
 }
 
-/** Returns a place beyond the text if the quote is not closed. */
+/** Returns the index of the closing quote, or an index beyond the text if the quote is not closed. */
 function closingQuote(text: string, opening: number, hasBackslashes: boolean): number {
   let at = opening + 1;
   while (at < text.length && (text[at] !== '"' || text[at + 1] === '"')) {

@@ -24,13 +24,13 @@ export interface CsvRecord {
 export interface Header {
   readonly delimiter: string;
   readonly quotes: QuoteStyle;
-  /** A space follows each delimiter, and is not part of the cell. */
+  /** Whether each delimiter is followed by a space that is not part of the cell. */
   readonly isSpaced?: boolean;
-  /** A delimiter ends a cell also between quotes that follow a space, as between two ditto marks. */
+  /** Whether a delimiter ends a cell even between quotes that follow a space. This is needed for cells that hold only a ditto mark ("). */
   readonly splitsSpacedQuotes?: boolean;
-  /** Without empty ones at the end. */
+  /** The cells of the header, without the empty ones at the end. */
   readonly cells: readonly string[];
-  /** The number of cells with the empty ones at the end. */
+  /** The number of cells, including the empty ones at the end. */
   readonly width: number;
   /** The place in the text where the header begins, or the rows if the file has no header. */
   readonly offset: number;
@@ -41,7 +41,7 @@ export function isBlankCell(cell: string): boolean {
   return cell.trim() === '';
 }
 
-/** The parser keeps the quotes of a cell that begins with a space or a BOM. */
+/** Returns the cell without surrounding space, and without the quotes that the parser keeps if a cell begins with a space or a BOM. */
 export function bare(cell: string): string {
   return /^\s+"(.*)"\s*$/s.exec(cell)?.[1]?.replaceAll('""', '"') ?? cell.trim();
 }
@@ -58,7 +58,7 @@ export function isKeyValueHeader(cells: readonly string[]): boolean {
   return cells.length === 2 && indexOfColumn(cells, 'key') === 0 && indexOfColumn(cells, 'value') === 1;
 }
 
-/** The header is the first line that names the key columns. That also tells the delimiter. */
+/** Finds the header, which is the first line that names the key columns. The delimiter is the one with which that line names them. */
 export async function findHeader(start: string, options: RowOptions): Promise<Header> {
   const { quotes = 'double' } = options;
   const [parse, parseSpaced] = [await parserFor(quotes), await parserFor(quotes, true)];
@@ -71,7 +71,7 @@ export async function findHeader(start: string, options: RowOptions): Promise<He
     const readings = candidates.map((delimiter): Header => {
       const [spaced = []] = parseSpaced(start.slice(offset), delimiter, 1).records;
       const later = withoutBlankEnd(spaced).slice(1);
-      // A row of data has to show by a quote that its spaces belong to no cell.
+      // With --columns, the line is a row of data. Its spaces count as padding only if a quoted cell after a space shows that.
       const isShown =
         options.columns === undefined || (quotes !== 'none' && later.some((cell) => /^ +".*" *$/.test(cell)));
       const isSpaced = isShown && later.length > 0 && later.every((cell) => cell.startsWith(' '));
@@ -94,10 +94,10 @@ export async function findHeader(start: string, options: RowOptions): Promise<He
     const names = isDumpHeader(cells) ? cells.map((cell) => headingOf(cell).name) : cells;
     return keys.every((key) => indexOfColumn(names, key) >= 0);
   });
-  // A title may be the name of the key column alone.
+  // A match with several cells is preferred, because a title line may consist of just the name of the key column.
   const header = matches.find(({ cells }) => cells.length > 1 || isDumpHeader(cells)) ?? matches[0];
   if (header !== undefined) {
-    // Below two lines that are as wide, a row of data has the column's name by chance.
+    // If the two lines above the match are at least as wide, the match is a row of data that has the column's name by chance.
     const above = lines.slice(0, header.line - 1).slice(-2);
     const isWide = (readings: readonly Header[]): boolean =>
       readings.some(({ delimiter, cells }) => delimiter === header.delimiter && cells.length >= header.cells.length);
@@ -112,7 +112,7 @@ function withoutBlankEnd(cells: readonly string[]): readonly string[] {
   return cells.slice(0, cells.findLastIndex((cell) => !isBlankCell(cell)) + 1);
 }
 
-/** Without the name of a column to look for, the header is the first line that is about as wide as most lines. */
+/** Finds the header when there is no key column to look for. It takes the first line that is about as wide as most lines. */
 function headerByShape(lines: readonly (readonly Header[])[]): Header {
   const filled = lines.filter(([best]) => best!.cells.length > 0);
   if (filled.length === 0) throw new RowError('the file has no header: name its columns, as in --columns name,price');
@@ -125,7 +125,7 @@ function headerByShape(lines: readonly (readonly Header[])[]): Header {
   const first = filled[0]![0]!;
   if (usual.length < 2 || usual.length * 3 < filled.length) return first;
   const used = Math.max(...usual.map(({ cells }) => cells.length));
-  // A header that lacks one name is a fault to report, and not a title.
+  // A line that lacks only one name still counts as the header, so that it is reported as a fault and not skipped as a title.
   const isHeader = ({ delimiter, cells, width }: Header): boolean =>
     delimiter === usual[0]!.delimiter && cells.length > 1 && width >= used - 1 && filledCount(cells) * 2 >= used;
   return filled.flat().find(isHeader) ?? first;
@@ -142,7 +142,7 @@ export function missingKey(keys: readonly string[], names: readonly string[], li
   return new RowError(`${fault}. Line ${line} has ${shownList(names)}. ${advice}`);
 }
 
-/** The records from the header on, without blank ones. */
+/** Yields the records from the header on, and leaves out blank ones. */
 export async function* csvRecords(text: FileText, header: Header): AsyncIterable<CsvRecord[]> {
   const parse = await parserFor(header.quotes, header.isSpaced && !header.splitsSpacedQuotes);
   let toSkip = header.offset;

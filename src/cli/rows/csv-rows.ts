@@ -25,16 +25,16 @@ interface Layout {
   readonly header: Header;
   readonly hasHeader: boolean;
   readonly headings: readonly Heading[];
-  /** There are none if the keys are the numbers of the rows. */
+  /** The indexes of the key columns. The list is empty if the keys are the numbers of the rows. */
   readonly keyIndexes: readonly number[];
   readonly isDump: boolean;
-  /** The second column has the whole value. */
+  /** Whether the second column has the whole value. */
   readonly isKeyValue: boolean;
 }
 
 interface Reading {
   readonly rows: CheckedRows;
-  /** In TSV, the line of the first row that quotes extend over several lines. */
+  /** In TSV, the line of the first row in which a quoted cell spans several lines. */
   readonly joinedLine: number | undefined;
 }
 
@@ -56,7 +56,7 @@ export async function checkCsv(text: FileText, start: string, options: RowOption
     return usual.rows;
   }
   const line = isFault ? usual.line : usual.joinedLine;
-  // Databases write TSV without quoting, so there a quote may join rows by chance.
+  // Databases write TSV without quoting, so in TSV a stray quote may join rows by accident.
   const others: QuoteStyle[] = isFault ? ['backslash'] : [];
   if (line !== undefined && layout.header.delimiter === '\t') others.push('none');
   let outcome = usual;
@@ -70,7 +70,7 @@ export async function checkCsv(text: FileText, start: string, options: RowOption
       const note = `${meaning}, because of line ${line}. If that is wrong, add --quotes double.`;
       return { ...rows, notes: [note, ...rows.notes] };
     }
-    // The style that gets furthest is most likely the file's.
+    // The style of quotes that reads furthest without a fault is most likely the one that the file uses.
     if (outcome instanceof ShapeError && fault.line > outcome.line) {
       outcome = new ShapeError(fault.line, `${outcome.message}. With --quotes ${quotes}, ${fault.message}`);
     }
@@ -139,7 +139,7 @@ async function read(text: FileText, start: string, layout: Layout, options: RowO
   const jsonOf = layout.isKeyValue
     ? ({ cells, line }: CsvRecord): string => cellJson(columns[1]!, cells[1]!, line, isDump)
     : objectWriter(valueColumns, isDump);
-  // These keys depend on types, which are only known now.
+  // Composite keys and keys with other numbers than plain integers are collected again, because they depend on the types, which are only known now.
   if (keyOf !== undefined && (isComposite || (keyColumns[0]!.type === 'number' && !keyColumns[0]!.evidence!.isPlain))) {
     keys = new KeySet(isComposite);
     for await (const records of bodyOf(text, layout)) {
@@ -148,14 +148,14 @@ async function read(text: FileText, start: string, layout: Layout, options: RowO
   }
   const hasTitle = /[^\s,;]/.test(start.slice(0, header.offset));
   const notes = hasTitle ? [`The header is on line ${header.line}. The lines above it are left out.`] : [];
-  // Without a key column to look for, nothing else shows that a header is missing.
+  // With --row-numbers there is no key column to look for, so a number in the header is the only sign that the file may have no header.
   const numeral = header.cells.find((cell) => numberOf(cell, 'point') !== undefined);
   if (options.rowNumbers && layout.hasHeader && numeral !== undefined) {
     const cure = 'If it is a row, name the columns, as in --columns name,price.';
     notes.push(`Line ${header.line} is read as the header, although it has the number ${shown(numeral)}. ${cure}`);
   }
   for (const column of isDump ? [] : valueColumns) {
-    // A delimiter that should have been quoted fills such a column too.
+    // A column without a name gets a note, because its cells may come from a delimiter that should have been quoted.
     if (column.index >= header.cells.length) {
       notes.push(`Column ${column.index + 1} has cells but no name, so it is called ${shown(column.name)}.`);
     }
@@ -165,7 +165,7 @@ async function read(text: FileText, start: string, layout: Layout, options: RowO
     columns: valueColumns.map(({ name, type }) => ({ name, type })),
     keyColumns: keyColumns.map(({ name }) => name),
     notes,
-    // An escape has six bytes, and so have the quotes and marks around a member.
+    // A character takes at most six bytes as an escape, and the quotes and punctuation of a member take six more.
     bytesMax: 6 * headings.reduce((sum, { name }) => sum + name.length + 2, lengthMax),
     keys,
     async *rows(): AsyncIterable<readonly Row[]> {
@@ -223,15 +223,15 @@ function layoutOf(header: Header, options: RowOptions): Layout {
   return { header, hasHeader, headings, keyIndexes, isDump, isKeyValue };
 }
 
-/** The records below the header, each with a cell for every column. */
+/** Yields the records below the header, each with a cell for every column. */
 async function* bodyOf(text: FileText, layout: Layout): AsyncIterable<CsvRecord[]> {
   const { header, hasHeader, isDump } = layout;
   const { isSpaced } = header;
   const width = layout.headings.length;
-  // A row need not have the columns without a name at the end.
+  // A row may leave out the unnamed columns at the end.
   const widthMin = header.cells.length;
   const names = header.cells.map((cell) => bare(header.quotes === 'none' && isSpaced ? ` ${cell}` : cell));
-  // Files that were joined repeat their header, and its BOM.
+  // A concatenation of several files repeats the header, which may begin with a BOM.
   const isHeader = ({ line, cells }: CsvRecord): boolean =>
     line === header.line ||
     (!isDump && widthMin > 1 && names.every((name, index) => bare(cells[index] ?? '') === name));

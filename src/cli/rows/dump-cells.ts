@@ -1,19 +1,17 @@
 import { guarded } from '../../formats/csv.ts';
 import type { ColumnType } from './row.ts';
 
-/*
- * A CSV file whose first column is `_key` is a dump. Only there does a header name types, and an apostrophe protect text.
- */
+/* A CSV file whose first column is `_key` is a dump. Only in a dump can the header name types, and can a leading apostrophe protect text. */
 
 export const keyColumn = '_key';
-/** Has the whole value, if it is the only column beside the key. */
+/** The name of the column that has the whole value, if it is the only column beside the key. */
 export const valueColumn = '_value';
 
 export interface Heading {
   readonly name: string;
-  /** undefined: the cells show it. */
+  /** The declared type, or undefined if the type has to be found from the cells. */
   readonly type: ColumnType | undefined;
-  /** An empty cell stands for a member that is missing, and not for null. */
+  /** Whether an empty cell stands for a missing member, and not for null. */
   readonly isOptional: boolean;
 }
 

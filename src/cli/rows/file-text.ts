@@ -4,9 +4,9 @@ import type { ByteSource } from './byte-source.ts';
 import { lineFeedsIn, RowError, rowCharactersMax } from './row.ts';
 
 const startCharacters = 256 * 1024;
-/** The bytes 0x80 to 0x9f. Some releases of Node.js decode Windows-1252 as Latin-1, which has control characters there. */
+/** The characters of the bytes 0x80 to 0x9f in Windows-1252. Some releases of Node.js decode it as Latin-1, which has control characters there. */
 const windows1252 = '€\x81‚ƒ„…†‡ˆ‰Š‹Œ\x8dŽ\x8f\x90‘’“”•–—˜™š›œ\x9džŸ';
-/** By their first bytes, in hexadecimal. */
+/** The kinds of files that are not text. Each has a pattern for its first bytes in hexadecimal, and a description for the error. */
 const otherFiles: ReadonlyArray<readonly [RegExp, string]> = [
   [/^504b0304/, 'a ZIP archive or a workbook such as .xlsx: unpack it, or save the sheet as CSV'],
   [/^d0cf11e0/, 'an Excel workbook: save the sheet as CSV'],
@@ -14,7 +14,7 @@ const otherFiles: ReadonlyArray<readonly [RegExp, string]> = [
   [/^(28b52ffd|fd377a585a|425a683.314159)/, 'compressed, but not with gzip: unpack it into a pipe'],
 ];
 
-/** Throws a `NotTextError`. */
+/** Decodes the next chunk of a file. Throws a `NotTextError` if the bytes do not fit the encoding. */
 type Decode = (chunk: Buffer, isLast: boolean) => string;
 
 class NotTextError extends Error {
@@ -38,12 +38,12 @@ export class FileText {
     this.#encoding = encoding;
   }
 
-  /** Whether the text that has been read was taken for Windows-1252, which nothing in a file can prove. */
+  /** Whether the text so far was read as Windows-1252. That is a guess, because nothing in a file can prove this encoding. */
   get isWindows1252(): boolean {
     return this.#isWindows1252;
   }
 
-  /** Enough of the beginning to find the format and the header. */
+  /** Returns enough of the beginning of the text to find the format and the header. */
   async start(): Promise<string> {
     let start = '';
     for await (const text of this.pieces()) {
@@ -53,7 +53,7 @@ export class FileText {
     return start;
   }
 
-  /** The whole text. It ends with an added line feed. */
+  /** Yields the whole text in pieces, and adds a line feed at the end. */
   async *pieces(): AsyncIterable<string> {
     let decode: Decode | undefined;
     let line = 1;
@@ -81,8 +81,8 @@ export class FileText {
   }
 
   /**
-   * Like `pieces`, but each block begins with what `unread` returns: the incomplete row at the end of the previous one. Blocks grow with that
-   * row, or a reader would go through a long one again for each piece.
+   * Yields the text in blocks. Each block begins with what `unread` returns, which is the incomplete row at the end of the previous block. Blocks grow
+   * with that row, so that a reader does not parse a long row again for each piece.
    */
   async *blocks(unread: () => string): AsyncIterable<string> {
     let fresh = '';
@@ -125,7 +125,10 @@ function namedDecoder(name: string): Decode {
   };
 }
 
-/** Unless UTF-8 `isCertain`, the first line that is not ASCII decides between it and Windows-1252. All others must agree. */
+/**
+ * Returns a decoder for UTF-8. Unless `isCertain` is set, the first line that is not ASCII decides between UTF-8 and Windows-1252. All later lines
+ * must have the same encoding.
+ */
 function utf8Decoder(isCertain: boolean, onWindows1252: () => void): Decode {
   let isUnicode = isCertain ? true : undefined;
   let held: Buffer = Buffer.alloc(0);

@@ -17,7 +17,7 @@ export async function* jsonLines(file: FileText): AsyncIterable<JsonRecord[]> {
     rest = lines.pop()!;
     const records: JsonRecord[] = [];
     for (const untrimmed of lines) {
-      // This also removes the BOM where two files were joined.
+      // Trimming also removes the BOM at the place where two files were concatenated.
       const text = untrimmed.trim();
       if (text !== '') records.push({ line, text });
       line += 1;
@@ -27,14 +27,14 @@ export async function* jsonLines(file: FileText): AsyncIterable<JsonRecord[]> {
   }
 }
 
-/** What may come between the objects, and the state after it. `{` stands for a whole object. */
+/** For each state, the characters that may come next outside the objects, and the state after each. `{` stands for a whole object. */
 const grammar: Readonly<Record<string, Readonly<Record<string, string>>>> = {
   outside: { '[': 'beforeItem', '{': 'outside' },
   beforeItem: { '{': 'afterItem', ']': 'outside' },
   afterItem: { ',': 'beforeItem', ']': 'outside' },
 };
 
-/** The objects of an array, or objects that follow each other, on any number of lines. */
+/** Yields the objects of an array, or objects that simply follow each other. An object may span any number of lines. */
 export async function* jsonObjects(file: FileText): AsyncIterable<JsonRecord[]> {
   let state = 'outside';
   let line = 1;
@@ -71,7 +71,7 @@ export async function* jsonObjects(file: FileText): AsyncIterable<JsonRecord[]> 
   }
 }
 
-/** The object that begins at `start`, on this line. undefined: the block ends first. */
+/** Returns the text of the object that begins at `start`, or undefined if the block ends first. `line` is the object's first line, for errors. */
 function objectAt(block: string, start: number, line: number): string | undefined {
   for (let at = start, end = start, depth = 0; at < block.length; at = end) {
     end = tokenEnd(block, at);

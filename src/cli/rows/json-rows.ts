@@ -50,7 +50,10 @@ export async function checkJson(read: () => AsyncIterable<JsonRecord[]>, options
   };
 }
 
-/** Space between tokens always touches a bracket, a colon or a comma. Most rows have none, and skip the slow way. */
+/**
+ * Returns the JSON in compact form. Space between tokens always touches a bracket, a colon or a comma, so a quick test spares most rows the slow
+ * `compact`.
+ */
 function compacted(json: string): string {
   return /[{[:,]\s|\s[}\]:,]|\\/.test(json) ? compact(json) : json;
 }
@@ -108,7 +111,7 @@ function keyJson({ line, text }: JsonRecord, members: Members, name: string): st
   return Number.isSafeInteger(value) && !/[\d.]{16}/.test(text) ? String(value) : plainNumber(memberOf(text, name));
 }
 
-/** A column whose values have several types is `json`. One that has only nulls has no type yet. */
+/** Adds a row's members to the columns. A column whose values have several types gets the type `json`, and one that has only nulls has no type yet. */
 function addColumns(columns: Map<string, ColumnType | undefined>, members: Members): void {
   for (const name in members) {
     const known = columns.get(name);

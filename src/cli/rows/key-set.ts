@@ -4,7 +4,7 @@ import { RowError, shown } from './row.ts';
 
 const keyBytesMax = 65_536;
 const keysMax = 100_000_000;
-/** Three words of hash, and the line, which is 0 in a free slot. */
+/** A slot has three words of hash, and one word for the key's line, which is 0 in a free slot. */
 const slotWords = 4;
 
 /** The keys of a file, as hashes of 96 bits outside of the JavaScript heap. A key takes 21 to 43 bytes, however long it is. */
@@ -77,7 +77,7 @@ export class KeySet {
   }
 }
 
-/** The slot that has this hash, or the free one where it belongs. */
+/** Returns the slot that has this hash, or the free slot where the hash belongs. */
 function slotOf(slots: Int32Array, a: number, b: number, c: number): number {
   const mask = slots.length - 1;
   let at = ((a ^ b) << 2) & mask;
@@ -96,7 +96,7 @@ function isObject(text: string): boolean {
   }
 }
 
-/** One text for all spellings of a composite key. */
+/** Returns a text that is the same for all spellings of a composite key. */
 function comparable(key: string): string {
   const members = membersOf(key).map(([name, json]) => {
     if (json.startsWith('"')) return `${name}:${json.includes('\\') ? JSON.stringify(JSON.parse(json)) : json}`;

@@ -66,9 +66,9 @@ export const rowFlags = {
 export interface RowOptions {
   /** Names of the key columns, in any letter case. Without any, the file must have keys and values, as a dump does. */
   readonly keys: readonly string[];
-  /** The keys are the numbers of the rows, from 1. */
+  /** Whether the keys are the numbers of the rows, from 1. */
   readonly rowNumbers?: boolean | undefined;
-  /** These cells stand for null, instead of the usual ones. */
+  /** The texts that stand for null. They replace the usual null markers, such as NA. */
   readonly nullValues?: readonly string[] | undefined;
   readonly quotes?: QuoteStyle | undefined;
   readonly types?: ReadonlyMap<string, ColumnType> | undefined;

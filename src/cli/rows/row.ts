@@ -11,7 +11,7 @@ export interface Column {
 export interface Row {
   /** The line of the file on which the row begins. */
   readonly line: number;
-  /** The text that `?key=` takes: the value of the key column, or a JSON object of several. */
+  /** The key as `?key=` takes it: the value of the key column, or a JSON object if there are several key columns. */
   readonly key: string;
   /**
    * The value, as compact JSON. It is an object, unless the file has keys and values, as a dump does. Then it is any JSON, and means what
@@ -20,10 +20,10 @@ export interface Row {
   readonly json: string;
 }
 
-/** The file cannot be loaded as it is. The message names the line, and says what to do. */
+/** The error for a file that cannot be loaded as it is. The message names the line, and says what to do. */
 export class RowError extends FatalError {}
 
-/** The cells or rows of CSV do not end where they should. Its quotes may have another style. */
+/** The error for CSV whose cells or rows do not end where they should. The file may use another style of quotes. */
 export class ShapeError extends RowError {
   readonly line: number;
 
@@ -36,7 +36,7 @@ export class ShapeError extends RowError {
 export const rowCharactersMax = 16 * 1024 * 1024;
 export const columnsMax = 2_000;
 
-/** Text of the file, short enough for a message. */
+/** Returns text from the file in quotes, cut short enough for a message. */
 export function shown(text: string): string {
   return JSON.stringify(text.length > 60 ? `${text.slice(0, 60)}...` : text);
 }

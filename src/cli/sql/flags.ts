@@ -8,7 +8,7 @@ import { readerOptions } from '../explore-command.ts';
 import { nodeFlags } from '../node-request.ts';
 import { anyText } from '../value-types.ts';
 
-/** These flags overrule the guess of how to read a topic. They take no variables, which are meant for the tables of a node. */
+/** These flags override the guess of how to read a topic. They ignore the environment variables, which are meant for the tables of a node. */
 export const wishFlags = {
   rows: {
     type: eachTopic(oneOf('keys', 'records')),
@@ -29,7 +29,7 @@ export const wishFlags = {
 export const sqlFlags = {
   param: { type: anyText, many: true, help: 'The value of $1, then of $2, and so on.' },
   zone: {
-    // PostgreSQL would take +02:00 for a zone west of Greenwich.
+    // Only names are accepted, because PostgreSQL would take +02:00 for a zone west of Greenwich.
     type: text(/^[A-Za-z_]+(\/[\w+-]+)*$/, 'the name of a time zone, such as Europe/Madrid', 'ZONE'),
     help: 'The time zone in which days begin, times are printed, and times without an offset are read. Default: UTC.',
   },

@@ -13,7 +13,7 @@ const quietMs = 2_000;
 /** Reads the topics that statements name, as `bitacora explore` does, and tells on stderr how it reads them. */
 export async function kafkaSource(flags: SqlFlags, context: CliContext): Promise<Source> {
   const { note } = context;
-  // A node's options of these names have other types.
+  // These flags are left out, because a node has options with the same names but other types.
   const { rows: _rows, keyFormat: _key, valueFormat: _value, types: _types, since: _since, ...values } = flags;
   const setUp = readerSetUp(values, context, noteLogger(flags.logLevel, note));
   const local = await startLocalSql({ ...setUp, wishesFor: (topic) => wishesFor(flags, topic) }).catch(setUp.explain);
@@ -44,7 +44,7 @@ export async function kafkaSource(flags: SqlFlags, context: CliContext): Promise
     if (reading.length > 0) progress(`Reading ${reading.join(', ')}`);
     else if (waitedMs >= quietMs) progress(`Running for ${Math.floor(waitedMs / 1000)} s`);
   };
-  /** Tells of the topics until the first answer is there. */
+  /** Waits for the answer, and meanwhile reports on stderr how the topics are read. */
   const telling = async <T>(answer: Promise<T>): Promise<T> => {
     const startMs = performance.now();
     const timer = setInterval(() => tell(performance.now() - startMs), lookEveryMs);

@@ -23,12 +23,12 @@ interface Head {
   readonly notices: readonly string[];
 }
 
-/** Rows are printed in blocks of up to this size. The widths of a table's columns are those of a block. */
+/** Rows are printed in blocks of up to this size. The widths of a table's columns are computed for each block. */
 const block = { rows: 1_000, characters: 4_000_000 };
-/** An error shows this many characters of a long line on each side of its place. */
+/** An error shows this many characters of a long line on each side of the faulty position. */
 const aroundPlace = 60;
 
-/** Runs a statement, and prints its rows as they arrive. If it fails at a place, stderr gets that line before the error is thrown. */
+/** Runs a statement, and prints its rows as they arrive. If an error has a position, that line of the statement goes to stderr before the error is thrown. */
 export async function printStatement(session: Session, piece: Piece, signal: AbortSignal): Promise<void> {
   const { source, flags, output, note } = session;
   let head: Head | undefined;
@@ -85,7 +85,7 @@ async function* linesOf(pieces: AsyncIterable<string>): AsyncGenerator<string> {
   }
 }
 
-/** Each cell is JSON text, so numbers keep all of their digits. */
+/** Formats rows as JSON, CSV or a table. Each cell is JSON text, so numbers keep all of their digits. */
 function textOf(
   { csv, json }: Session['flags'],
   { isTerminal }: Output,
@@ -107,7 +107,7 @@ function textOf(
   return isFirst && Buffer.byteLength(text) > text.length ? `\ufeff${text}` : text;
 }
 
-/** A join may have two columns with one name, of which a reader of JSON would keep one. The second `id` becomes `id_2`. */
+/** Makes column names unique: the second `id` becomes `id_2`. A join may have two columns with one name, and a JSON parser would keep only one. */
 function unique(names: readonly string[]): string[] {
   const taken = new Set(names);
   return names.map((name, at) => {

@@ -36,7 +36,7 @@ export async function prompt(session: Session, { input, output, historyFile }: T
   let [linesEntered, linesTaken, linesDropped] = [0, 0, 0];
   let isClosed = false;
   const ask = (): void => {
-    // Pasted lines are on the screen already.
+    // No prompt is printed while pasted lines are waiting, because they are on the screen already.
     if (isClosed || Math.max(linesTaken, linesDropped) < linesEntered) return;
     terminal.setPrompt(typed.length === 0 ? 'sql> ' : '...> ');
     terminal.prompt(true);
@@ -75,7 +75,7 @@ export async function prompt(session: Session, { input, output, historyFile }: T
         const text = [...typed, line].join('\n');
         const { whole, rest } = splitStatements(text);
         const joined = typed.length > 0 && rest === undefined && onOneLine(text);
-        // One press of the arrow key brings the whole statement back.
+        // A statement of several lines goes into the history as one line, so that one press of the arrow key brings all of it back.
         if (joined) history.unshift(joined);
         typed = rest === undefined ? [] : [rest.text];
         for (const piece of whole)

@@ -2,7 +2,7 @@ import { FatalError, rootMessage } from '../../runtime/errors.ts';
 import { askNode, NodeError, olderNode, openResponse } from '../node-request.ts';
 import type { SqlFlags } from './flags.ts';
 
-/** Answers with the JSON of /rpc/sql. Its methods reject with a `FatalError`. */
+/** Runs statements at a node or in this process, and answers with the JSON of /rpc/sql. Its methods reject with a `FatalError`. */
 export interface Source {
   /** Yields the result in pieces. */
   run(sql: string, signal: AbortSignal): AsyncIterable<string>;
@@ -17,11 +17,11 @@ export interface Source {
 export interface Problem {
   readonly detail: string;
   readonly hint?: string;
-  /** It counts the code points of the statement, from 1. */
+  /** The position of the fault in the statement, counted in code points from 1. */
   readonly position?: number;
 }
 
-/** The statement has failed, or is refused. */
+/** The error for a statement that has failed or was refused. */
 export class StatementError extends FatalError {
   readonly position: number | undefined;
 

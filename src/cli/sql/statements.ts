@@ -5,7 +5,7 @@ export interface Piece {
   readonly line: number;
 }
 
-/** Matches what may hide a semicolon, as PostgreSQL reads it. A quote that is not closed reaches to the end. */
+/** Matches a token as PostgreSQL reads it, so that a semicolon in quotes or in a comment ends no statement. An unclosed quote reaches to the end. */
 const token =
   /--[^\r\n]*|\/\*|[eE]'(?:[^'\\]+|\\.|'')*'?|'[^']*'?|"[^"]*"?|(\$(?:[a-zA-Z_\P{ASCII}][\w\P{ASCII}]*)?\$).*?(?:\1|$)|[\w\P{ASCII}][\w$\P{ASCII}]*|\S/gsu;
 
