@@ -4,7 +4,7 @@ import type { Findings, Problem } from './findings.ts';
 
 // This file has the checks of `bitacora doctor` for faults that `bitacora rehome` fixes.
 
-/** What each node of a table says about the agreement of its owners. */
+/** The report of each node of a table on the agreement of its owners. */
 export type Owners = readonly (NonNullable<NodeFacts['ownership']>[string] & {
   readonly id: string;
   /** The address at which this command reaches the node. */

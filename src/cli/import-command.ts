@@ -86,7 +86,7 @@ interface ImportOptions {
   note(line: string): void;
 }
 
-/** What a partition had before the import. */
+/** The records that a partition had before the import: their number, and the fingerprint of the last one. */
 interface Present {
   readonly records: number;
   readonly lastFingerprint: number | undefined;

@@ -1,7 +1,7 @@
 import type { KeySet } from './key-set.ts';
 import type { Column, Row } from './row.ts';
 
-/** What the check of a file has found, whatever its format. */
+/** The result of checking a file of rows, in any format. */
 export interface CheckedRows {
   readonly columns: readonly Column[];
   /** The names of the key columns, as the file spells them. */

@@ -20,7 +20,7 @@ import { KeySet } from './key-set.ts';
 import { columnsMax, indexOfColumn, type Row, RowError, ShapeError, shown, shownList } from './row.ts';
 import type { RowOptions } from './row-flags.ts';
 
-/** What the header and the flags say about the columns. */
+/** The columns of a file, as its header and the flags describe them. */
 interface Layout {
   readonly header: Header;
   readonly hasHeader: boolean;
