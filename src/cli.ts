@@ -26,9 +26,9 @@ function interrupted(): AbortSignal {
 try {
   const words = withDefault(process.argv.slice(2));
   // The other commands are imported only when needed, because loading their second Kafka client takes longer than getting a value.
-  const few = [startCommand, brokerCommand, ...dataCommands];
-  const isOfFew = few.some(({ path }) => path[0] === words[0]);
-  const code = await dispatch(isOfFew ? few : (await import('./cli/commands.ts')).commands, words, {
+  const lightCommands = [startCommand, brokerCommand, ...dataCommands];
+  const isLightCommand = lightCommands.some(({ path }) => path[0] === words[0]);
+  const code = await dispatch(isLightCommand ? lightCommands : (await import('./cli/commands.ts')).commands, words, {
     environment: process.env,
     stdin: process.stdin,
     output,

@@ -150,7 +150,7 @@ function unusedIn(file: ConfigFile | undefined): { source: string; reason: strin
   return [...(file?.variables ?? [])].flatMap(([env, { source }]) => {
     if (file!.overridden.has(env)) return [{ source, reason: 'a flag or a variable wins over it' }];
     const name = fileNameOf(env);
-    const isOfNode = name in options || name.replace(/File$/, '') in options;
-    return isOfNode ? [] : [{ source, reason: 'only "bitacora broker" has this option' }];
+    const isNodeOption = name in options || name.replace(/File$/, '') in options;
+    return isNodeOption ? [] : [{ source, reason: 'only "bitacora broker" has this option' }];
   });
 }

@@ -42,11 +42,11 @@ const producers: Readonly<Record<PartitionerName, string>> = {
 /** Returns the problems in order of importance: what fails now, what gives wrong results, what will fail soon, and last what is only a risk. */
 export function faultsOf(findings: Findings, { facts: all, topics, splitKeys }: Examination): Problem[] {
   const facts = [...all].flatMap(([id, each]) => (typeof each === 'string' ? [] : [[id, each] as const]));
-  const mute = [...all].flatMap(([id, each]) => (typeof each === 'string' ? [id] : []));
+  const withoutFacts = [...all].flatMap(([id, each]) => (typeof each === 'string' ? [id] : []));
   const clusters = clustersOf(facts);
-  const ofSettings = [...topics].flatMap(([topic, description]) => faultsOfTopic(topic, description, facts));
+  const settingFaults = [...topics].flatMap(([topic, description]) => faultsOfTopic(topic, description, facts));
   const settings = (harm: Harm): Problem[] =>
-    ofSettings.filter((each) => each.harm === harm).map(({ problem, advice }) => ({ problem, advice }));
+    settingFaults.filter((each) => each.harm === harm).map(({ problem, advice }) => ({ problem, advice }));
   return [
     ...absence(findings),
     ...settings('fails'),
@@ -65,7 +65,7 @@ export function faultsOf(findings: Findings, { facts: all, topics, splitKeys }: 
     ),
     ...[...topics.keys()].flatMap((topic) => oldRecordFaults(topic, ownersOf(topic, facts, findings))),
     ...settings('risks'),
-    ...mute.map((id) => ({
+    ...withoutFacts.map((id) => ({
       problem: `Node ${id} does not tell its settings.`,
       advice: 'Upgrade it: its version is older than this command.',
     })),

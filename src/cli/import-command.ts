@@ -160,12 +160,12 @@ class ImportTarget {
         this.#held.push(record);
         this.#heldBytes += (key?.length ?? 0) + (value?.length ?? 0);
       } else if (offset + 1 === present.records) {
-        if (fingerprint(record) !== present.lastFingerprint) throw this.#hasOthers();
+        if (fingerprint(record) !== present.lastFingerprint) throw this.#otherRecordsError();
         this.#unconfirmed.delete(partition);
       }
     }
     if (this.#unconfirmed.size > 0) {
-      if (this.#heldBytes > heldBytesMax) throw this.#hasOthers();
+      if (this.#heldBytes > heldBytesMax) throw this.#otherRecordsError();
       return;
     }
     const confirmed = this.#held;
@@ -175,7 +175,7 @@ class ImportTarget {
 
   /** Call this when the export is complete. */
   async finish(): Promise<void> {
-    if (this.#unconfirmed.size > 0) throw this.#hasOthers();
+    if (this.#unconfirmed.size > 0) throw this.#otherRecordsError();
     await this.#writer.finish();
     const { connection, topic, append, verify, note } = this.#options;
     for (const [partition, end] of append ? [] : await topicEnds(connection, topic)) {
@@ -210,7 +210,7 @@ class ImportTarget {
     note(`verified: all ${compared} records in ${topic} are as in the export`);
   }
 
-  #hasOthers(): FatalError {
+  #otherRecordsError(): FatalError {
     return new FatalError(
       `topic "${this.#options.topic}" has records that are not from this export, or the exported topic was compacted since the last import. Delete the topic, name a new one with --topic, or use --append`,
     );

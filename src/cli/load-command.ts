@@ -162,17 +162,19 @@ async function write(
   await target.begin();
   const signal = interrupted();
   const [rows, deletions] = [new EntryWriter(target, signal), new EntryWriter(target, signal)];
-  const ofRows = (): string => `${withCommas(rows.written)} of ${counted(file.count, 'row')} written`;
-  const ofKeys = (): string => `${withCommas(deletions.written)} of ${counted(stale.size, 'key')} deleted`;
+  const rowsProgress = (): string => `${withCommas(rows.written)} of ${counted(file.count, 'row')} written`;
+  const deletionsProgress = (): string => `${withCommas(deletions.written)} of ${counted(stale.size, 'key')} deleted`;
   try {
-    await rows.writeAll(file.rows(), () => progress(ofRows()));
-    await deletions.writeAll(deletionsOf(stale), () => progress(ofKeys()));
+    await rows.writeAll(file.rows(), () => progress(rowsProgress()));
+    await deletions.writeAll(deletionsOf(stale), () => progress(deletionsProgress()));
     if (hidden?.size) await new EntryWriter(target, signal).writeAll(rowsWith(hidden, file), () => {});
     await target.finish();
   } catch (error) {
     const unknown = rows.unknown + deletions.unknown;
     const doubt = unknown === 0 ? '' : `; the outcome of ${counted(unknown, 'more write')} is unknown`;
-    note(`${ofRows()}${stale.size === 0 ? '' : `, ${ofKeys()}`}${doubt}. Run the command again to finish the load.`);
+    note(
+      `${rowsProgress()}${stale.size === 0 ? '' : `, ${deletionsProgress()}`}${doubt}. Run the command again to finish the load.`,
+    );
     throw error;
   }
 }

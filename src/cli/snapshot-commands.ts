@@ -61,8 +61,8 @@ export async function withSnapshot(path: string, use: (snapshot: SnapshotReader)
     snapshot = await SnapshotReader.open(path);
     await use(snapshot);
   } catch (error) {
-    const isOfTheFile = error instanceof SnapshotFault || (error as NodeJS.ErrnoException).syscall !== undefined;
-    throw isOfTheFile ? new FatalError(`${path}: ${(error as Error).message}`, { cause: error }) : error;
+    const isFileFault = error instanceof SnapshotFault || (error as NodeJS.ErrnoException).syscall !== undefined;
+    throw isFileFault ? new FatalError(`${path}: ${(error as Error).message}`, { cause: error }) : error;
   } finally {
     await snapshot?.close();
   }

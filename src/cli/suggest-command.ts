@@ -34,8 +34,8 @@ export const suggestCommand = kafkaCommand({
     const parts = { clock: systemClock, logger: createLogger('silent', { terminal: false }) };
     const schemaFiles = schemaFilesOf(flags);
     for (const problem of schemaFiles?.check() ?? []) note(`bitacora: warning: ${problem}`);
-    const ofRegistry = registryConnection(flags);
-    const registry = ofRegistry && new SchemaRegistry(ofRegistry, parts);
+    const registrySettings = registryConnection(flags);
+    const registry = registrySettings && new SchemaRegistry(registrySettings, parts);
     const kafka = new KafkaClient({ connection, isReadOnly: true, writeTimeoutMs: 0, ...parts });
     try {
       const known = await kafka.topicNames().catch(async (error: unknown) => {

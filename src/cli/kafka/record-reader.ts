@@ -263,7 +263,7 @@ class Reading {
       const records = slice
         .map((message) => asRecord(topic, partition, message))
         .filter(({ offset }) => offset >= from);
-      await this.#hand(records, heartbeat);
+      await this.#deliver(records, heartbeat);
       const isLast = at >= messages.length;
       const { offset } = slice.at(-1)!;
       resolveOffset(offset);
@@ -275,7 +275,7 @@ class Reading {
   }
 
   /** Passes the records to the sink, and sends heartbeats to the group while the sink is busy. */
-  async #hand(records: readonly LoggedRecord[], heartbeat: () => Promise<void>): Promise<void> {
+  async #deliver(records: readonly LoggedRecord[], heartbeat: () => Promise<void>): Promise<void> {
     // A failed heartbeat, as in a rebalance, can be ignored, because the next heartbeat of kafkajs fails too.
     const beating = setInterval(() => void heartbeat().catch(() => undefined), heartbeatEveryMs);
     try {

@@ -74,7 +74,9 @@ export async function listTopics(connection: KafkaConnection): Promise<TopicSumm
 /** Returns false if the topic already exists. */
 export async function createTopic(connection: KafkaConnection, wanted: NewTopic, note: Note): Promise<boolean> {
   const { topic } = wanted;
-  const isCreated = await withAdmin(connection, `create topic "${topic}"`, (admin) => createBy(admin, wanted, false));
+  const isCreated = await withAdmin(connection, `create topic "${topic}"`, (admin) =>
+    requestCreation(admin, wanted, false),
+  );
   if (isCreated) await waitForBrokers(connection, topic, hasPartitions(topic), note);
   return isCreated;
 }
@@ -84,7 +86,7 @@ export async function ensureTopic(connection: KafkaConnection, wanted: NewTopic,
   const { topic } = wanted;
   const creation = await withAdmin(connection, `create topic "${topic}"`, (admin) =>
     createWithAllowedConfigs(wanted.configs, {
-      create: (configs, validateOnly) => createBy(admin, { ...wanted, configs }, validateOnly),
+      create: (configs, validateOnly) => requestCreation(admin, { ...wanted, configs }, validateOnly),
       answerOf: (error) => protocolAnswer(error)?.type,
     }),
   );
@@ -96,7 +98,7 @@ export async function ensureTopic(connection: KafkaConnection, wanted: NewTopic,
   if (text !== undefined) note(text);
 }
 
-function createBy(admin: Admin, wanted: NewTopic, validateOnly: boolean): Promise<boolean> {
+function requestCreation(admin: Admin, wanted: NewTopic, validateOnly: boolean): Promise<boolean> {
   const { topic, partitions, replicationFactor, configs } = wanted;
   return admin.createTopics({
     validateOnly,
@@ -251,13 +253,13 @@ async function waitForBrokers(
 
 const { UNKNOWN_TOPIC_OR_PARTITION, INVALID_TOPIC_EXCEPTION, TOPIC_AUTHORIZATION_FAILED } = kafkaErrors;
 /** With these errors, "bitacora topics list" does not show the topic. */
-const absences = [UNKNOWN_TOPIC_OR_PARTITION, INVALID_TOPIC_EXCEPTION, TOPIC_AUTHORIZATION_FAILED];
+const missingTopicErrors = [UNKNOWN_TOPIC_OR_PARTITION, INVALID_TOPIC_EXCEPTION, TOPIC_AUTHORIZATION_FAILED];
 
 /** Rejects with a `FatalError` that names the first topic that does not exist. */
 export async function topicMetadata(brokers: Brokers, names: readonly string[]): Promise<TopicMetadata[]> {
   const all = await Promise.all(names.map((name) => brokers.metadata(name)));
   for (const { topic, errorCode } of all) {
-    if (absences.some(({ code }) => code === errorCode))
+    if (missingTopicErrors.some(({ code }) => code === errorCode))
       throw new FatalError(`there is no topic "${topic}"; "bitacora topics list" shows all topics`);
     if (errorCode !== 0) throw kafkaErrorOf(errorCode, `topic ${topic}`);
   }

@@ -88,7 +88,7 @@ export class NodeTarget implements LoadTarget {
     if (!this.hasKeyFormat && (stored.size === 0 || this.#format.key === 'string')) return ids;
     // The node is not asked about a key that the scan has returned with the same text, because that text is the id already.
     const asked = [...ids.keys()].filter((i) => !stored.has(ids[i]!));
-    const shown = await this.#shown(asked.map((i) => ids[i]!));
+    const shown = await this.#askKeyIds(asked.map((i) => ids[i]!));
     for (const [at, i] of asked.entries()) ids[i] = shown[at]!;
     return ids;
   }
@@ -137,12 +137,12 @@ export class NodeTarget implements LoadTarget {
       return error.code !== 'access_denied' && error.code !== 'parameter_unknown';
     };
     if (key !== 'string' && key !== 'bytes') {
-      this.hasKeyFormat = await this.#shown([probe]).then(([id]) => key !== 'auto' || id !== probe, isRefused);
+      this.hasKeyFormat = await this.#askKeyIds([probe]).then(([id]) => key !== 'auto' || id !== probe, isRefused);
     }
     this.hasJsonKeys = key === 'json';
     if (key === 'connect' && this.hasKeyFormat) {
       // The leading space survives only if the keys are strings, which the node shows without quotes.
-      this.hasJsonKeys = await this.#shown([' 1']).then(([id]) => id !== ' 1', isRefused);
+      this.hasJsonKeys = await this.#askKeyIds([' 1']).then(([id]) => id !== ' 1', isRefused);
     }
     if (!['string', 'bytes', 'json'].includes(value)) {
       const body = Buffer.from(JSON.stringify({ dryRun: true, writes: [{ key: probe, value: probe }] }));
@@ -151,12 +151,12 @@ export class NodeTarget implements LoadTarget {
   }
 
   /** Asks the node how it shows each key, and returns these texts as the ids. */
-  async #shown(keys: readonly string[]): Promise<string[]> {
+  async #askKeyIds(keys: readonly string[]): Promise<string[]> {
     if (keys.length === 0) return [];
     const body = Buffer.from(JSON.stringify({ keys }));
     if (body.length > bodyBytesMax && keys.length > 1) {
       const half = keys.length >> 1;
-      return [...(await this.#shown(keys.slice(0, half))), ...(await this.#shown(keys.slice(half)))];
+      return [...(await this.#askKeyIds(keys.slice(0, half))), ...(await this.#askKeyIds(keys.slice(half)))];
     }
     return (JSON.parse(await patiently(() => this.#batch(body))) as { values: ResultJson[] }).values.map(idOf);
   }

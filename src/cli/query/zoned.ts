@@ -55,8 +55,8 @@ export async function filterInZone(flags: QueryFlags, where: string): Promise<st
     if (!json.startsWith('{')) return field === undefined ? json : constant(field, json);
     const members = membersOf(json).map(([name, value]) => {
       const inner = field ?? (name === '$and' || name === '$or' ? undefined : name);
-      const isLeft = field === undefined ? name === '$search' : !comparison.test(name);
-      return `${JSON.stringify(name)}:${isLeft ? value : adjusted(value, inner)}`;
+      const staysUnchanged = field === undefined ? name === '$search' : !comparison.test(name);
+      return `${JSON.stringify(name)}:${staysUnchanged ? value : adjusted(value, inner)}`;
     });
     return `{${members}}`;
   };

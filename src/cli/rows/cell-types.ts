@@ -44,7 +44,7 @@ export function booleanOf(cell: string): string | undefined {
 }
 
 /** Returns whether the number stays the same when a program reads it as a double. */
-function survives(json: string): boolean {
+function survivesDouble(json: string): boolean {
   if (json.length <= 15 && !/e/i.test(json)) return true;
   const number = Number(json);
   if (/^-?\d+$/.test(json)) return Number.isSafeInteger(number);
@@ -199,7 +199,7 @@ export class ColumnEvidence {
   #accepts(cell: string, json: string, line: number): boolean {
     if (this.rules === 'declared') return true;
     const isCode = likeCode.test(cell);
-    if (!isCode && survives(json)) return true;
+    if (!isCode && survivesDouble(json)) return true;
     if (this.rules === 'exact' || !json.includes('.') || (isCode && !pointedNumber.test(cell))) return false;
     if (!Number.isFinite(Number(json))) return false;
     this.#hasInexact = true;

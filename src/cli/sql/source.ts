@@ -37,8 +37,8 @@ export function nodeSource({ node, token, param, zone }: SqlFlags): Source {
   const fail = (error: unknown): never => {
     if (!(error instanceof NodeError)) throw error;
     if (error.code === 'path_not_found') throw olderNode(flags, 'SQL', error);
-    const isOfStatement = /^sql_(invalid|unsupported|limit_exceeded)$/.test(error.code ?? '');
-    throw isOfStatement ? new StatementError(error.problem as Problem) : error;
+    const isStatementFault = /^sql_(invalid|unsupported|limit_exceeded)$/.test(error.code ?? '');
+    throw isStatementFault ? new StatementError(error.problem as Problem) : error;
   };
   return {
     async *run(sql, signal) {
