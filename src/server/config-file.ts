@@ -26,23 +26,23 @@ export type { FileContent, FileTable };
 
 const { configFile: _, ...nodeOptions } = options;
 
-/** What may stand at the top of the file, besides `tables`. */
+/** The options that may stand at the top level of CONFIG_FILE, by their names in the file. */
 export const fileOptions = byFileName([...Object.values<Option>(nodeOptions), ...Object.values<Option>(brokerOptions)]);
 
-/** These names at the top of the file are no options. */
+/** The top-level names of CONFIG_FILE that begin a section instead of setting an option. */
 const sections = ['tables', 'views', 'issuers'];
 
 /** CONFIG_FILE as it was at the start. */
 export interface ConfigFile extends FileContent {
   readonly path: string;
   readonly watched: WatchedFiles;
-  /** The variables of the options that a flag or a variable sets, so that the file does not count for them. */
+  /** The variable names of the options that a flag or an environment variable sets. The file's values for these options are ignored. */
   readonly overridden: ReadonlySet<string>;
-  /** The options that a node would have if it started with the same flags and variables, and this content. */
+  /** Returns the options that the node would have if it started with its current flags and variables, and with `content` as its file. */
   valuesWith(content: FileContent): ValuesOf<typeof options>;
 }
 
-/** Like `readOptions`, but reads CONFIG_FILE too if the options have it. */
+/** Reads the options as `readOptions` does. If `flags` includes CONFIG_FILE and it is set, also reads that file. */
 export function readWithFile<const O extends Options>(
   flags: O,
   argv: readonly string[],
@@ -54,7 +54,7 @@ export function readWithFile<const O extends Options>(
   const path = named.value as string;
   const watched = new WatchedFiles({ [env]: path });
   const text = watched.texts[0]!;
-  // A file that is missing stops the start, because it may be ours, and name the ACCESS_FILE.
+  // Another program's file is ignored. A missing file has already stopped the start, because it may be bitacora's and may set ACCESS_FILE.
   if (named.source === env && isForeignFile(text, [...fileOptions.keys(), ...sections])) {
     const read = readOwn(flags, argv, { ...environment, [env]: undefined }, undefined);
     const warning = foreignWarning(env, `${path} has none of bitacora's options`);
@@ -78,7 +78,7 @@ function readOwn<const O extends Options>(
   return { ...read, warnings: [...own.warnings, ...read.warnings] };
 }
 
-/** Throws a `FatalError` that names the line. */
+/** Parses the text of CONFIG_FILE. Throws a `FatalError` that names the faulty line. */
 export function parseConfigFile(path: string, text: string): FileContent {
   const variables = new Map<string, FileVariable>();
   const entries = parseYaml(path, text).entries();
@@ -106,7 +106,7 @@ export function parseConfigFile(path: string, text: string): FileContent {
   return { variables, issuers, views, tables };
 }
 
-/** Throws a `FatalError` if there are issuers but no access file, because everybody would then have all rights. */
+/** Returns the file's issuers. Throws a `FatalError` if there are issuers but no access file, because everybody would then have all rights. */
 export function issuersOf(file: ConfigFile | undefined, accessFile: string | undefined): FileContent['issuers'] {
   if (file?.issuers.length && accessFile === undefined) {
     throw new FatalError(`${file.path} has issuers, whose tokens get their rights from ACCESS_FILE: set that too`);

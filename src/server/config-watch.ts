@@ -7,7 +7,10 @@ import type { TableList, TableSource } from './table-settings.ts';
 
 /** Follows the `tables` and `issuers` of CONFIG_FILE, and logs the changes that need a restart. */
 export class ConfigWatch implements TableSource {
-  /** Gets the issuers after each change of the file. It has to call `changeTables` before it applies them, because both may refuse the file. */
+  /**
+   * Receives the issuers after each change of the file. The handler must call `changeTables` before it applies the issuers, because either step may
+   * refuse the file.
+   */
   onIssuers = (_issuers: FileContent['issuers'], changeTables: () => void): void => changeTables();
   readonly #file: ConfigFile;
   readonly #resolve: (content: FileContent) => TableList;
@@ -15,7 +18,7 @@ export class ConfigWatch implements TableSource {
   #text: string;
   #tables: TableList;
 
-  /** `resolve` returns the tables that the running node has with a new content, or throws a `FatalError`. */
+  /** `resolve` returns the tables that the running node would serve with the file's new content, or throws a `FatalError`. */
   constructor(file: ConfigFile, tables: TableList, resolve: (content: FileContent) => TableList) {
     this.#file = file;
     this.#resolve = resolve;
@@ -74,7 +77,7 @@ export class ConfigWatch implements TableSource {
     if (names.length > 0) logger.info(`flags or variables win over these options of CONFIG_FILE: ${names.join(', ')}`);
   }
 
-  /** Names only, because values may be secrets. */
+  /** Lists the changed options that take effect only after a restart. It returns only their names, because values may be secrets. */
   #needingRestart({ variables, tables }: FileContent): string[] {
     const { variables: atStart, overridden } = this.#file;
     const changed = [...new Set([...atStart.keys(), ...variables.keys()])]
@@ -108,7 +111,7 @@ export function watchIssuers(
   watched.watch(clock, { changed, failed });
 }
 
-/** The first part of a YAML file is often valid, so a file has to end like the one before it. */
+/** Throws a `FatalError` if the file looks half written. A truncated YAML file is often valid, so `text` must end as the previous text did. */
 function checkEnd(path: string, before: string, text: string): void {
   const endMarker = /\n\.\.\.\s*$/;
   if (endMarker.test(before) && !endMarker.test(text)) {

@@ -20,7 +20,7 @@ import { withViews } from './view-settings.ts';
 
 export { formatOf } from './table-settings.ts';
 
-/** Added to API_PORT if AVRO_PORT is not set. */
+/** If AVRO_PORT is not set, the Avro port is API_PORT plus this number. */
 const avroPortDistance = 100;
 
 const [major, minor] = process.versions.node.split('.').map(Number) as [number, number];
@@ -36,36 +36,36 @@ export type Config = Omit<
   readonly topics: Values['kafkaTopic'];
   /** The tables at the start. */
   readonly tables: TableList;
-  /** Whether they come from `tables` in CONFIG_FILE, and not from KAFKA_TOPIC. */
+  /** Whether the tables come from `tables` in CONFIG_FILE, and not from KAFKA_TOPIC. */
   readonly hasTablesFromFile: boolean;
-  /** Absent: the tables never change. */
+  /** Reports changes of the tables in CONFIG_FILE. Without it, the tables never change. */
   readonly tableSource?: ConfigWatch | undefined;
   /** The issuers at the start. */
   readonly issuers?: ConfigFile['issuers'] | undefined;
   readonly kafka: KafkaConnection;
-  /** undefined: no schema registry. */
+  /** The connection to the schema registry, or undefined if none is configured. */
   readonly schemaRegistry: RegistryConnection | undefined;
   /** The files of BITACORA_SCHEMA_PATH as they were at the start. */
   readonly schemaFiles?: SchemaFiles | undefined;
   /** Whether this node may start a broker: the user has not configured a Kafka. */
   readonly mayHostBroker: boolean;
   readonly avroPort: number;
-  /** Empty: this node looks for no others. */
+  /** The addresses of all nodes, if they are fixed. An empty list means that this node looks for no other nodes. */
   readonly peers: readonly string[] | undefined;
-  /** undefined: this node keeps whole tables. */
+  /** The part of each table that this node keeps, or undefined if it keeps whole tables. */
   readonly shard: Shard | undefined;
   /** `NODENAME:AVRO_PORT`, where binary clients connect. */
   readonly avroSocket: string;
   readonly nodename: string;
-  /** undefined: no TLS for clients and other nodes. */
+  /** The TLS files of the node's ports, or undefined if clients and other nodes connect without TLS. */
   readonly tls:
     | { readonly certFile: string; readonly keyFile: string; readonly clientCaFile: string | undefined }
     | undefined;
-  /** `NODENAME:API_PORT` as in a URL, so that a node has one id however its name is written. */
+  /** `NODENAME:API_PORT`, normalized as in a URL, so that a node has the same id however its name is written. */
   readonly nodeId: string;
 };
 
-/** Checks options that depend on each other and derives the rest. Throws a `FatalError` of one line. */
+/** Checks the options that depend on each other, and derives the rest of the configuration. Throws a `FatalError` with a one-line message. */
 export function nodeConfig(values: Values, file?: ConfigFile): Config {
   const { apiHost, apiPort, peers, zookeeperHost, avroPort = apiPort + avroPortDistance } = values;
   if (!values.allowAnonymous && values.accessFile === undefined && !isLoopback(apiHost)) {
@@ -90,7 +90,7 @@ export function nodeConfig(values: Values, file?: ConfigFile): Config {
   if (peers !== undefined && zookeeperHost !== undefined) {
     throw new FatalError('PEERS and ZOOKEEPER_HOST are both set: nodes find each other in one way only, so unset one');
   }
-  // Without the secret, whoever may write to the registry could have this node send keys to any address.
+  // Without CLUSTER_SECRET, anybody who can register as a node could make this node send keys to any address.
   const isAlone = !isLoopback(apiHost) && values.accessFile !== undefined && values.clusterSecret === undefined;
   if (isAlone && zookeeperHost !== undefined) {
     throw new FatalError(
@@ -143,14 +143,14 @@ export function nodeConfig(values: Values, file?: ConfigFile): Config {
     tableSource:
       file &&
       new ConfigWatch(file, tables, (content) => {
-        // A file with which the node could not start again is refused while there is time to correct it.
+        // Refuse a file that would make the node's next start fail, while the user still has time to correct it.
         nodeConfig(file.valuesWith(content), { ...file, ...content });
         return checked(file.tables === undefined ? tables : tableList(values, file, content.tables), content.views);
       }),
     kafka,
     schemaRegistry: registryConnection(values),
     schemaFiles,
-    // A node needs none of these for the embedded broker of its machine, so whoever sets one means another.
+    // The embedded broker needs none of these options, so a user who sets one wants another Kafka.
     mayHostBroker: (values.brokerList ?? values.kafkaConfigFile ?? kafka.tls ?? kafka.sasl) === undefined,
     tls: certFile && keyFile ? { certFile, keyFile, clientCaFile } : undefined,
     peers: peers ?? (isAlone ? [] : undefined),
@@ -190,7 +190,7 @@ function shardOf({ shard, replicas }: Values): Shard | undefined {
   return new Shard(index, total, replicas ?? Math.min(2, total));
 }
 
-/** Options that all nodes of a cluster need alike, by the names of their variables. `tables` are those that the node has now. */
+/** Returns the options on which all nodes of a cluster must agree, by their variable names. `tables` are the node's current tables. */
 export function sharedSettings(config: Config, tables: TableList = config.tables): Record<string, string> {
   const { valueBytesMax, shard, schemaFiles } = config;
   const schemas = tables.flatMap((table) => fingerprintsOf(table, schemaFiles).map((each) => `${table.name}:${each}`));
@@ -199,7 +199,7 @@ export function sharedSettings(config: Config, tables: TableList = config.tables
   );
   const each = (setting: keyof TableSettings): string =>
     tables.map((table) => `${table.name}:${table[setting]}`).join();
-  // Nodes of older versions report one value for all tables.
+  // Nodes of older versions report one value for all tables, so this node does the same if its tables agree.
   const common = (setting: keyof TableSettings): string =>
     tables.every((table) => table[setting] === tables[0][setting]) ? String(tables[0][setting]) : each(setting);
   return {

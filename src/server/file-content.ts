@@ -7,11 +7,11 @@ import type { TableSettings } from './table-settings.ts';
 export interface FileTable {
   readonly name: string;
   readonly topic: string;
-  /** `bitacora.yaml, line 3` */
+  /** Where the entry stands, such as `bitacora.yaml, line 3`. */
   readonly place: string;
   /** The settings that the entry has. */
   readonly own: Partial<TableSettings>;
-  /** The place of each of them. */
+  /** Where each setting of `own` stands in the file. */
   readonly places: Partial<Record<keyof TableSettings, string>>;
 }
 
@@ -23,9 +23,9 @@ export interface FileView {
 }
 
 export interface FileContent {
-  /** The options, by their variables. With `tables`, KAFKA_TOPIC has their topics. */
+  /** The file's options, by their variable names. If the file has `tables`, KAFKA_TOPIC lists their topics. */
   readonly variables: ReadonlyMap<string, FileVariable>;
-  /** In the order of the file. undefined: the file has no `tables`. */
+  /** The tables in the order of the file, or undefined if the file has no `tables`. */
   readonly tables: readonly FileTable[] | undefined;
   readonly issuers: readonly IssuerSettings[];
   readonly views: readonly FileView[];

@@ -1,5 +1,6 @@
-// Earlier releases did not read these variables, and other programs use their names. Whether one is meant for a node depends on the other
-// options. Where it may be, the node reads it like any other, so a mistake in it stops the start.
+// Some variables, such as SINCE and INDEXES, have names that other programs use too, and earlier releases did not read them. The node ignores such
+// a variable if its other options show that the variable cannot be meant for it. Otherwise it reads the variable like any other, so a mistake in it
+// stops the start.
 import { indexesProblem } from '../formats/query/index-list.ts';
 import { tidied } from '../runtime/options/as-typed.ts';
 import { isEmptyAsTyped } from '../runtime/options/option-types.ts';
@@ -9,7 +10,7 @@ import type { FileContent } from './file-content.ts';
 import { options } from './options.ts';
 
 interface Context {
-  /** The options of the node, apart from the variables in question. */
+  /** The node's options, read without the variables that may belong to other programs. */
   readonly values: ValuesOf<typeof options>;
   readonly tables: FileContent['tables'];
 }
@@ -24,7 +25,8 @@ const rules = {
     values.keep === 'rows' || tables?.some(({ own }) => own.keep === 'rows')
       ? undefined
       : 'KEEP_FIELDS is only for tables that keep rows (KEEP=rows)',
-  // With several tables, or with a file that may have lost one, writes would go to a table that they are not meant for.
+  // Ignoring DEFAULT_TABLE is safe only with a single topic. With several tables, or with a file from which the named table may have been removed,
+  // writes would go to the wrong table.
   defaultTable: (text: string, { values: { kafkaTopic }, tables }: Context) =>
     tables !== undefined || kafkaTopic.length > 1 || kafkaTopic[0] === text
       ? undefined
@@ -69,7 +71,7 @@ export function withoutForeign(
   return { environment: without(foreign), warnings: foreign.map(({ warning }) => warning) };
 }
 
-/** Whether the text has settings, and none of them resembles one of `names`. A file of ours with mistakes in it does not count. */
+/** Whether the text is another program's file: it has settings, and none resembles one of `names`. A bitacora file with typos is not foreign. */
 export function isForeignFile(text: string, names: readonly string[]): boolean {
   const bare = (name: string): string => name.toLowerCase().replace(/[^a-z0-9]/g, '');
   const own = names.map(bare);
@@ -77,7 +79,7 @@ export function isForeignFile(text: string, names: readonly string[]): boolean {
   const settings = new Set(
     [...content.matchAll(/(?<![\w.-])([\w.-]{1,64})["']?[ \t]*[:=]/g)].map(([, name]) => bare(name!)),
   );
-  // Short names such as "keep" and "rows" are one letter away from many words.
+  // Short names must match exactly, because names such as "keep" and "rows" are one letter away from many words.
   const resembles = (name: string, setting: string): boolean =>
     name === setting ||
     (name.length > 5 && Math.abs(name.length - setting.length) < 2 && editsBetween(setting, name) < 2);

@@ -23,7 +23,7 @@ export const schemaPathOption = {
   },
 } as const satisfies Options;
 
-/** Reads the files. Throws a `FatalError`. */
+/** Reads the schema files of BITACORA_SCHEMA_PATH, if it is set. Throws a `FatalError` if they cannot be used. */
 export function schemaFilesOf({ schemaPath }: ValuesOf<typeof schemaPathOption>): SchemaFiles | undefined {
   return schemaPath === undefined ? undefined : new SchemaFiles(schemaPath);
 }

@@ -6,7 +6,7 @@ import type { IndexList } from '../table/table.ts';
 
 /** One entry of INDEXES. */
 export interface IndexEntry {
-  /** undefined: every table. */
+  /** The table that gets the index, or undefined if every table gets it. */
   readonly table: string | undefined;
   readonly fields: readonly string[];
 }
@@ -48,7 +48,7 @@ export const readColumnList = (entry: YamlValue): readonly string[] => readField
 export const readKeptFields = (entry: YamlValue): readonly string[] | undefined =>
   readFieldList(entry, keptFieldsProblem);
 
-/** Reads `[category, price]`. Throws a `FatalError`. */
+/** Reads a list of fields, such as `[category, price]`. Throws a `FatalError` if the list is invalid. */
 function readFieldList(
   entry: YamlValue,
   problemOf: (list: readonly string[]) => string | undefined,
@@ -59,7 +59,7 @@ function readFieldList(
   return list;
 }
 
-/** Reads `[ean, [category, price]]`. Throws a `FatalError`. */
+/** Reads a list of indexes, such as `[ean, [category, price]]`. Throws a `FatalError` if the list is invalid. */
 export function readIndexList(entry: YamlValue): IndexList {
   const list = entry.items().map((item) => (item.kind === 'list' ? item.items() : [item]).map((each) => each.text()));
   const joined = list.find(([name, other]) => other === undefined && name!.includes('+'));

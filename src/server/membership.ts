@@ -15,7 +15,7 @@ import type { Config } from './config.ts';
 const zookeeperSessionTimeoutMs = 10_000;
 const defaultClusterName = 'bitacora';
 
-/** How this node finds the others. `onNamed` is called once it knows the name of its cluster, or that there is none. */
+/** Chooses how this node finds other nodes. `onNamed` gets the cluster's name once it is known, or undefined if the cluster has no name. */
 export function membershipOf(
   config: Config,
   kafka: KafkaClient,
@@ -43,9 +43,9 @@ export function membershipOf(
     return new LogMembership({ log, secret, members, clock, logger: logger.child({ topic }), onFatal });
   };
   if (config.clusterName !== undefined) return named(config.clusterName);
-  // DEFAULT_TABLE changes the order of `topics`, and must not change the cluster.
+  // The name comes from `kafkaTopic` and not from `topics`, because DEFAULT_TABLE reorders `topics` and must not change the cluster.
   if (!config.hasTablesFromFile) return named(config.kafkaTopic[0]);
-  // A cluster that moves from KAFKA_TOPIC to the file is named after one of its tables.
+  // A cluster that began with KAFKA_TOPIC and now uses CONFIG_FILE is still named after one of its tables or topics.
   const former = config.tables.flatMap(({ name, topic }) => [name, topic]).sort();
   const names = [...new Set([...former, defaultClusterName])];
   return new DeferredMembership(async ({ id }, members, signal) => {

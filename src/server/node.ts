@@ -38,11 +38,11 @@ import type { Tables } from './tables.ts';
 import { ReaderThreads } from './threads/reader-threads.ts';
 import { ServerTls } from './tls.ts';
 
-/** A node that cannot go on has this long to leave Kafka and its peers in good order. */
+/** After a fatal error, the node has this long to leave Kafka and its peers cleanly. */
 const failWithinMs = 5_000;
 /**
- * Each step leaves time for the later ones, before `limitStopping` ends the process. A step that is cut short loses nothing:
- * acknowledged writes are in Kafka, and a snapshot replaces the previous one only when it is complete.
+ * The deadlines for the steps of a shutdown. Each leaves time for the later steps, before `limitStopping` ends the process. A step that is cut
+ * short loses nothing: acknowledged writes are in Kafka, and a snapshot replaces the previous one only when it is complete.
  */
 const stopLimits: Omit<StopLimits, 'clock'> = {
   startMs: 5_000,
@@ -54,11 +54,11 @@ export interface Node {
   readonly tables: Tables;
   readonly http: HttpServer;
   readonly avro: AvroServer;
-  /** Which Kafka the node uses, for a person. */
+  /** Describes which Kafka the node uses, for log lines. */
   kafkaPlace(): string;
-  /** Starts everything, and resolves before the table is ready. Rejects with a `FatalError` when it cannot. */
+  /** Starts all parts of the node, and resolves without waiting until the tables are ready. Rejects with a `FatalError` if the start fails. */
   run(): Promise<void>;
-  /** Responds to current requests, then ends everything. */
+  /** Responds to the requests in progress, then stops all parts of the node. */
   stop(): Promise<void>;
 }
 
@@ -177,7 +177,7 @@ export function createNode(
       ...traces(config, logger),
       ...(access === undefined ? [] : [access]),
       ...(tls === undefined ? [] : [tls]),
-      // First, so that a port in use, or another node at this address, is found before Kafka or other nodes hear of this one.
+      // The HTTP port opens first, so that the node detects a port in use, or another node at its address, before it contacts Kafka or its peers.
       step('HTTP port', { run: () => http.run(), stop: () => http.stop() }),
       ...(registry === undefined ? [] : [step('schema registry', { stop: async () => registry.stop() })]),
       step('Avro port', { run: () => avro.run(), stop: () => avro.stop() }),
@@ -189,11 +189,11 @@ export function createNode(
       step('own address', { run: () => cluster.checkOwnAddress() }),
       ...(broker === undefined ? [] : [broker]),
       kafka,
-      // Kafka gets this question before those of the tables, so the hint comes before "ready". Nothing waits for it.
+      // The node lists Kafka's topics before it starts the tables, so that the hint is logged before "ready". The start does not wait for the list.
       step('hint', { run: async () => void mentionExplore() }),
       keeper,
-      // These end in the reverse order: other nodes stop asking, then current requests get their responses, which may need peers
-      // and the tables.
+      // The following services stop in reverse order. First other nodes stop sending requests here. Then the requests in progress finish, while the
+      // peers and tables that they may need are still available.
       step('peers', { stop: () => cluster.stop() }),
       step('SQL', { stop: () => sql.stop() }),
       together('clients', [
@@ -212,7 +212,7 @@ export function createNode(
   return { tables, http, avro, kafkaPlace, run: () => services.run(), stop: () => services.stop() };
 }
 
-/** Ends last, when all requests have their spans. */
+/** Returns the tracing service, if tracing is on. It stops last, after the spans of all requests have ended. */
 function traces(config: Config, logger: Logger): Service[] {
   const settings = traceSettings(config, process.env, (line) => logger.warn(line));
   if (settings === undefined) return [];
@@ -229,12 +229,12 @@ function traces(config: Config, logger: Logger): Service[] {
   return [{ name: 'traces', run, stop: () => end() }];
 }
 
-/** One step of starting or stopping a service that takes several, with others between them. */
+/** Makes a service from one step of starting or stopping. A part of the node that has several steps can then have other services between them. */
 function step(name: string, steps: Partial<Omit<Service, 'name'>>): Service {
   return { name, run: async () => {}, stop: async () => {}, ...steps };
 }
 
-/** Where nobody has named a Kafka: the broker that this machine has, or else one of this node's own. */
+/** Provides a broker if the user has configured no Kafka: the embedded broker that already runs on this machine, or else one that this node hosts. */
 function localBroker(
   config: Config,
   clock: Clock,
@@ -288,13 +288,13 @@ export async function runNode(config: Config): Promise<void> {
     if (stopping || failed) process.exit(1);
     stopping = true;
     logger.info(`${signal}: finishing current requests, then stopping; a second signal stops at once`);
-    // The timers of the clock do not keep the process alive for the later steps.
+    // The clock's timers do not keep the process alive, so this timer has to, until the later steps of the shutdown have run.
     limitStopping().ref();
     node.stop().then(() => exitWhenIdle(failed ? 1 : 0), endWith);
   };
   for (const signal of stopSignals) process.on(signal, stop);
 
-  /** Also stops in good order: the next node of this consumer group need not wait until Kafka gives this one up. */
+  /** Reports a fatal error and stops the node cleanly, so that the next node of this consumer group need not wait for Kafka's session timeout. */
   function fail(error: unknown): void {
     if (failed) return;
     failed = true;
@@ -317,7 +317,7 @@ export async function runNode(config: Config): Promise<void> {
   }
 }
 
-/** One line if the user can fix the cause; the stack if it is a bug. */
+/** Prints the error: one line if the user can fix the cause, or the stack if it is a bug. */
 function complain(error: unknown): void {
   const text = error instanceof FatalError ? `bitacora: ${error.message}` : `${(error as Error).stack}`;
   standardOutput('stderr').write(`${printableLines(text)}\n`);

@@ -1,18 +1,18 @@
 import { BitacoraError } from '../runtime/errors.ts';
 import type { Condition, Table } from '../table/table.ts';
 
-// A swap gives a table another topic, in which the same offsets stand for other records. So a version or a position names its topic,
-// unless that is the name of the table.
+// A swap gives a table another topic, in which the same offsets stand for other records. Therefore versions and positions carry the name of their
+// topic, unless the topic has the same name as the table.
 
-/** A view has the versions and positions of the table that `tableName` names. */
+/** The names of a table or view. For a view, `tableName` names the underlying table, whose versions and positions the view shares. */
 export type TableNames = Pick<Table, 'name' | 'topic'> & { readonly tableName?: string };
 
-/** The topic that the table's versions and positions name, if they name one. */
+/** Returns the topic that the table's versions and positions carry, or undefined if the topic has the same name as the table. */
 export function namedTopic({ name, tableName = name, topic }: TableNames): string | undefined {
   return tableName === topic ? undefined : topic;
 }
 
-/** `named` is what a client's version or position names, if anything. */
+/** Whether a client's version or position belongs to another topic than the table's. `named` is the topic that it carries, if any. */
 export function isOtherTopic(named: string | undefined, { name, tableName = name, topic }: TableNames): boolean {
   return (named ?? tableName) !== topic;
 }
@@ -23,7 +23,7 @@ export const foreignPosition = Number.MAX_SAFE_INTEGER;
 /** Stands for any version of another topic. No key has it, so the table refuses the write and says which version the key has. */
 export const foreignVersion: Condition = { partition: 0, offset: Number.MAX_SAFE_INTEGER };
 
-/** Gives the failure of a `foreignVersion` its real reason. Returns other errors as they are. */
+/** Rewrites the error of a write that failed because of `foreignVersion`, so that it names the real reason. Returns other errors unchanged. */
 export function explainVersion<E>(error: E, { topic }: TableNames): E | BitacoraError {
   if (!(error instanceof BitacoraError) || error.code !== 'condition_failed') return error;
   const detail =
@@ -32,7 +32,7 @@ export function explainVersion<E>(error: E, { topic }: TableNames): E | Bitacora
   return new BitacoraError(error.code, detail, { current: error.current });
 }
 
-/** Gives the failure of a `foreignPosition` its real reason. Returns other errors as they are. */
+/** Rewrites the error of a read that failed because of `foreignPosition`, so that it names the real reason. Returns other errors unchanged. */
 export function explainPosition<E>(error: E, { topic }: TableNames): E | BitacoraError {
   if (!(error instanceof BitacoraError) || error.code !== 'position_unknown') return error;
   const detail =

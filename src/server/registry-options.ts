@@ -115,7 +115,7 @@ const optionBySetting = {
   apicurioId: 'schemaRegistryApicurioId',
 } as const satisfies Record<keyof RegistryConnection, keyof Values>;
 
-/** undefined: there is no registry. Throws a `FatalError` of one line. */
+/** Returns the connection to the schema registry, or undefined if none is configured. Throws a `FatalError` with a one-line message. */
 export function registryConnection(values: Values): RegistryConnection | undefined {
   const { schemaRegistryUrl: url, schemaRegistryUsername: username, schemaRegistryPassword: password } = values;
   if ((username === undefined) !== (password === undefined)) {

@@ -7,7 +7,7 @@ import { registryConnection, registryOptions } from './registry-options.ts';
 
 const options = { ...registryOptions, kafkaConfigFile: kafkaOptions.kafkaConfigFile };
 
-/** The registry that `environment` names, with the certificates and secrets that their files have at each request. */
+/** Returns a connection to the registry that `environment` names. It picks up renewed certificates and secrets from their files. */
 export function renewedRegistry(environment: NodeJS.ProcessEnv, log: RenewalLog): RegistryConnection {
   const read = (previous: RegistryConnection | undefined): RegistryConnection => {
     const next = { ...registryConnection(readOptions(options, [], environment).values)! };

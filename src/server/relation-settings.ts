@@ -37,7 +37,10 @@ export function readRelations(entry: YamlValue): string | undefined {
   }
 }
 
-/** `hasConstants`: the value is part of a filter. Elsewhere, `2024` is the name of a field or a table. */
+/**
+ * Converts a YAML value to JSON. With `hasConstants`, as in a filter, unquoted numbers and booleans keep their type. Otherwise they become strings,
+ * because `2024` is then the name of a field or a table.
+ */
 export function jsonOf(value: YamlValue, hasConstants: boolean, depth: number): string {
   if (depth > depthMax) throw value.fault(`${value.name} is nested too deeply`);
   if (value.kind === 'nothing') return 'null';

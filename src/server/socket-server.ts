@@ -12,14 +12,14 @@ import type { ServerTls } from './tls.ts';
 
 export interface SocketServerOptions {
   readonly tables: Tables;
-  /** undefined: everybody who can reach the node may read and write. */
+  /** Access control. If it is undefined, everybody who can reach the node may read and write. */
   readonly access: Access | undefined;
-  /** undefined: no TLS. */
+  /** The server's certificate, or undefined to serve without TLS. */
   readonly tls?: ServerTls | undefined;
   readonly host: string;
-  /** 0: any free port. */
+  /** The port to listen on, or 0 for any free port. */
   readonly port: number;
-  /** Reader threads have the port, and pass on connections with `accept`. */
+  /** Whether reader threads listen on the port instead of this server. They hand connections over with `accept`. */
   readonly hasThreads?: boolean;
   /** The node's HTTP server. */
   readonly http: { readonly port: number };
@@ -40,7 +40,7 @@ const checkIntervalMs = 1_000;
 const drainWithinMs = 10_000;
 const drainCheckMs = 20;
 
-/** A port with a protocol of its own, beside HTTP. */
+/** The base class of the servers for protocols other than HTTP. Each has its own port. */
 export abstract class SocketServer<Connection extends ServedConnection> implements Service {
   readonly name: string;
   protected readonly connections = new Set<Connection>();
@@ -77,7 +77,7 @@ export abstract class SocketServer<Connection extends ServedConnection> implemen
     this.#server.emit(this.#options.tls === undefined ? 'connection' : 'secureConnection', socket);
   }
 
-  /** The port it listens on. */
+  /** The port on which the server listens. */
   get port(): number {
     const address = this.#server.address();
     return typeof address === 'object' && address !== null ? address.port : this.#options.port;
@@ -110,7 +110,7 @@ export abstract class SocketServer<Connection extends ServedConnection> implemen
       this.connections.add(connection);
       socket.once('close', () => this.connections.delete(connection));
     } catch (error) {
-      // The first connection may have to read files.
+      // `open` can fail, because the first connection may have to read files.
       this.#options.logger.error({ err: error }, `the ${this.name} cannot serve a connection`);
       socket.destroy();
     }

@@ -22,7 +22,10 @@ export function sqlServiceOf({ config, memory, clock, logger, metrics }: SqlPart
   });
 }
 
-/** `login` is what `Access.enter` has returned, or `tables` itself. The result follows the token's rights, so a connection may keep it. */
+/**
+ * Returns a client's access to the tables for SQL. `login` is the result of `Access.enter`, or `tables` itself without access control. The result
+ * always uses the token's current rights, so a connection may keep it.
+ */
 export function sqlClientOf(login: ClientTables, tables: Tables): SqlClient {
   const { client } = login;
   const { unopened } = tables;
@@ -60,7 +63,7 @@ export function sqlClientOf(login: ClientTables, tables: Tables): SqlClient {
         );
       }
       if (isOpen(name)) client!.audit('sql', name);
-      // Only a client that may read the table may know of it.
+      // Only a client that may read the table may learn that it exists.
       if (isOpen(name) && prefixesOf(client!.latestEntry(), 'read', name).length > 0)
         throw new BitacoraError(
           'access_denied',

@@ -13,7 +13,7 @@ type Values = ValuesOf<typeof options>;
 
 const formatOptions = ['valueFormat', 'keyFormat'] as const;
 
-/** The tables of KAFKA_TOPIC, or those that are `listed` in the file, with the node's options as defaults. Throws a `FatalError`. */
+/** Returns the tables that are `listed` in the file, or else those of KAFKA_TOPIC. The node's options are their defaults. Throws a `FatalError`. */
 export function tableList(values: Values, file: ConfigFile | undefined, listed = file?.tables): TableList {
   if (listed !== undefined && file?.overridden.has(options.kafkaTopic.env)) {
     throw new FatalError(
@@ -118,7 +118,7 @@ function defaultsOf(values: Values, name: string): TableSettings {
   return { name, ...Object.fromEntries(settings) };
 }
 
-/** The settings of an entry that count. A flag or a variable that has a format for this very table wins over the file. */
+/** Returns the settings of a file's table that take effect. A flag or a variable that sets a format for this table by name overrides the file. */
 export function ownSettings(
   values: Values,
   file: ConfigFile,

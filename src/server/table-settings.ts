@@ -27,15 +27,15 @@ export interface TableOption<T = unknown> {
   readonly help: string;
   /** Describes the value in the manual and in the JSON Schema. */
   readonly type: OptionType<unknown>;
-  /** The JSON Schema of a value that is more than `type` can say. */
+  /** The JSON Schema of the value, if `type` is too simple to describe it. */
   readonly schema?: object;
-  /** Throws a `FatalError`. */
+  /** Parses the setting from the file. Throws a `FatalError` if it is invalid. */
   read(entry: YamlValue): T;
   /** The value for a table whose entry does not have the setting. */
   fallback(values: Values, table: string): T;
 }
 
-/** What an entry of `tables` in CONFIG_FILE may have. The manual and the JSON Schema are generated from this table. */
+/** The settings that an entry of `tables` in CONFIG_FILE may have. The manual and the JSON Schema are generated from this object. */
 export const tableOptions = {
   topic: single(topicName, (_, table) => table, 'Topic of the table. Default: the name of the table.'),
   keyFormat: single<FormatName>(
@@ -116,13 +116,13 @@ export function formatOf(formats: ReadonlyMap<string, FormatName>, table: string
 
 /** One table of a node. */
 export type TableSettings = {
-  /** What clients and the access file call it. */
+  /** The name by which clients and the access file refer to the table. */
   readonly name: string;
   /** Lists the entries of `views` in CONFIG_FILE that name this table. It is absent if there are none. */
   readonly views?: readonly ViewSettings[] | undefined;
 } & { readonly [Name in keyof typeof tableOptions]: ReturnType<(typeof tableOptions)[Name]['read']> };
 
-/** Names and topics are unique. The first serves requests that name no table. */
+/** A node's tables. Their names and topics are unique. The first table serves requests that name no table. */
 export type TableList = readonly [TableSettings, ...TableSettings[]];
 
 /** Tells a running node which tables to serve. */

@@ -3,30 +3,30 @@ import { BitacoraError } from '../runtime/errors.ts';
 import { type Client, TableApi } from '../table/api/table-api.ts';
 import type { Table } from '../table/table.ts';
 
-/** What a request needs: a right to the keys that it names, any token, or nothing. */
+/** The permission that a request needs: a right to the keys that it names, any valid token (`login`), or nothing. */
 export type Need = Right | 'login' | 'nothing';
 
 /** The tables as one client may use them. */
 export interface ClientTables {
-  /** It is absent if there is no access file. */
+  /** The client that has logged in. It is absent if there is no access file. */
   readonly client?: Client;
   /**
-   * Throws `table_unknown`, or `access_denied` if the client has the needed right to none of the table's keys. `mayBeTopic`: other
-   * nodes send the name of the topic.
+   * Returns the table or view with this name. Throws `table_unknown`, or `access_denied` if the client lacks the needed right for all of the
+   * table's keys. With `mayBeTopic`, `name` may also be a topic, which is how other nodes name a table.
    */
   named(name: string | null | undefined, need: Need, mayBeTopic?: boolean): TableApi;
 }
 
-/** In `bitacora explore`, a SQL statement may name any topic. */
+/** The topics that are not open as tables yet. In `bitacora explore`, a SQL statement may name any of them. */
 export interface Unopened {
   names(): Promise<readonly string[]>;
   /** Opens the topic unless it is open, and resolves when it has been read. */
   open(name: string, signal: AbortSignal): Promise<void>;
-  /** Returns what is in doubt about the way in which an open topic is read. */
+  /** Returns notes on what is uncertain about the guessed settings of an open topic. */
   doubtsOf(name: string): readonly string[];
 }
 
-/** How far a table has come in changing its topic. docs/API.md describes the members. */
+/** The progress of a table's swap to another topic. docs/API.md describes the members. */
 export interface SwapStatus {
   readonly topic: string;
   readonly state: 'waiting' | 'reading' | 'failed' | 'switched';
@@ -35,12 +35,12 @@ export interface SwapStatus {
   readonly nodes: readonly { readonly id: string; readonly topic: string; readonly switched: boolean }[];
 }
 
-/** What is known of tables that change while the node runs. */
+/** Reports on tables that are added or swapped while the node runs. */
 export interface TableChanges {
   /** Whether the table was opened after the start, and has not been ready yet. */
   isLate(table: Table): boolean;
   swapOf(name: string): SwapStatus | undefined;
-  /** The reason why the table takes no writes although its settings allow them. It is undefined while the table takes them. */
+  /** Returns why the table refuses writes although its settings allow them, or undefined if it accepts them. */
   whyNoWrites(name: string): string | undefined;
   /** The topic that this node is going to switch the table to. */
   nextOf(name: string): string | undefined;
@@ -72,7 +72,7 @@ export class Tables implements ClientTables {
     this.replace(tables, []);
   }
 
-  /** Serves requests that name no table. Throws `table_unknown` if there is none, as at the start of `bitacora explore`. */
+  /** The default table, for requests that name none. Throws `table_unknown` if no table is open, as at the start of `bitacora explore`. */
   get first(): Table {
     const first = this.all[0];
     if (first === undefined) throw new BitacoraError('table_unknown', 'No table is open. Open a topic first.');
@@ -81,7 +81,7 @@ export class Tables implements ClientTables {
 
   replace(tables: readonly Table[], beside: readonly Table[]): void {
     const [former, first] = [this.all[0], tables[0]];
-    // Clients of Redis, the only ones that listen, use the first table.
+    // Tell the listeners when the default table changes. Only Redis clients listen, and they always use the default table.
     if (first !== undefined && first !== former)
       for (const each of former?.store.listeners.all ?? [])
         each.replaced?.(first.store.listeners, first.name === former!.name);
@@ -103,16 +103,16 @@ export class Tables implements ClientTables {
     return [...this.#byView.keys()];
   }
 
-  /** With all rights. */
+  /** Returns the table or view with this name, with all rights. */
   named(name: string | null | undefined, _need?: Need, mayBeTopic = false): TableApi {
     return this.#apiOf(name, mayBeTopic, undefined);
   }
 
-  /** The tables with the rights of one client. */
+  /** Returns the tables as `client` may use them. */
   for(client: Client): ClientTables {
     const named: ClientTables['named'] = (name, need, mayBeTopic = false) => {
       const table = this.#apiOf(name, mayBeTopic, client);
-      // `Access.enter` checks `status`, which is no right to a table.
+      // The right `status` applies to the node and not to a table, so `Access.enter` checks it.
       if (need !== 'login' && need !== 'nothing' && need !== 'status') table.rights.checkAny(need);
       return table;
     };
@@ -130,7 +130,7 @@ export class Tables implements ClientTables {
     );
   }
 
-  /** Throws `table_unknown`. */
+  /** Returns the table with this name, or the default table if there is no name. Throws `table_unknown`. */
   find(name: string | null | undefined, mayBeTopic = false, client?: Client): Table {
     if (name === undefined || name === null) return this.first;
     const table = (mayBeTopic ? this.#byTopic.get(name) : undefined) ?? this.#byName.get(name);
@@ -142,7 +142,7 @@ export class Tables implements ClientTables {
     throw new BitacoraError('table_unknown', detail);
   }
 
-  /** How the node is as a whole. A table that is late, or whose topic cannot be used, does not count while others can. */
+  /** Returns the status of the whole node. Tables that are late (see `isLate`) or whose topic is unusable count only if there are no other tables. */
   status(): NodeStatus {
     const statuses = this.all.map((table) => ({ table, ...table.status() }));
     const usable = statuses.filter(({ table, state }) => state !== 'refused' && !this.changes.isLate(table));
@@ -169,7 +169,7 @@ export interface NodeStatus
   extends Pick<ReturnType<Table['status']>, 'state' | 'ready' | 'reason' | 'lagMs' | 'logAnswers' | 'splitKeys'> {
   readonly partitions: readonly {
     readonly table: string;
-    /** Absent: the table's name. */
+    /** The table's topic. It is absent if it has the same name as the table. */
     readonly topic?: string;
     readonly partition: number;
     readonly position: number;

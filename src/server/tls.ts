@@ -12,7 +12,7 @@ export interface ServerTlsOptions {
   /** API_TLS_CERT_FILE, API_TLS_KEY_FILE and API_TLS_CLIENT_CA_FILE. */
   readonly certFile: string;
   readonly keyFile: string;
-  /** undefined: clients are not asked for a certificate. */
+  /** The authorities for client certificates. If it is undefined, clients are not asked for a certificate. */
   readonly clientCaFile: string | undefined;
   readonly clock: Clock;
   readonly logger: Logger;
@@ -20,7 +20,7 @@ export interface ServerTlsOptions {
 
 const handshakeTimeoutMs = 10_000;
 
-/** The certificate of all the node's ports. New connections get a new one as soon as its files have changed. */
+/** The certificate for all ports of the node. When its files change, new connections get the new certificate. */
 export class ServerTls implements Service {
   readonly name = 'TLS';
   readonly #options: ServerTlsOptions;
@@ -68,7 +68,7 @@ export class ServerTls implements Service {
   /** Creates a server with what it needs for TLS, and keeps its certificate up to date. */
   serve<S extends Server>(create: (options: TlsOptions) => S): S {
     const requestCert = this.#options.clientCaFile !== undefined;
-    // Whoever has no certificate can log in with a token.
+    // A client without a valid certificate is not rejected, because it can still log in with a token.
     const options = { requestCert, rejectUnauthorized: false, handshakeTimeout: handshakeTimeoutMs };
     const server = create({ ...this.#context(), ...options });
     server.on('tlsClientError', ({ message }, socket) => {
@@ -88,17 +88,17 @@ export class ServerTls implements Service {
 
 const known = new WeakMap<Socket, Credentials>();
 
-/** For a socket through which another thread passes on what a client sends. */
+/** Records a client's certificate for a socket that is not the TLS socket itself, but relays the client's bytes from another thread. */
 export function rememberCertificate(socket: Socket, credentials: Credentials): void {
   known.set(socket, credentials);
 }
 
-/** The name in the certificate of a client, if one of the trusted authorities has signed it. */
+/** Returns the credentials of the client's certificate, or undefined unless a trusted authority has signed one with a common name. */
 export function certificateOf(socket: Socket): Credentials | undefined {
   let credentials = known.get(socket);
   if (credentials === undefined) {
     if ((socket as Partial<TLSSocket>).authorized !== true) return undefined;
-    // Node.js also calls a client authorized that resumes a session in which it has shown no certificate.
+    // The certificate may be missing: Node.js also sets `authorized` when a client resumes a session in which it showed no certificate.
     const name: unknown = (socket as TLSSocket).getPeerCertificate().subject?.CN;
     if (typeof name !== 'string') return undefined;
     credentials = { key: certificateKey(name) };

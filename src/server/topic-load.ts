@@ -33,7 +33,7 @@ export interface TopicLoadOptions
   readonly listsKeys: boolean;
 }
 
-/** With `json` null, `key` is an id from `storedKeys`, and the entry deletes it. */
+/** A row to write. If `json` is null, the entry deletes the key, and `key` is an id from `storedKeys`. */
 interface Entry {
   readonly key: string;
   readonly json: string | null;
@@ -52,7 +52,7 @@ const recordOverheadBytes = 128;
 const logger = createLogger('silent', { terminal: false });
 const bytesFormats: readonly string[] = ['auto', 'bytes', 'string'];
 
-/** Why no table takes this key, as a sentence; undefined if nothing speaks against it. */
+/** Returns a sentence that says why no table accepts this key, or undefined if the key is acceptable. */
 export function keyProblem(key: string): string | undefined {
   if (key.length * 3 <= keyBytesMax && key.charCodeAt(0) > 0) return undefined;
   try {
@@ -64,8 +64,8 @@ export function keyProblem(key: string): string | undefined {
 }
 
 /**
- * Writes rows straight to a topic, as a node with these settings would: the target of `bitacora load --topic`. Records that the topic
- * has may decide the partition and the bytes of a key, and the schema of a value. Only then does it read the topic into memory.
+ * Writes rows straight to a topic for `bitacora load --topic`, as a node with these settings would. It reads the topic into memory only when
+ * necessary: existing records may decide the partition and the bytes of a key, and the schema of a value.
  */
 export class TopicLoad {
   readonly name: string;
@@ -80,12 +80,12 @@ export class TopicLoad {
   readonly #side: SideTopic;
   readonly #registry: SchemaRegistry | undefined;
   readonly #format: TableFormat;
-  /** The timers of the clock do not keep the process alive. */
+  /** Keeps the process alive during the load, which the clock's timers do not. */
   readonly #keeper = setInterval(() => {}, 2 ** 30);
   #description: TopicDescription | undefined;
   #table: Table | undefined;
 
-  /** Creates and writes nothing. */
+  /** Inspects the topic and prepares the load. It neither creates the topic nor writes to it. */
   static async open(options: TopicLoadOptions): Promise<TopicLoad> {
     const load = new TopicLoad(options);
     try {
@@ -137,13 +137,13 @@ export class TopicLoad {
     return keys.map((key) => key.toString('latin1'));
   }
 
-  /** Tells nodes that the topic is incomplete, before it exists. */
+  /** Marks the load as started, so that nodes know that the topic is incomplete. Then creates the topic if it is missing. */
   async begin(): Promise<void> {
     await this.#mark('started');
     if (this.#description !== undefined) return;
     const { kafkaPartitions: partitions, valueBytesMax } = this.#options;
     await this.#log.create({ partitions, maxMessageBytes: maxMessageBytesFor(valueBytesMax) });
-    // Brokers learn of a new topic one after the other.
+    // Wait until Kafka shows the topic, because brokers learn of a new topic one after the other.
     const untilMs = clock.monotonicMs() + timeoutMs;
     while ((await this.#describe()) === undefined) {
       if (clock.monotonicMs() > untilMs) throw new FatalError(`Kafka does not show the new ${this.name}: try again`);
@@ -261,7 +261,7 @@ export class TopicLoad {
     return Buffer.from(textOfJson(json, this.#options.valueFormat));
   }
 
-  /** For a topic whose records decide nothing. */
+  /** Writes an entry directly to Kafka. It is used when the topic was not read into memory, because its records cannot affect the write. */
   #append({ key: text, json }: Entry, nowMs: number): Promise<unknown> {
     const format = this.#format;
     const key = this.hasKeyFormat ? format.key.bytesOf(Buffer.from(text), 'text') : Buffer.from(text);
@@ -278,7 +278,7 @@ export class TopicLoad {
     return this.#log.append({ partition, key, value, timestampMs });
   }
 
-  /** The same for `check`. */
+  /** Checks an entry when the topic was not read into memory. Returns the bytes of its key. */
   async #checkAlone({ key: text, json }: Entry): Promise<Buffer> {
     const key = await this.#format.key.bytesOf(Buffer.from(text), 'text');
     const value = await this.#format.value.bytesOf(this.#textOf(json!), 'text');

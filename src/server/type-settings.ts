@@ -29,13 +29,13 @@ export const typeListSchema: object = {
   additionalProperties: { enum: typeNames },
 };
 
-/** An entry for this very table wins over one for every table. */
+/** Returns the types for the table `name`. An entry that names this table overrides one that applies to every table. */
 export function typesFor(entries: readonly TypeEntry[], name: string): TypeList {
   const own = [undefined, name].flatMap((each) => entries.filter(({ table }) => table === each));
   return Object.fromEntries(own.map(({ field, type }) => [field, type]));
 }
 
-/** Reads `{ ts: time, price: number }`. Throws a `FatalError`. */
+/** Reads a map of types, such as `{ ts: time, price: number }`. Throws a `FatalError` if it is invalid. */
 export function readTypeList(entry: YamlValue): TypeList {
   const list = Object.fromEntries(entry.entries().map((each) => [each.name, each.text()]));
   const problem = typesProblem(list);

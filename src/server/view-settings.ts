@@ -76,7 +76,8 @@ export function withViews(tables: TableList, views: readonly FileView[], isShard
 
 /** Returns or throws the reason why the table cannot have the view. Returns undefined if it can. */
 function problemOf(settings: ViewSettings, tableName: string, tables: TableList): string | undefined {
-  // Tables, views and the embedded broker's topics share the names in the access file, so a right to the view would also open its rival.
+  // In the access file, tables, views and the embedded broker's topics share one namespace. A right to the view would therefore also apply to a
+  // table or topic of the same name.
   const rival = tables.find(({ name, topic }) => settings.name === name || settings.name === topic);
   if (rival !== undefined) return `Table "${rival.name}" or its topic has that name. Rename the view.`;
   const table = tables.find(({ name }) => name === tableName);

@@ -6,13 +6,13 @@ import { Logins, type LoginsOptions, type Token } from '../../runtime/logins/log
 import { limitOf, UserLimits } from '../../runtime/user-limits.ts';
 import type { ClientTables, Need, Tables } from '../tables.ts';
 
-/** The entries are in a file, or there is only one, whose token counts under any name. */
+/** The source of the access entries: a file, or a single entry whose token is accepted with any user name. */
 type Entries = { readonly path: string } | { readonly only: Entry };
 
 export type AccessOptions = Entries & NodeParts;
 
 interface NodeParts extends Omit<LoginsOptions, 'list'> {
-  /** undefined: other nodes need a token like everybody else. */
+  /** The secret with which other nodes sign requests. If it is undefined, they need a token like any client. */
   readonly clusterSecret: string | undefined;
   /** `host:port` under which other nodes reach this one. */
   readonly nodeId: string;
@@ -24,12 +24,12 @@ export type Credentials = Token | { readonly signature: string; readonly path: s
 
 export interface Entrance {
   readonly credentials: Credentials | undefined;
-  /** Returns the current credentials of a connection that can log in again. They decide the rights of requests that last. */
+  /** Returns the current credentials of a connection that can log in again. They decide the rights of long-running requests. */
   readonly latest?: () => Credentials | undefined;
   readonly need: Need;
   /** The IP address of the client. */
   readonly address: string | undefined;
-  /** This call does not count among the user's requests. The door may call `count` itself. */
+  /** Whether `enter` leaves this request out of the user's request limit. The caller may then call `count` itself. */
   readonly isFree?: boolean;
 }
 
@@ -44,7 +44,7 @@ const otherNode: Entry = {
 };
 const nobody: Entry = { name: 'nobody', key: '', grants: [] };
 
-/** Who may use this node, and for what: the one way to its tables for every front end. */
+/** Decides who may use this node, and for what. With access control, every protocol reaches the tables only through this class. */
 export class Access implements Service {
   readonly name = 'access control';
   readonly #options: AccessOptions;
@@ -77,16 +77,16 @@ export class Access implements Service {
   }
 
   /**
-   * Await this before `enter`, with the same object. Returns undefined unless the credentials are a JWT that has to be verified. If the
-   * JWT is refused, `enter` throws the reason.
+   * Verifies a JWT. Await the result before calling `enter` with the same credentials object. Returns undefined if there is no JWT to verify. If
+   * the JWT is refused, `enter` throws the reason.
    */
   verify(credentials: Credentials | undefined): Promise<void> | undefined {
     return credentials !== undefined && 'key' in credentials ? this.logins.verify(credentials) : undefined;
   }
 
   /**
-   * The tables as the client may use them. Throws `login_required`, `issuer_unavailable` or `too_many_requests`. The rights are those of this
-   * moment, so call it once for each request, also on a connection that stays open.
+   * Returns the tables as the client may use them. Throws `login_required`, `issuer_unavailable` or `too_many_requests`. The result has the
+   * client's current rights, so call this method for each request, even on a connection that stays open.
    */
   enter({ credentials, latest, need, address, isFree }: Entrance): ClientTables {
     const { tables, logger } = this.#options;
@@ -119,7 +119,7 @@ export class Access implements Service {
       audit(need);
       throw new BitacoraError('access_denied', `"${name}" lacks the right "status", which a JWT needs for this page.`);
     }
-    // A signature is valid for a moment only.
+    // Only a token is checked again later. A node's signature is valid for a moment only, so a second check would fail.
     const isLasting = need !== 'nothing' && token !== undefined;
     const latestEntry = (): Entry => (isLasting ? (this.#entryOf(latest?.() ?? credentials) ?? nobody) : entry);
     return tables.for({
@@ -133,8 +133,8 @@ export class Access implements Service {
   }
 
   /**
-   * Like `enter`, for requests that the whole server repeats if they fail, so it logs and counts nothing. A wrong token has no rights, and
-   * neither has a user at a limit. Call `count` if the request succeeds.
+   * Works like `enter`, but logs and counts nothing. It serves fast paths, whose failed requests are repeated on the normal path. A wrong token
+   * gets no rights, and neither does a user who has reached a limit. Call `count` if the request succeeds.
    */
   enterQuietly(credentials: Credentials | undefined): ClientTables {
     const found = this.#entryOf(credentials);

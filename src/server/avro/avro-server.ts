@@ -7,7 +7,7 @@ import { databaseMessages, originalMessages } from './messages.ts';
 import { CallMetrics } from './metrics.ts';
 import { Handshakes } from './protocols.ts';
 
-/** Room for many keys or values in one call, and for the largest value with everything around it. */
+/** The size limit of a message is `batchBytes`, or the largest value plus `aroundValueBytes` if that is more. */
 const batchBytes = 16 * 1024 * 1024;
 const aroundValueBytes = 256 * 1024;
 const callsMax = 1_024;
@@ -19,7 +19,7 @@ const heldBytesMax = 512 * 1024 * 1024;
 const heldCallBytesMax = 512 * 1024 * 1024;
 const handshakeTimeoutMs = 60_000;
 const messageTimeoutMs = 60_000;
-/** Like Kafka's connections.max.idle.ms: clients keep connections for long, and reconnect by themselves. */
+/** The timeout is as long as Kafka's connections.max.idle.ms, because clients keep their connections for long and reconnect by themselves. */
 const idleTimeoutMs = 600_000;
 
 /** Serves binary clients: Avro RPC in its Netty framing, with the database's protocol and that of the original bitacora. */

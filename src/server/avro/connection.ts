@@ -20,15 +20,15 @@ import { type Handshakes, LongPoll, type Method, type Methods, StartedCall } fro
 
 export interface ConnectionLimits {
   readonly messageBytesMax: number;
-  /** Limits the calls of one connection in progress, and `callBytesMax` the bytes of their requests. */
+  /** The most calls that one connection may have in progress. */
   readonly callsMax: number;
-  /** Each value in a request counts as `bytesOfValue` more: even a key of one byte takes that much while it waits. */
+  /** Limits the bytes of one connection's requests in progress. Each value adds `bytesOfValue`, since even a one-byte key takes that much memory. */
   readonly callBytesMax: number;
   /** The most calls that wait for a change. They do not count as calls in progress. */
   readonly waitsMax: number;
-  /** The node stops reading while this much waits for the client. */
+  /** The node stops reading from the connection while more than this many bytes of responses wait for the client. */
   readonly responseBytesMax: number;
-  /** From the connection to the end of its handshake. */
+  /** Limits the time from the opening of the connection to the end of its handshake. */
   readonly handshakeTimeoutMs: number;
   /** Limits the time for a message to arrive, and for a client to take some of its responses. */
   readonly messageTimeoutMs: number;
@@ -37,10 +37,10 @@ export interface ConnectionLimits {
 
 /** The memory that requests of all connections take. */
 export interface HeldMemory {
-  /** Messages that have arrived in part. Above `bytesMax`, the connection that holds most is closed. */
+  /** The bytes of incomplete messages. Above `bytesMax`, the connection that holds the most is closed. */
   bytes: number;
   readonly bytesMax: number;
-  /** Requests in progress. From `callBytesMax` on, no connection takes another call. */
+  /** The bytes of requests in progress. Once they reach `callBytesMax`, no connection starts another call. */
   callBytes: number;
   readonly callBytesMax: number;
   readonly connections: ReadonlySet<Connection>;
@@ -49,53 +49,53 @@ export interface HeldMemory {
 export interface ConnectionOptions {
   readonly socket: Socket;
   readonly tables: ClientTables;
-  /** undefined: everybody who can reach the node may read and write. */
+  /** Access control. If it is undefined, everybody who can reach the node may read and write. */
   readonly access: Access | undefined;
   readonly handshakes: Handshakes;
   readonly limits: ConnectionLimits;
   readonly held: HeldMemory;
   readonly slab: Slab;
-  /** Where the node speaks HTTP, for clients that have mixed up the ports. */
+  /** The node's HTTP server. Clients that send HTTP to this port are told the right one. */
   readonly http: { readonly port: number };
   readonly clock: Clock;
   readonly logger: Logger;
   readonly metrics: CallMetrics;
 }
 
-/** How long to read and ignore further requests after the last response, so that the client gets that before a reset. */
+/** After the last response, the node reads and ignores requests for this long, so that a TCP reset does not make the client lose the response. */
 const lingerMs = 1_000;
-/** While the node drains, a client that has been quiet for this long has nothing on its way. */
+/** While the node drains, it assumes that a client which has been quiet for this long has no call in transit. */
 const quietMs = 500;
-/** How long to refuse the calls of a client that goes on while the node drains. */
+/** While the node drains, it refuses the calls of an active client for this long, and then closes the connection. */
 const refusingMs = 3_000;
 const bytesOfValue = 512;
-/** Memory for a page of changes until it is sent. */
+/** The memory that is reserved for a call that keeps a page of changes or entries until it is sent. */
 const pageBytes = 256 * 1024;
-/** Other connections get their turn after this much work. A failed call counts as 1: it costs ten times as much as a response. */
+/** A connection yields to others after this many units of work. A failed call is 1 unit, since it costs ten times as much as a response. */
 const turnWorkMax = 200;
 const costlyCallWork = 12;
-/** This many bytes of a costly call count as 1 more, because its filter has to be parsed. */
+/** A costly call counts as one more unit of work for every this many bytes, because its filter has to be parsed. */
 const bytesOfWork = 256;
 const responseBytesOfWork = 16 * 1024;
-/** A client that does not know the node's protocol needs one more handshake. */
+/** The connection closes after this many handshakes without a known protocol. A correct client needs only one such handshake. */
 const unknownProtocolsMax = 8;
 const systemErrors = onDemand(() => typeOf(['string']));
 const nothing = onDemand(() => typeOf('null'));
-/** Empty metadata, and whether a response or an error follows. */
+/** The first bytes of a response: empty metadata, and a flag that says whether a result or an error follows. */
 const succeeded = Buffer.from([0, 0]);
 const failed = Buffer.from([0, 1]);
 
 /**
- * One client. Its frames go to the handlers as calls, and their responses go back in whatever order they finish. It stops reading
- * while there is too much to do or to send.
+ * The connection of one Avro client. It passes the client's frames to the handlers as calls, and sends the responses in the order in which the
+ * calls finish. It stops reading while there is too much to do or to send.
  */
 export class Connection {
   readonly #options: ConnectionOptions;
   readonly #reader: FrameReader;
   readonly #outbox: Outbox;
-  /** Sends the response of a finished call. */
+  /** Has one function for each finished call, which sends the call's response. */
   readonly #finished: (() => void)[] = [];
-  /** Set by the handshake. */
+  /** The messages of the client's protocol. They are undefined until the handshake has succeeded. */
   #methods: Methods | undefined;
   /** The last token that the client has sent, or else its certificate. */
   #credentials: Credentials | undefined;
@@ -107,14 +107,14 @@ export class Connection {
   #heldBytes = 0;
   #isPumpDue = false;
   #isTurnDue = false;
-  /** A call is still starting its work, and others would overtake it. */
+  /** Whether a call is still starting its work. Later calls wait meanwhile, because they would overtake it. */
   #isStarting = false;
-  /** This call waits until its token is verified. It counts as an incomplete message, because anybody may send it. */
+  /** The call that waits for its token to be verified. Its bytes count as an incomplete message, because anybody may send such a call. */
   #unverified: [serial: number, handshake: Buffer | undefined, walk: Walk] | undefined;
   /** The work since this connection last waited for a turn. */
   #work = 0;
   #unknownProtocols = 0;
-  /** Set when no more calls are taken: the connection closes after the last response. */
+  /** The reason for closing. Once it is set, the connection takes no more calls, and closes after the last response. */
   #ending: CloseReason | undefined;
   #drainingSinceMs: number | undefined;
   /** The client has closed its side. */
@@ -123,7 +123,7 @@ export class Connection {
   readonly #openedMs: number;
   #activeMs: number;
   #frameBeganMs: number | undefined;
-  /** What the client had taken at the last check. */
+  /** How many bytes of responses the client had taken at the last check. */
   #takenBytes = 0;
   /** Since when responses have been waiting without any being taken. */
   #stuckMs: number | undefined;
@@ -155,7 +155,7 @@ export class Connection {
       sinceMs !== undefined && nowMs - sinceMs > timeoutMs;
     const { socket } = this.#options;
     if (socket.isPaused()) {
-      // It may be waiting for calls of other connections, whose end it is not told of.
+      // The connection may be paused until calls of other connections end. Nothing notifies it of that, so it tries again here.
       this.#pump();
       // The client cannot show that it is active while the node does not read.
       this.#activeMs = nowMs;
@@ -182,8 +182,8 @@ export class Connection {
   }
 
   /**
-   * Answers the calls in progress, and closes. For a while it refuses calls that still arrive, because a client cannot tell what
-   * became of a call that was on its way when the connection closed.
+   * Answers the calls in progress, and closes. For a while it refuses calls that still arrive, because a client cannot know the outcome of a call
+   * that was in transit when the connection closed.
    */
   drain(): void {
     const nowMs = this.#options.clock.monotonicMs();
@@ -214,7 +214,7 @@ export class Connection {
       for (;;) {
         if (this.#isFull()) {
           this.#outbox.send();
-          // No `drain` event follows if the kernel took everything at once.
+          // Check again at once, because no `drain` event follows if the kernel took all bytes.
           isBlocked = this.#isFull();
           if (isBlocked) break;
         }
@@ -224,7 +224,7 @@ export class Connection {
           continue;
         }
         if (this.#ending !== undefined || this.#isBusy()) break;
-        // Compiling a protocol takes long: one in each turn of the event loop.
+        // Compiling a protocol is slow, so all connections together compile only one in each turn of the event loop.
         const isOthersTurn = this.#methods === undefined && this.#options.handshakes.isBusy;
         if (isOthersTurn || this.#work >= turnWorkMax) {
           isBlocked = true;
@@ -246,7 +246,7 @@ export class Connection {
     if (isBlocked || this.#isBusy()) socket.pause();
     else if (socket.isPaused()) {
       socket.resume();
-      // The rest of a message could not arrive in the meantime.
+      // Restart the message timeout, because the rest of a message could not arrive while the socket was paused.
       this.#frameBeganMs = undefined;
     }
     this.#accountForMemory();
@@ -307,7 +307,7 @@ export class Connection {
     this.#call(...call);
   }
 
-  /** `walk` stands at the name of the message. */
+  /** Runs one call. `walk` must stand at the name of the message. */
   #call(serial: number, handshake: Buffer | undefined, walk: Walk): void {
     const body = walk.bytes;
     let method: Method | undefined;
@@ -317,7 +317,8 @@ export class Connection {
     try {
       const name = nameAt(walk);
       if (name === '') {
-        // So that a client learns of a wrong token at once. Others begin with a ping too, and send their token later.
+        // An empty name is a ping. Check its token, so that the client learns of a wrong one at once. A ping without a token passes, because some
+        // clients send their token later.
         if (this.#credentials !== undefined) this.#enter('login');
         this.#outbox.put(serial, headOf(handshake, succeeded), nothing(), null);
         return;
@@ -364,7 +365,7 @@ export class Connection {
     );
   }
 
-  /** A token counts for all later calls of the connection, so that clients may send it once or each time. */
+  /** Reads a call's metadata. A token in it also applies to all later calls of the connection, so clients may send it once or each time. */
   #readMetadata(walk: Walk): void {
     if (this.#options.access === undefined) {
       callMetadata().pass(walk);
@@ -377,7 +378,7 @@ export class Connection {
   #enter(need: Need): ClientTables {
     const { access, tables, socket } = this.#options;
     if (access === undefined) return tables;
-    // Only a ping needs no right. Its refusal would fail the whole connection.
+    // Only a ping has the need `login`. It does not count toward the request limit, because refusing it would fail the whole connection.
     const isFree = need === 'login';
     return access.enter({ credentials: this.#credentials, need, address: socket.remoteAddress, isFree });
   }
@@ -394,7 +395,7 @@ export class Connection {
     return undefined;
   }
 
-  /** The response to a call that may wait for a change. Other calls go on meanwhile. */
+  /** Awaits the response of a call that may wait for a change. While it waits, it does not count as a call in progress. */
   async #patient(response: Promise<unknown>, requestBytes: number, { client }: ClientTables): Promise<unknown> {
     const result = await response;
     if (!(result instanceof LongPoll)) return result;
@@ -411,7 +412,7 @@ export class Connection {
     };
     count(-1);
     this.#pumpSoon();
-    // Calls that wait with a newer token end too, with an empty page.
+    // When this call's login ends, all waiting calls of the connection end with an empty page, even those with a newer token.
     const stopWaiting = client?.whenLoginEnds?.(() => {
       this.#waitsEnd?.abort();
       this.#waitsEnd = undefined;
@@ -425,7 +426,7 @@ export class Connection {
   }
 
   #finishCall(requestBytes: number, respond: () => void): void {
-    // Now and not when the response is sent: a client that reads slowly must not block others.
+    // Release the shared memory now and not when the response is sent, so that a client that reads slowly does not block others.
     this.#options.held.callBytes -= requestBytes;
     this.#finished.push(() => {
       this.#openCalls -= 1;
@@ -437,7 +438,7 @@ export class Connection {
 
   #pumpSoon(): void {
     if (this.#isPumpDue) return;
-    // Writes of one Kafka batch finish at the same instant, and share one write to the socket.
+    // Defer the pump, so that the writes of one Kafka batch, which finish at the same instant, share one write to the socket.
     this.#isPumpDue = true;
     queueMicrotask(() => {
       this.#isPumpDue = false;
@@ -456,7 +457,7 @@ export class Connection {
     this.#options.metrics.count(method.name, 'ok');
   }
 
-  /** Without a method it is not known which errors the client can read, so it gets a string, which every client can. */
+  /** Sends an error. Without a `method`, the client's error type is unknown, so it gets the error as a string, which every client can read. */
   #respondFailure(
     serial: number,
     handshake: Buffer | undefined,
@@ -478,7 +479,7 @@ export class Connection {
     this.#outbox.put(serial, headOf(handshake, failed), type, value);
   }
 
-  /** The bytes are invalid, so nothing after them can be understood. */
+  /** Ends the connection after invalid bytes or an internal error, because the bytes that follow cannot be understood. */
   #refuse(error: unknown): void {
     const { logger, socket } = this.#options;
     const isClients =
@@ -500,7 +501,7 @@ export class Connection {
     this.#pump();
   }
 
-  /** Every call has its response. */
+  /** Closes the connection gracefully, after every call has got its response. */
   #finish(reason: CloseReason): void {
     const { socket, metrics, clock } = this.#options;
     if (this.#isLingering) return;
@@ -541,7 +542,7 @@ export class Connection {
     if (held.bytes > held.bytesMax) this.#closeLargest();
   }
 
-  /** The connection that crosses the limit need not be the one that has filled the memory. */
+  /** Closes the connection that holds the most memory. It need not be this connection, which only happened to cross the limit. */
   #closeLargest(): void {
     const { held, logger } = this.#options;
     let largest: Connection = this;

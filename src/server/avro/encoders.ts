@@ -10,24 +10,24 @@ import {
   type StoredValue,
 } from '../../table/table.ts';
 
-// These encoders write types of `schemas/database.avdl` to the byte as avsc does, but read values where the store has them. avsc
-// would need an object with a Buffer for each, which takes a fifth of the time of a read (`npm run bench -- avro`).
+// These encoders write the types of `schemas/database.avdl` exactly as avsc does, but take values straight from the store. avsc would need an
+// object with a Buffer for each value, which takes a fifth of the time of a read (`npm run bench -- avro`).
 
-/** A `Reading`, `Entry` or `Failure` has at most six numbers of ten bytes, three lengths of five and four flags besides its bytes. */
+/** Besides its keys, values and texts, a `Reading`, `Entry` or `Failure` has at most six 10-byte numbers, three 5-byte lengths and four flags. */
 const overheadBytesMax = 80;
 const positionBytesMax = 20;
-/** Of one character of a JavaScript string. */
+/** The most UTF-8 bytes that one character of a JavaScript string can take. */
 const utf8BytesMax = 3;
-/** Avro stores 2 × n or 2 × n + 1, which must be an exact JavaScript number. */
+/** The largest number that can be written. Avro stores about twice the number, and that must still be exact in JavaScript. */
 const exactMax = 2 ** 52;
-/** The branches of a union with two, as Avro numbers them: twice the index. */
+/** The bytes that select the first or the second branch of a union. Avro writes twice the branch's index. */
 const firstBranch = 0;
 const secondBranch = 2;
 
-/** With the topic from `namedTopic`. */
+/** Adds the topic that `namedTopic` returns to a result. */
 export type WithTopic<T> = T & { readonly topic?: string | undefined };
 
-/** `Reading`. */
+/** Encodes the Avro type `Reading`. */
 export const readingEncoder: Encoder<WithTopic<Reading>> = {
   encode(reading, buffer, start) {
     const missing = readingBytesMax(reading) - (buffer.length - start);
@@ -36,8 +36,8 @@ export const readingEncoder: Encoder<WithTopic<Reading>> = {
 };
 
 /**
- * `array<union { Reading, Failure }>`. Values are copied only now, because a client may have many such calls in progress. The first
- * value with which they exceed `valueBytesMax` and all values after it are left out, and their keys get `answer_too_large`.
+ * Encodes `array<union { Reading, Failure }>`. Values are copied only during encoding, because a client may have many such calls in progress. Once
+ * the values exceed `valueBytesMax`, the remaining ones are left out, and their keys get `answer_too_large`.
  */
 export function readingsEncoder(valueBytesMax: number): Encoder<readonly (WithTopic<Reading> | BitacoraError)[]> {
   const tooLarge = new BitacoraError(
@@ -70,7 +70,7 @@ export function readingsEncoder(valueBytesMax: number): Encoder<readonly (WithTo
   };
 }
 
-/** A page of a scan that is read when it is written: many may be in progress, and each can be as large as a large value. */
+/** A page of a scan that is read only when it is encoded. That saves memory, since many scans may be in progress, and each page can be large. */
 export class LazyPage {
   readonly scan: Pick<RangeScan, 'positions' | 'range'>;
   readonly topic: string | undefined;
@@ -94,7 +94,7 @@ export class LazyPage {
   }
 }
 
-/** `ScanPage`. */
+/** Encodes the Avro type `ScanPage`. */
 export const scanEncoder: Encoder<LazyPage> = {
   encode(page, buffer, start) {
     const { entries, after } = page.read();
@@ -125,7 +125,7 @@ export const scanEncoder: Encoder<LazyPage> = {
   },
 };
 
-/** `ChangePage`. */
+/** Encodes the Avro type `ChangePage`. */
 export const changesEncoder: Encoder<WithTopic<ChangePage>> = {
   encode({ changes, position, isCurrent, topic }, buffer, start) {
     const id = formatWatchPosition(position);
@@ -151,7 +151,7 @@ export const changesEncoder: Encoder<WithTopic<ChangePage>> = {
   },
 };
 
-/** A producer may give a record any 64 bits as its time: the nearest one that avsc can read stands for it. */
+/** Clamps a timestamp to the range that avsc can read. A producer may give a record any 64-bit timestamp. */
 export function writableTimeMs(timestampMs: number): number {
   return Math.max(-exactMax, Math.min(exactMax, timestampMs));
 }
@@ -160,7 +160,7 @@ function readingBytesMax({ found, topic }: WithTopic<Reading>): number {
   return (found === undefined ? overheadBytesMax : storedBytesMax(found)) + topicBytesMax(topic);
 }
 
-/** The name of a topic has up to 249 characters of ASCII. */
+/** Returns the most bytes that an optional topic takes. The name of a topic has up to 249 ASCII characters. */
 function topicBytesMax(topic: string | undefined): number {
   return topic === undefined ? 1 : 3 + topic.length;
 }
@@ -173,7 +173,7 @@ function failureBytesMax({ code, detail }: BitacoraError): number {
   return overheadBytesMax + utf8BytesMax * (code.length + detail.length);
 }
 
-// Each of the functions below writes into a buffer with enough room, and returns where it has ended.
+// Each function below writes into a buffer that has enough room, and returns the offset after its last byte.
 
 function writeReading(
   buffer: Buffer,
@@ -192,7 +192,7 @@ function writeTopic(buffer: Buffer, start: number, topic: string | undefined): n
   return topic === undefined ? start + 1 : writeLatin1(buffer, start + 1, topic);
 }
 
-/** The fields that follow the value in `Value` and in `Entry`. */
+/** Writes the fields that follow the value in the Avro types `Value` and `Entry`. */
 function writeVersion(buffer: Buffer, start: number, stored: Omit<StoredValue, 'value' | 'latin1'>): number {
   const { partition, offset, timestampMs, expiresAtMs } = stored;
   const contentType = shownType(stored.contentType);
@@ -228,12 +228,12 @@ function writeText(buffer: Buffer, start: number, text: string): number {
   return at + buffer.write(text, at, 'utf8');
 }
 
-/** A zigzag varint. Throws a `RangeError` for a number that it cannot write exactly. */
+/** Writes a zigzag varint. Throws a `RangeError` for a number that it cannot write exactly. */
 function writeLong(buffer: Buffer, start: number, value: number): number {
   if (!Number.isInteger(value) || Math.abs(value) > exactMax) throw new RangeError(`${value} has more than 52 bits`);
   let at = start;
   let rest = value < 0 ? -2 * value - 1 : 2 * value;
-  // Bit operators are much faster, and work on 32 bits.
+  // Bit operators are much faster but work on only 32 bits, so this loop divides until the rest fits.
   while (rest > 0x7fff_ffff) {
     buffer[at++] = (rest % 128) | 0x80;
     rest = Math.floor(rest / 128);

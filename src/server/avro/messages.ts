@@ -33,11 +33,11 @@ import { type Handler, type ServedProtocol, StartedCall } from './protocols.ts';
 import { counted, groupPage, queryPage } from './queries.ts';
 import { Watches } from './watches.ts';
 
-/** Keys or writes of one call. */
+/** The most keys or writes in one call. */
 export const batchMax = 5_000;
-/** Positions of a session read, as over HTTP. */
+/** The most positions in a session read. HTTP has the same limit. */
 const positionsMax = 4096;
-/** What an HTTP header can carry, because HTTP reads return it in one. */
+/** A content type must be a valid value of an HTTP header, because HTTP reads return it in one. */
 const contentTypes = /^[\x20-\x7e]{1,256}$/;
 const waits = { APPLIED: 'applied', LOGGED: 'logged' } as const;
 const ignore = (): void => {};
@@ -48,7 +48,7 @@ interface Wait {
 
 /** Serves `schemas/database.avdl`. One response to `multiGet` has at most `responseBytesMax` bytes of values. */
 export function databaseMessages(clock: Clock, responseBytesMax: number): ServedProtocol {
-  /** Throws or rejects. */
+  /** Makes one write. It can fail in two ways: by throwing at once, or by rejecting. */
   const write = (table: TableApi, data: WriteData, wait: WaitSymbol): Promise<Written> => {
     const asked = writeOf(data, table);
     return explained(table.writes.one(asked, waits[wait]), asked.onlyIf, table);
@@ -212,7 +212,7 @@ function withTopic({ found, source, partition, position }: Reading, topic: strin
   return { found, source, partition, position, topic };
 }
 
-/** A client whose protocol has no topics cannot name one, so it is not checked. */
+/** Whether a position or version belongs to another topic. `topic` is null if the client's protocol lacks the field, and is not checked then. */
 function isForeign({ topic }: PositionData | ConditionData, table: TableApi): boolean {
   return topic !== null && isOtherTopic(topic === '' ? undefined : topic, table);
 }

@@ -16,14 +16,14 @@ import type { TableApi } from '../../table/api/table-api.ts';
 
 /** Carries out a message. */
 export interface Handler {
-  /** What a client must have if there is an ACCESS_FILE. */
+  /** The right that a client needs if there is an ACCESS_FILE. */
   readonly needs: Right;
   /** Even a short call may take milliseconds, so a connection starts only a few in one turn. */
   readonly isCostly?: boolean;
   readonly mayWait?: boolean;
   /** The call keeps a page of entries, or a mark for each key, which counts as memory of its request. */
   readonly keepsPage?: boolean;
-  /** The response has values only as JSON, so a named view can give it. */
+  /** Whether the message may name a view. That is possible only if the response has values as JSON alone. */
   readonly takesViews?: boolean;
   /**
    * Takes the parameters, and the table that they name, as the client may use it. Returns the response or a promise of it. Throws or
@@ -33,7 +33,7 @@ export interface Handler {
   run(parameters: any, table: TableApi): unknown;
 }
 
-/** What a handler returns if it starts its work bit by bit. The connection starts no other call before `started`. */
+/** A handler returns this if it starts its work in several steps. The connection starts no other call until `started` resolves. */
 export class StartedCall {
   readonly started: Promise<void>;
   readonly response: Promise<unknown>;
@@ -45,8 +45,8 @@ export class StartedCall {
 }
 
 /**
- * The result of a handler that `mayWait`, if there is nothing to respond yet. Other calls go on until there is, so it must not keep its
- * parameters, whose memory they use.
+ * A handler with `mayWait` returns this if it has nothing to respond yet. It must not keep the call's parameters, because other calls reuse their
+ * memory while it waits.
  */
 export class LongPoll {
   /** Resolves with the response, or at once when the signal aborts. */
@@ -60,9 +60,9 @@ export class LongPoll {
 export interface ServedProtocol {
   readonly protocol: Protocol;
   readonly handlers: Readonly<Record<string, Handler>>;
-  /** For handlers whose results avsc cannot write. */
+  /** Encoders by message name, for the handlers whose results avsc cannot write. */
   readonly encoders?: Readonly<Record<string, Encoder<never>>>;
-  /** An error as a value of a message's error type. `topic` is from `namedTopic`. */
+  /** Converts an error to a value of the protocol's error type. `topic` is the result of `namedTopic`. */
   failureOf(error: BitacoraError, topic: string | undefined): unknown;
 }
 
@@ -73,7 +73,7 @@ export interface Method {
   readonly errorType: Type;
   readonly handler: Handler;
   readonly failureOf: ServedProtocol['failureOf'];
-  /** Throws a `BitacoraError` if the request is malformed. */
+  /** Reads the call's parameters. Throws a `BitacoraError` if the request is malformed. */
   parametersAt(walk: Walk): unknown;
 }
 
@@ -81,7 +81,7 @@ export interface Method {
 export class Methods {
   readonly served: ServedProtocol;
   readonly #client: Protocol;
-  /** Includes errors, because a message that does not fit costs as much to compile as one that does. */
+  /** Caches the compiled messages. It caches errors too, because an incompatible message costs as much to compile as a compatible one. */
   readonly #methods = new Map<string, Method | BitacoraError>();
 
   constructor(served: ServedProtocol, client: Protocol) {
@@ -134,17 +134,17 @@ export class Methods {
 
 /** How many clients' protocols are remembered, so that each client sends its protocol once. */
 const rememberedMax = 256;
-/** Limits their texts together. What avsc makes of a text takes memory in proportion to it. */
+/** Limits the total size of the remembered protocols' texts. A compiled protocol takes memory in proportion to its text. */
 const rememberedTextBytesMax = 4 * 1024 * 1024;
 
 /**
- * Finds out which protocol a client speaks, and which of ours serves it. A client's protocol is remembered under a hash computed
- * here: with one of its own choosing, a client could put its protocol in place of another's.
+ * Finds out which protocol a client speaks, and which of the node's protocols serves it. The node computes the hash under which it remembers a
+ * client's protocol. If clients could choose that hash, one could replace another's protocol.
  */
 export class Handshakes {
-  /** The first one serves clients of which nothing is known. */
+  /** The node's protocols. The first one serves clients that match none of them. */
   readonly #served: readonly [ServedProtocol, ...ServedProtocol[]];
-  /** By hash in hex, least recently used first. */
+  /** The clients' protocols by their hashes in hex, the least recently used first. */
   readonly #remembered = new Map<string, { readonly methods: Methods; readonly textBytes: number }>();
   #rememberedTextBytes = 0;
   readonly #own: ReadonlyMap<string, Methods>;
@@ -155,7 +155,7 @@ export class Handshakes {
     this.#own = new Map(served.map((each) => [each.protocol.hash.toString('hex'), new Methods(each, each.protocol)]));
   }
 
-  /** `methods` is undefined if the client must send its protocol first. Throws a `SchemaRefusedError`. */
+  /** Answers a handshake. `methods` is undefined if the client must send its protocol first. Throws a `SchemaRefusedError` for an unusable protocol. */
   agree({ clientHash, clientProtocol, serverHash }: HandshakeRequest): {
     readonly response: HandshakeResponse;
     readonly methods: Methods | undefined;
@@ -176,7 +176,7 @@ export class Handshakes {
     return this.#remembered.size;
   }
 
-  /** Whether a protocol was compiled in this turn of the event loop. That can take tens of milliseconds: do one in a turn. */
+  /** Whether a protocol was compiled in this turn of the event loop. Compiling can take tens of milliseconds, so the next one should wait. */
   get isBusy(): boolean {
     return this.#isBusy;
   }
@@ -213,7 +213,7 @@ export class Handshakes {
     return methods;
   }
 
-  /** The protocol of the client's name. For a client that has renamed its protocol, the one that has all of its messages. */
+  /** Returns the node's protocol with the same name as the client's. If the client has renamed it, returns the one that has all of the client's messages. */
   #servedTo(client: Protocol): ServedProtocol {
     const names = [...client.messages.keys()];
     return (

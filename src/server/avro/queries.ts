@@ -16,7 +16,7 @@ import { namedTopic } from '../other-topic.ts';
 import { writableTimeMs } from './encoders.ts';
 
 const pageOptions = { lengthMax: 4 * 1024 * 1024, showsKeys: false };
-/** The TypeScript client refuses a response with more than `valuesMax` values, and an entry has up to 14. */
+/** Limits the entries of a page, because the TypeScript client refuses a response with more than `valuesMax` values, and an entry has up to 14. */
 const pageEntriesMax = 5_000;
 
 /** The response to the messages `query` and `queryIncluding`. */
@@ -45,7 +45,7 @@ export async function queryPage(
     expiresAtMs: stored.expiresAtMs ?? null,
     contentType: shownType(stored.contentType) ?? null,
     included: included?.json ?? null,
-    // As an array, the cut lists of one page could be more than `valuesMax`.
+    // The names are joined into one string, because as arrays they could push a page over the client's `valuesMax`.
     cut: included?.cut.join() || null,
   }));
   const tables = (page.included?.tables ?? []).map((each) => ({

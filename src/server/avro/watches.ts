@@ -9,11 +9,11 @@ import type { WithTopic } from './encoders.ts';
 import { LongPoll } from './protocols.ts';
 
 const waitMsMax = 60_000;
-/** A filter outlasts its call by this much, so that the node knows until the next one which changes concern it. */
+/** The node keeps a filter for this long after a call, so that it goes on tracking which changes match until the client's next call. */
 const filterKeptMs = 5_000;
 const filtersKeptMax = 1_000;
 
-/** Clients of this protocol take a watch for complete. */
+/** The refusal of a watch that would cover only this node's shard. Avro clients assume that a watch covers all changes. */
 const partialWatch = new BitacoraError(
   'watch_partial',
   'This node has a SHARD, so it would send only a part of the changes. Use GET /rpc/watch, which says what it covers.',
@@ -45,7 +45,7 @@ export class Watches {
     const after = position === null ? (initial ? 'start' : 'now') : parseWatchPosition(position);
     if (table.facts.shard !== undefined && (key === null || !table.facts.areHomesKept)) throw partialWatch;
     const keys = key === null ? { prefix } : { key };
-    // A filter is about rows, as in a query. For one key, the client has chosen the spelling.
+    // A filtered watch treats all spellings of a key as one row, as a query does. A watch of one key follows only the spelling that the client sent.
     const changes =
       'where' in parameters && key === null ? await table.watches.rows({ prefix }, true) : table.watches.bytes(keys);
     const next = 'where' in parameters ? this.#filtered(changes, parameters.where, table) : changes;

@@ -10,17 +10,17 @@ import { enterPath, exploreRoutes } from './routes.ts';
 import { sharedCommand } from './shared-command.ts';
 
 export interface ExplorerOptions extends PartsOptions {
-  /** undefined: `defaultPort`, or any free one if that is taken. */
+  /** The port to listen on. If it is undefined, the server uses `defaultPort`, or any free port if that is taken. */
   readonly port: number | undefined;
   readonly defaultPort: number;
-  /** The console's address that the links open, without its `#`. */
+  /** The page of the console that the links open, as a URL fragment without its `#`. */
   readonly view?: string | undefined;
 }
 
 export interface Explorer {
   /** The console's address, with the token. */
   readonly link: string;
-  /** Leads there once. Other users of the machine can see the arguments of a browser, so those must not have the token. */
+  /** A link without the token that redirects to `link` once. It is passed to the browser, whose arguments other users of the machine can see. */
   readonly linkForOnce: string;
   /** The address for clients of PostgreSQL, with the token. It is undefined without a SQL port. */
   readonly sqlUrl: string | undefined;
@@ -32,8 +32,8 @@ export interface Explorer {
 const host = '127.0.0.1';
 
 /**
- * Serves the console for all topics of a Kafka. It changes nothing there, since its client refuses to send such requests, and it has
- * no part that uses the disk. Rejects with a `FatalError` if Kafka does not list its topics, or the port cannot be opened.
+ * Serves the console for all topics of a Kafka. It changes nothing in Kafka, because its client is read-only, and it writes nothing to disk.
+ * Rejects with a `FatalError` if Kafka does not list its topics, or the port cannot be opened.
  */
 export async function startExplorer(options: ExplorerOptions): Promise<Explorer> {
   const parts = explorerParts(options);

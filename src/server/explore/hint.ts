@@ -2,14 +2,14 @@ import { membersSuffix } from '../../runtime/access.ts';
 import { withCommas } from '../../runtime/with-commas.ts';
 import { defaultTopic } from '../options.ts';
 
-/** Whether Kafka, the tools around it or nodes keep the topic for themselves. `names` are those of all topics. */
+/** Whether the topic is internal to Kafka, to a tool around Kafka, or to bitacora's nodes. `names` has the names of all topics. */
 export function isInternal(topic: string, names: ReadonlySet<string>): boolean {
   if (!topic.endsWith(membersSuffix)) return topic.startsWith('_');
   const served = topic.slice(0, -membersSuffix.length);
   return topic.startsWith('_') || served === defaultTopic || names.has(served);
 }
 
-/** The line by which a node mentions `bitacora explore`. undefined: Kafka has no topics but those of nodes. */
+/** Returns the log line in which a node suggests `bitacora explore`, or undefined if all topics are internal or belong to nodes. */
 export function exploreHint(topics: readonly string[], served: readonly string[]): string | undefined {
   const names = new Set(topics);
   const isOfNodes = (topic: string): boolean =>

@@ -17,13 +17,13 @@ export interface OpenTablesOptions {
 interface Open<About> {
   readonly reading: Reading;
   about: About;
-  /** A larger number is a later use. */
+  /** The value of a counter at the table's last use. A larger number means a more recent use. */
   lastUse: number;
 }
 
-/** Each table has its own connections to the brokers, and asks them for its ends every two seconds. */
+/** The most tables that may be open. Each has its own connections to the brokers, and asks them for its ends every two seconds. */
 export const tablesMax = 32;
-/** Tables are closed before those of records would begin to shrink, and while there is room for the columns of queries. */
+/** Above this share of memory, tables are closed. At that point, tables of records have not begun to shrink, and columns still have room. */
 const tablesShare = 0.7;
 
 const readOnly = new BitacoraError(
@@ -31,11 +31,11 @@ const readOnly = new BitacoraError(
   '"bitacora explore" only reads. To write, serve the topic with "bitacora start".',
 );
 
-/** The tables that somebody has opened, each with a note of the caller. The least used one makes way when memory is short. */
+/** The tables that are open in `explore`, each with the caller's data (`About`). When memory is short, the least recently used table is closed. */
 export class OpenTables<About> {
   readonly tables = new Tables([]);
   readonly #options: OpenTablesOptions;
-  /** In the order in which they were opened. */
+  /** The open tables by their names, in the order in which they were opened. */
   readonly #open = new Map<string, Open<About>>();
   readonly #closing = new Map<string, Promise<void>>();
   readonly #displaced = new Set<string>();
@@ -60,14 +60,14 @@ export class OpenTables<About> {
     if (open !== undefined) open.lastUse = ++this.#uses;
   }
 
-  /** Returns the tables that have made way for others since the last call. */
+  /** Returns the names of the tables that were closed to make room since the last call. */
   takeDisplaced(): string[] {
     const names = [...this.#displaced];
     this.#displaced.clear();
     return names;
   }
 
-  /** Keeps a table that works and has the same settings. Otherwise it reads the topic anew. */
+  /** Opens a table. If it is already open with the same settings and has not failed, it is kept. Otherwise its topic is read anew. */
   open(settings: TableSettings, about: About): void {
     const { name } = settings;
     const { logger } = this.#options;
@@ -88,7 +88,7 @@ export class OpenTables<About> {
       whyWait: undefined,
       holdWrites: undefined,
       refuseWrites: () => readOnly,
-      // The status of the table tells of these two, and the other tables go on.
+      // Neither event stops the process: the table's status reports it, and the other tables go on.
       onMemoryFull: () => {},
       onFatal: ({ message }) => logger.error(`topic "${name}" cannot be shown: ${message}`),
     });
@@ -122,11 +122,11 @@ export class OpenTables<About> {
     await Promise.all([...[...this.#open.values()].map(({ reading }) => reading.stop()), ...this.#closing.values()]);
   }
 
-  /** Returns false if the table that has grown has to give up. */
+  /** Closes tables while memory is short. Returns false if the table of the growing `store` is too large, and should stop reading instead. */
   #makeRoom(store: unknown): boolean {
     const { memory } = this.#options;
     while (memory.usedBytes > memory.bytesMax * tablesShare) {
-      // A table that has given up holds nothing but its message.
+      // Closing an empty table, such as one that has stopped for lack of memory, would free nothing.
       const holders = [...this.#open.values()].filter(({ reading }) => reading.table.store.size.values > 0);
       const grown = holders.find(({ reading }) => reading.table.store === store);
       // A table that is alone may take all memory.
@@ -137,7 +137,10 @@ export class OpenTables<About> {
     return true;
   }
 
-  /** A topic that would not fit alone either must not cost all other tables. Overwritten keys mislead an early estimate. */
+  /**
+   * Whether the topic would not fit into memory even alone, so that closing other tables is useless. It estimates the size only once the table has
+   * a quarter of the memory, because overwritten keys mislead an early estimate.
+   */
   #isHopeless({ table, settings }: Reading): boolean {
     const { bytesMax } = this.#options.memory;
     const { progress } = table.status();

@@ -15,17 +15,17 @@ import { type Opening, Topics, type TopicsOptions } from './topics.ts';
 import { unopenedTopics } from './unopened.ts';
 
 export interface PartsOptions extends Pick<TopicsOptions, 'wishesFor'> {
-  /** Says how to reach Kafka and the registry. Its ports, its tables and its cluster do not count. */
+  /** Says how to reach Kafka and the registry. A node's ports, list of tables and cluster settings do not apply. */
   readonly config: Config;
   readonly connection: KafkaConnection;
   readonly registry: RegistryConnection | undefined;
   readonly logger: Logger;
 }
 
-/** Unlike a node, `explore` shares its machine with a browser and whatever else its user runs. */
+/** By default, `explore` takes this share of a node's memory, because it shares its machine with a browser and the user's other programs. */
 const shareOfNode = 1 / 3;
 
-/** Makes all parts of `explore` but its ports. They change nothing in Kafka, since their client refuses to send such requests. */
+/** Creates all parts of `explore` except its servers. They change nothing in Kafka, because their client is read-only. */
 export function explorerParts(options: PartsOptions) {
   const { connection, logger, wishesFor } = options;
   const clock = systemClock;
@@ -42,9 +42,9 @@ export function explorerParts(options: PartsOptions) {
   const open = new OpenTables<Opening>({ open: opener, memory, logger });
   const topics = new Topics({ ...parts, open, wishesFor, recordsBytesMax: Math.floor(memory.bytesMax / 2) });
   open.tables.unopened = unopenedTopics({ topics, open, kafka, clock });
-  // There is only one set of rights, so its process gets all of SQL's memory.
+  // `explore` has only one set of rights, so a single SQL process is enough, and gets all of SQL's memory.
   const sql = sqlServiceOf({ ...parts, config: { ...config, sqlProcessesMax: 1 } });
-  /** Rejects with a `FatalError`. If no Kafka responds, the error shows the `usage` of the command. */
+  /** Lists Kafka's topics, or rejects with a `FatalError`. If no Kafka responds, the error shows the `usage` of the command. */
   const topicNames = (usage: string): Promise<readonly string[]> =>
     kafka.topicNames().catch((error: unknown) => {
       const { code, detail } = asLogError(error, `list the topics at ${connection.brokers.join(',')}`);

@@ -14,7 +14,7 @@ export interface RouteParts {
   readonly topics: Topics;
   readonly open: OpenTables<Opening>;
   readonly command: SharedCommand;
-  /** Returns the console's address: with the token if the ticket is valid, which it is once. */
+  /** Returns the console's address. The address includes the token if the ticket is valid. A ticket is valid only once. */
   redeem(ticket: string | undefined): string;
 }
 
@@ -30,7 +30,7 @@ const text: Parameter<string | undefined> = {
 };
 const topicQuery = new Query({ topic: text });
 
-/** What the console asks of `bitacora explore`, besides the API of a node. docs/EXPLORE.md describes it. */
+/** Returns the routes that `bitacora explore` adds to a node's API for the console. docs/EXPLORE.md describes them. */
 export function exploreRoutes({ topics, open, command, redeem }: RouteParts): Record<string, Route> {
   const described = (id: string, summary: string, mediaType = json) =>
     ({ id, summary, needs: 'login', returns: { mediaType, statuses: { 200: summary } }, errors: [] }) as const;
@@ -112,7 +112,7 @@ function topicOf({ values: { topic = '' } }: Call<{ readonly topic: string | und
   throw invalid('"topic" must be the name of a topic: 1 to 249 of A-Z a-z 0-9 . _ -');
 }
 
-/** The settings mean what they mean in CONFIG_FILE. null stands for a setting that is left out. */
+/** Parses the settings in a request to open a topic. They have the same meaning as in CONFIG_FILE. A setting that is null counts as left out. */
 function wishesOf(body: Buffer | undefined): Wishes {
   if (body === undefined || body.length === 0) return {};
   const members = memberTexts(objectInBody(body, '{"rows":"records"}'), wishNames, 'the body');

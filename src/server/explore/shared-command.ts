@@ -3,11 +3,11 @@ import type { Config } from '../config.ts';
 
 export interface SharedCommand {
   readonly words: readonly string[];
-  /** The words lack a login or TLS settings that this command has. */
+  /** Whether the running command has a login or TLS settings that `words` leaves out. */
   readonly needsLogin: boolean;
 }
 
-/** The command with which a colleague explores the same Kafka. It has addresses and the path of the schemas, and nothing of a login. */
+/** Returns the command with which a colleague can explore the same Kafka. It has the addresses and the schema path, but no credentials. */
 export function sharedCommand(config: Config): SharedCommand {
   const { kafka, schemaRegistryUrl, schemaPath } = config;
   const registries = schemaRegistryUrl?.split(',').map((url) => url.replace(/(?<=\/\/).*@|[?#].*/gs, ''));

@@ -12,7 +12,7 @@ import type { OpenTables } from './open-tables.ts';
 
 /** The settings that a user has chosen. The others are guessed. */
 export interface Wishes extends Partial<Pick<TableSettings, 'keyFormat' | 'valueFormat' | 'rows' | 'types'>> {
-  /** With `isOnlyForRecords`, a table of keys opens without this limit, and is not refused. */
+  /** How far back a table of records reaches. For a table of keys it is an error, unless `isOnlyForRecords` says to ignore it. */
   readonly since?: { readonly text: string; readonly ms: number; readonly isOnlyForRecords?: boolean };
 }
 
@@ -22,12 +22,12 @@ export interface Opening extends Guess {
 }
 
 export interface TopicsOptions {
-  /** Its first table has the defaults for all. */
+  /** The configuration. Its first table supplies the default settings for every topic that is opened. */
   readonly config: Config;
   readonly kafka: KafkaClient;
   readonly registry: SchemaRegistry | undefined;
   readonly open: OpenTables<Opening>;
-  /** The share of memory that one table of records may take. */
+  /** The most memory that one table of records may take. */
   readonly recordsBytesMax: number;
   /** Returns the settings for a topic that a statement opens. By default, all are guessed. */
   readonly wishesFor?: ((topic: string) => Wishes) | undefined;
@@ -41,7 +41,7 @@ export interface ShownTopic extends Pick<ListedTopic, 'name' | 'partitions' | 'r
 /** Lists the topics of a Kafka, and opens them as tables. Methods reject with a `BitacoraError`. */
 export class Topics {
   readonly #options: TopicsOptions;
-  /** By topic, the last request to open or close it. The next one waits for it, so that the last click counts. */
+  /** The last request to open or close each topic. The next request waits for it, so that the user's last click wins. */
   readonly #turns = new Map<string, Promise<unknown>>();
 
   constructor(options: TopicsOptions) {

@@ -14,7 +14,7 @@ interface UnopenedParts {
   readonly clock: Clock;
 }
 
-/** Tools send dozens of statements about the catalogue in a row. */
+/** The list of topics is cached for this long, because tools send dozens of statements about the catalogue in a row. */
 const namesLastMs = 2_000;
 const lookEveryMs = 20;
 

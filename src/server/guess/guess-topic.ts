@@ -30,7 +30,7 @@ export interface GuessedSettings {
   readonly rows: 'keys' | 'records';
   /** Set for a table of keys from whose topic Kafka deletes old records. */
   readonly allowRetention?: true;
-  /** It is absent if the guess has found none. */
+  /** The types of fields. They are absent if none were guessed. */
   readonly types?: TypeList;
 }
 
@@ -39,7 +39,7 @@ export interface GuessOptions {
   readonly topic: string;
   readonly registry: SchemaRegistry | undefined;
   readonly schemaFiles?: SchemaFiles | undefined;
-  /** What the user has chosen. It replaces the guess in `settings` and `preview`, and the rest is guessed to fit it. */
+  /** The settings that the user has chosen. They replace the guessed ones in the result, and the remaining settings are guessed to fit them. */
   readonly settings?: {
     readonly [Name in 'keyFormat' | 'valueFormat' | 'rows' | 'types']?: GuessedSettings[Name] | undefined;
   };
@@ -48,14 +48,14 @@ export interface GuessOptions {
 
 export interface Guess {
   readonly settings: GuessedSettings;
-  /** For people, such as `Avro`, `binary`, `mixed (JSON, text)`, or `none` if no record has one. */
+  /** Describes the keys for people, such as `Avro`, `binary` or `mixed (JSON, text)`. It is `none` if no record has a key. */
   readonly keyKind: string;
   readonly valueKind: string;
   /** The number of records that the guess rests on. */
   readonly sampled: number;
   /** Sentences about what is uncertain or cannot be decoded, and what to do. */
   readonly notes: readonly string[];
-  /** How many times as large as their rows the values are, where `keep: rows` would pay. */
+  /** How many times larger the values are than their rows. It is set only if `keep: rows` would save enough memory. */
   readonly envelopeRatio?: number | undefined;
   /** The JSON of the newest entries, as a table with `settings` shows them. */
   readonly preview: readonly string[];
@@ -87,7 +87,7 @@ export async function guessTopic({
   const rows =
     given.rows ?? (policiesOf(description).includes('compact') || (isDebezium && hasKeys) ? 'keys' : 'records');
   const keyFormat = given.keyFormat ?? key.format;
-  // In a table of records, a change event is of more use than its row.
+  // A table of records shows the whole change event, which is more useful there than only the event's row.
   const valueFormat = given.valueFormat ?? (isDebezium && rows === 'records' ? 'connect' : value.format);
   const retention = rows === 'keys' ? retentionNotice(description) : undefined;
 
@@ -95,7 +95,7 @@ export async function guessTopic({
   const notes = [
     records.length === 0 && whyNoRecords(await kafka.hiddenOffsets(topic)),
     problem !== undefined && `Not all of the newest records could be read: ${problem}.`,
-    // Notes on how to find a type are outdated once the user has named one.
+    // The notes explain how to find a schema's type, so they are dropped if the user has named a type.
     ...(isFileFormatName(given.keyFormat ?? '') ? [] : key.notes),
     ...(isFileFormatName(given.valueFormat ?? '') ? [] : value.notes),
     isPolicyUnknown &&
@@ -125,7 +125,7 @@ export async function guessTopic({
   };
 }
 
-/** The preview has already fetched the schemas that the newest records name. */
+/** Guesses the types of fields from the values. Call it after `previewOf`, which fetches the schemas that the newest records name. */
 async function guessTypes(format: Format, records: readonly SampledRecord[]): Promise<GuessedTypes> {
   const [guess, reader, pace] = [new TypeGuess(), new DocumentReader(format), paced()];
   for (const value of bytesOf(records, 'value')) {
@@ -142,7 +142,7 @@ function whyNoRecords(hiddenOffsets: number): string {
   return `The formats are unknown, because an open transaction hid ${hidden} when the topic was read. Try again when it has ended. If it stays open, find it with "bitacora transactions list".`;
 }
 
-/** The keys, or the values, that are not empty. */
+/** Returns the records' keys or values, as `part` says, without the empty ones. */
 function bytesOf(records: readonly SampledRecord[], part: Part): Bytes[] {
   return records.flatMap(({ [part]: bytes, headers }) =>
     bytes?.length ? { latin1: bytes.toString('latin1'), contentType: headers && contentTypeOf(headers) } : [],

@@ -10,10 +10,10 @@ import { headersJson } from '../../table/replica/apply-records.ts';
 
 const entriesMax = 50;
 const charactersMax = 1024 * 1024;
-/** The guess has already waited for the schemas that records name, so this is only for the latest one of a subject. */
+/** How long the preview waits for schemas. The guess has already fetched those that records name, so only a subject's latest schema can be missing. */
 const schemasWithinMs = 2_000;
 
-/** The JSON of the entries that a table makes of these records, which come newest first. */
+/** Returns the JSON of the entries that a table would make of `records`. The records must be sorted newest first. */
 export async function previewOf(
   records: readonly SampledRecord[],
   options: TableFormatOptions,
@@ -49,7 +49,7 @@ function prepare(record: SampledRecord, format: TableFormat): Promise<unknown> |
   ]);
 }
 
-/** undefined: the record is no row, or `seen` has its key from a newer one. */
+/** Returns the record's entry in a table of keys. Returns undefined if the record is not a row, or if a newer record has put its key in `seen`. */
 function keyEntry({ key, value, headers }: SampledRecord, format: TableFormat, seen: Set<string>): string | undefined {
   if (key === null || key.length === 0) return undefined;
   const keyMembers = format.key.members(key.toString('latin1'));

@@ -16,7 +16,7 @@ import type { Guess, GuessedSettings } from './guess-topic.ts';
 /** These options say how Kafka and the schemas are reached. */
 const connectionOptions = { ...kafkaOptions, ...schemaPathOption, ...registryOptions };
 
-/** A node's `Config` is one. */
+/** The options that `suggestedYaml` needs. A node's `Config` satisfies this type. */
 export type SuggestConfig = Partial<ValuesOf<typeof connectionOptions>> & { readonly kafka: KafkaConnection };
 
 export interface SuggestedTable
@@ -25,9 +25,9 @@ export interface SuggestedTable
   readonly name: string;
   readonly topic: string;
   readonly allowRetention?: boolean | undefined;
-  /** In milliseconds. */
+  /** How far back a table of records reaches, in milliseconds. */
   readonly since?: number | undefined;
-  /** Why the table is left out. The file says so in its place. */
+  /** Why the table is left out. The file gets this reason as a comment instead of the table. */
   readonly problem?: string | undefined;
 }
 
@@ -39,11 +39,11 @@ const timeUnits = [
   ['ms', 1],
 ] as const;
 
-/** A CONFIG_FILE that serves these tables. In place of a secret, a comment names its variable. */
+/** Returns the text of a CONFIG_FILE that serves these tables. It omits secrets, and names their variables in comments. */
 export function suggestedYaml(config: SuggestConfig, tables: readonly SuggestedTable[]): string {
   const topics = new Set(tables.flatMap(({ topic, problem }) => (problem === undefined ? topic : [])));
   const judged = tables.map((table) => ({ ...table, problem: table.problem ?? whyNotServed(table, topics) }));
-  // Only a node with PEERS serves a topic that is named like those in which nodes find each other.
+  // Nodes find each other in topics that end in `membersSuffix`, so a node serves a topic with such a name only if PEERS is set.
   const needsPeers = judged.some(({ topic, problem }) => problem === undefined && topic.endsWith(membersSuffix));
   const peers = `peers: ${options.apiHost.default}:${options.apiPort.default}`;
   const lines = [
@@ -83,7 +83,7 @@ function connectionLines(config: SuggestConfig): string[] {
   });
 }
 
-/** The value of an option as its variable has it. */
+/** Formats an option's value as it would be written in an environment variable. */
 function textOf(value: unknown): string {
   if (typeof value !== 'object' || Array.isArray(value)) return String(value);
   return Object.entries(value!)
@@ -135,7 +135,7 @@ function tableLines(table: SuggestedTable): string[] {
   ];
 }
 
-/** The text may quote a server, so it must not end the line. */
+/** Returns a YAML comment of one line. It replaces control characters and line breaks, because the text may quote a server. */
 function comment(text: string): string {
   return `  # ${text.replace(/[\p{C}\p{Zl}\p{Zp}]+/gu, ' ')}`;
 }
@@ -145,7 +145,7 @@ function duration(ms: number): string {
   return `${ms / size}${unit}`;
 }
 
-/** Other readers of YAML, such as Helm, take `007` or `on` for a number or a boolean unless it is quoted. */
+/** Formats a name for YAML. It quotes names such as `007` and `on`, which other YAML readers, such as Helm, take for numbers or booleans. */
 function nameScalar(name: string): string {
   return /^(?![a-z])|^(y|n|yes|no|on|off|true|false)$/i.test(name) ? JSON.stringify(name) : scalar(name);
 }

@@ -11,10 +11,10 @@ import { ttlMs } from './parameters.ts';
 import { parseHeaders } from './record-headers.ts';
 import { simpleWrites } from './simple-batch.ts';
 
-/** Keys and writes in one request. */
+/** The most keys and writes in one request, counted together. */
 export const batchKeysMax = 1_000;
 const bodyBytesMax = 1024 * 1024;
-/** JSON values in a body, nested or not. */
+/** The most JSON values in a body, including nested ones. */
 const bodyValuesMax = 10 * batchKeysMax;
 
 export const batchBodyLimit: BodyLimit = {
@@ -26,7 +26,7 @@ export const batchBodyLimit: BodyLimit = {
 export interface Batch {
   readonly writes: readonly Write[];
   readonly keys: readonly Key[];
-  /** Only check the values. */
+  /** Whether the values are only checked, and not written. */
   readonly dryRun: boolean;
 }
 
@@ -121,7 +121,7 @@ export function bodyInUtf8(body: Buffer): Buffer {
 
 interface GivenValue {
   readonly value: unknown;
-  /** The value as the body has it. Its numbers have all their digits. */
+  /** The value's JSON text from the body. Unlike `value`, it keeps all digits of its numbers. */
   readonly valueJson: string;
   readonly encoding: unknown;
 }

@@ -15,9 +15,9 @@ import { ageFields, formatPositions, positionField } from './session-position.ts
 import { explained } from './table-problem.ts';
 import { writtenJson } from './write.ts';
 
-/** This many keys become JSON in one turn at most. */
+/** The most keys that are converted to JSON in one turn of the event loop. */
 const stepKeys = 128;
-/** Values in one response. */
+/** The most bytes of values in one response. */
 export const batchValueBytesMax = 4 * 1024 * 1024;
 
 const notFound = new BitacoraError('key_not_found', 'No value is stored under this key.');
@@ -38,11 +38,11 @@ export async function runBatch(call: Call<BatchValues>): Promise<void> {
   const topic = namedTopic(table);
   const { keys, writes, dryRun } = parseBatch(body, table);
   if (dryRun) await table.writes.checkValues(writes);
-  // A key that is refused must not leave the writes made.
+  // Check the keys first, so that an invalid key fails the request before anything is written.
   else if (writes.length > 0 && keys.length > 0) await table.reads.checkKeys(keys);
   const written = dryRun || writes.length === 0 ? [] : await write(table, writes, values);
   const found = await table.reads.getMany(keys, consistency, batchValueBytesMax).catch((error: unknown) => {
-    // An error for the whole request would say that nothing was written.
+    // After writes, report a failed read for each key. An error for the whole request would tell the client that nothing was written.
     if (written.length === 0 || !(error instanceof BitacoraError)) throw error;
     const reading = explained(error, request, table);
     return keys.map((): EachFound => ({ key: undefined, reading }));
@@ -63,7 +63,7 @@ export async function runBatch(call: Call<BatchValues>): Promise<void> {
   });
   let tooLarge: BitacoraError | undefined;
   const results = found.map(({ key, reading }): EachFound => {
-    // The client continues from the first key that does not fit.
+    // All keys after the first one that does not fit get the same error, because the client continues from that key.
     if (reading instanceof BitacoraError && reading.code === 'answer_too_large') tooLarge = reading;
     const result = tooLarge ?? reading;
     if (!(result instanceof BitacoraError)) raisePosition(positions, result.partition, result.position);
@@ -108,7 +108,7 @@ function write(
   });
 }
 
-/** The status, code and detail of an error. Without the bytes of the key, it shows the text that the client has sent. */
+/** Returns the JSON of one key's error. If the key's bytes are unknown, the JSON shows the key as the client sent it. */
 function jsonProblem(
   format: TableFormat,
   key: Buffer | undefined,

@@ -2,10 +2,10 @@ import type { IncomingMessage } from 'node:http';
 import { BitacoraError, type ErrorCode } from '../../runtime/errors.ts';
 import { nextTurn } from '../../runtime/turns.ts';
 
-/** A client may send each byte as a chunk. After this many, the node joins them to save memory, and gives others a turn. */
+/** A client may send each byte as its own chunk. After this many chunks, the node joins them to save memory, and lets other requests run. */
 const chunksPerTurn = 1_024;
 
-/** The rest of the body is still on the connection, which therefore has to be closed. */
+/** The error for a body over its limit. The rest of the body is still on the connection, so the connection must be closed. */
 export class BodyTooLargeError extends BitacoraError {
   constructor({ code, detail }: BodyLimit) {
     super(code, detail);
@@ -23,7 +23,7 @@ export function valueLimit(bytesMax: number): BodyLimit {
   return { bytesMax, code: 'value_too_large', detail: `A value may have up to ${bytesMax} bytes (VALUE_BYTES_MAX).` };
 }
 
-/** For an operation that takes no body, so that nobody believes that it had an effect. */
+/** Returns the limit for an operation that takes no body. A body is refused, so that the client does not believe that it had an effect. */
 export function noBody(method: string | undefined): BodyLimit {
   const detail = `This ${method} request takes no body. Put its parameters into the query.`;
   return { bytesMax: 0, code: 'body_unexpected', detail };
@@ -39,8 +39,8 @@ export function announcesTooMuch(request: IncomingMessage, { bytesMax }: BodyLim
 }
 
 /**
- * The whole body; undefined when the request has none. Rejects with `BodyTooLargeError` as soon as the limit is passed, with
- * `content_encoding_unsupported`, or with `request_malformed` when the client closes the connection too early.
+ * Reads the whole body, or resolves with undefined if the request has none. Fails with `BodyTooLargeError` as soon as the limit is passed, with
+ * `content_encoding_unsupported`, or with `request_malformed` if the client closes the connection too early.
  */
 export function readBody(request: IncomingMessage, limit: BodyLimit): Promise<Buffer | undefined> {
   const { 'content-length': length, 'transfer-encoding': transfer, 'content-encoding': encoding } = request.headers;

@@ -4,10 +4,10 @@ import type { Condition } from '../../table/table.ts';
 import { foreignVersion, isOtherTopic, type TableNames } from '../other-topic.ts';
 import { topicSuffix } from './session-position.ts';
 
-/** `"PARTITION-OFFSET-…@TOPIC"`. The middle differs between forms of the same value, such as JSON and text, so it is ignored. */
+/** Matches an ETag: `"PARTITION-OFFSET-…@TOPIC"`. The middle part is ignored, since it differs between forms of one value, such as JSON and text. */
 const versions = /^ *"(\d{1,9})-(\d{1,16})(?:-[^"@]*)?(?:@([\w.-]{1,249}))?" *$/;
 
-/** The condition in the request's headers. Throws if it is not supported, because ignoring it could overwrite a value. */
+/** Returns the condition in the request's headers. Throws for an unsupported condition, because ignoring it could overwrite a value. */
 export function conditionOf({ headers }: Pick<IncomingMessage, 'headers'>, table: TableNames): Condition | undefined {
   if (headers['if-unmodified-since'] !== undefined) throw unsupported();
   return conditionFrom(headers['if-match'], headers['if-none-match'], table);
@@ -19,7 +19,7 @@ export function hasForeignVersion({ headers }: Pick<IncomingMessage, 'headers'>,
   return version !== null && isOtherTopic(version[3], table);
 }
 
-/** Throws if a request that has no use for a condition in its headers has one. */
+/** Throws if the request's headers have a condition. A batch takes its conditions in the body. */
 export function refuseCondition({ headers }: Pick<IncomingMessage, 'headers'>): void {
   if ((headers['if-match'] ?? headers['if-none-match'] ?? headers['if-unmodified-since']) === undefined) return;
   const detail =

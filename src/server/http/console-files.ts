@@ -16,8 +16,8 @@ const consoleFolder = packageFile(import.meta.url.endsWith('.ts') ? 'src/console
 const oauthFile = 'oauth4webapi.js';
 
 /**
- * The browser may load only what this node serves, and ask only this node and the issuers at which the console logs in. It shows the
- * console in no other page, and refuses to make HTML out of text.
+ * Returns the console's Content-Security-Policy. The console may load files only from this node, and send requests only to this node and to the
+ * issuers at which it logs in. No other page may embed it, and its scripts cannot turn text into HTML.
  */
 function policyOf(issuers: readonly Issuer[]): string {
   const origins = issuers
@@ -30,11 +30,11 @@ function policyOf(issuers: readonly Issuer[]): string {
   );
 }
 
-/** A file of the console has no data, so it needs no login. */
+/** Returns the handler that serves one file of the console. These files contain no user data, so they need no login. */
 function showFile(name: string): (request: Request, response: Response) => void {
   let file: ReturnType<typeof readConsoleFile> | undefined;
   return (request, response) => {
-    // Only when somebody asks: most nodes start without anybody looking.
+    // Read the file at its first request, because nobody opens the console of most nodes.
     file ??= readConsoleFile(name);
     const isPacked = request.acceptsEncodings('gzip') !== false;
     response.set(file.fields).type(name).vary('Accept-Encoding');
@@ -48,7 +48,7 @@ function readConsoleFile(name: string) {
     name === oauthFile ? createRequire(consoleFolder).resolve('oauth4webapi') : new URL(name, consoleFolder),
   );
   const fields = {
-    // Weak, because it is the same for the packed file.
+    // The ETag is weak, because the compressed file has the same one.
     ETag: `W/"${createHash('sha256').update(bytes).digest('base64url').slice(0, 22)}"`,
     'Cache-Control': 'no-cache',
     'X-Frame-Options': 'DENY',
@@ -63,7 +63,7 @@ export const consoleFiles = [...readdirSync(consoleFolder), oauthFile].filter(
   (name) => name !== 'index.html' && !name.endsWith('.ts'),
 );
 
-/** For terminals and scripts at `/`. */
+/** The response at `/` for clients that do not ask for HTML, such as curl. */
 const overview = `bitacora ${packageVersion()}. Open this address in a browser to see the console.
 
 GET    /rpc?key=K          reads a key
@@ -78,7 +78,7 @@ GET    /health/ready       tells whether the node has caught up
 GET    /openapi.json       describes all requests
 `;
 
-/** An identity provider sends the browser back to `/` with its answer, which only the console's script reads. */
+/** Ignores the query string of a login callback. An identity provider sends the browser back to `/` with parameters that only the console reads. */
 export class ConsoleQuery extends Query {
   override read(url: string, queryAt: number): ReturnType<Query['read']> {
     return /[?&]state=/.test(url) ? {} : super.read(url, queryAt);

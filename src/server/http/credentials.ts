@@ -4,7 +4,7 @@ import { tokenOf } from '../../runtime/logins/logins.ts';
 import type { Credentials } from '../access/access.ts';
 import { certificateOf } from '../tls.ts';
 
-/** What the header `Authorization` has, or else the client's certificate. undefined if there is neither, or the scheme is unknown. */
+/** Returns the credentials in `Authorization`, or else the client's certificate. Returns undefined if there is neither, or the scheme is unknown. */
 export function credentialsOf({
   headers,
   url = '',

@@ -61,7 +61,7 @@ function versionJson(format: TableFormat, version: KeyVersion, counting: Buffer,
   return `{${format.key.members(key.toString('latin1'))},${shown}${place}${facts}${headers}}`;
 }
 
-/** The members of an object, each after a comma. */
+/** Returns the JSON of an object's members without the braces, each with a comma before it. */
 function membersOf(object: object): string {
   const members = JSON.stringify(object).slice(1, -1);
   return members === '' ? '' : `,${members}`;

@@ -52,12 +52,12 @@ import { mayFailByTopic, tableProblem } from './table-problem.ts';
 import { Watchers } from './watchers.ts';
 import { WebGuard } from './web-guard.ts';
 
-/** What `bitacora explore` adds to the server of a node. */
+/** The additions of `bitacora explore` to a node's HTTP server. */
 export interface ExploreMode {
   readonly routes: Readonly<Record<string, Route>>;
-  /** There is no table yet that could tell. */
+  /** The largest value. A node takes this limit from its first table, but `explore` starts without tables. */
   readonly valueBytesMax: number;
-  /** A request is for the rows of this table. */
+  /** Is called for each request that uses a table, with the table's name. */
   onUse(table: string): void;
 }
 
@@ -67,15 +67,15 @@ export interface HttpServerOptions {
   /** SQL is refused if this service is absent. */
   readonly sql?: SqlService;
   readonly cluster: Pick<Cluster, 'members' | 'objection' | 'ownUrl'> & { readonly isThrottled?: boolean };
-  /** undefined: no TLS. */
+  /** The server's certificate, or undefined to serve without TLS. */
   readonly tls?: ServerTls | undefined;
   readonly host: string;
-  /** 0: any free port. */
+  /** The port to listen on, or 0 for any free port. */
   readonly port: number;
-  /** Reader threads have the port, and pass on connections with `accept`. */
+  /** Whether reader threads listen on the port instead of this server. They hand connections over with `accept`. */
   readonly hasThreads?: boolean;
   readonly identity: NodeIdentity;
-  /** undefined: everybody who can reach the node may read and write. */
+  /** Access control. If it is undefined, everybody who can reach the node may read and write. */
   readonly access: Access | undefined;
   /** Whether requests may be for any host name. */
   readonly anyHost: boolean;
@@ -87,9 +87,9 @@ export interface HttpServerOptions {
   readonly metrics: Metrics;
 }
 
-/** The longest key with every byte percent-encoded, and room for the other parameters. */
+/** Limits the URL. It has room for the longest key with every byte percent-encoded, and for the other parameters. */
 const urlBytesMax = keyBytesMax * 3 + 16 * 1024;
-/** The request line and all headers together. */
+/** Limits the request line and all headers together. */
 const headerBytesMax = urlBytesMax + 16 * 1024;
 const headersMax = 1_000;
 const headersTimeoutMs = 10_000;
@@ -108,16 +108,16 @@ export class HttpServer implements Service {
   #nextOriginLineMs = Number.NEGATIVE_INFINITY;
   readonly #bodyLimits: Readonly<Record<NonNullable<Operation['body']>, BodyLimit>>;
   readonly #requests: RequestMetrics;
-  /** The table that a request got, for its error. Its name may stand for another one by then. */
+  /** The table that served each request, for error responses. After a swap, a new look-up by name could find another table. */
   readonly #tableOf = new WeakMap<IncomingMessage, TableNames>();
   readonly #plainReads: PlainReads;
   readonly #borders = new WeakMap<Socket, RequestBorder>();
   readonly #sockets = new Set<Socket>();
   readonly #stalled: StalledConnections;
   readonly #turns: RequestTurns;
-  /** The node will stop soon, and says so when asked how it is. */
+  /** Whether the node will stop soon. The health pages then report that it is shutting down. */
   #retiring = false;
-  /** Every connection closes after its current requests. */
+  /** Whether each connection closes after its current requests. */
   #draining = false;
 
   constructor(options: HttpServerOptions) {
@@ -173,7 +173,7 @@ export class HttpServer implements Service {
       keepAliveTimeout: keepAliveTimeoutMs,
       connectionsCheckingInterval: 1_000,
       noDelay: true,
-      // Checked in `checkTarget`, so that the response is a problem document.
+      // `checkTarget` checks the Host header instead, so that the response is a problem document.
       requireHostHeader: false,
     };
     this.#server =
@@ -197,7 +197,7 @@ export class HttpServer implements Service {
     this.#stalled.run();
   }
 
-  /** The port it listens on. */
+  /** The port on which the server listens. */
   get port(): number {
     const address = this.#server.address();
     return typeof address === 'object' && address !== null ? address.port : this.#options.port;
@@ -208,7 +208,7 @@ export class HttpServer implements Service {
     this.#server.emit(this.#connectionEvent, socket);
   }
 
-  /** Counts the responses of a reader thread, too. */
+  /** Adds the responses of a reader thread to the server's metrics. */
   include(durations: Durations): void {
     this.#requests.include(durations);
   }
@@ -253,7 +253,7 @@ export class HttpServer implements Service {
 
   #listenToServer(): void {
     this.#server.on(this.#connectionEvent, (socket: Socket) => {
-      // A TLS socket needs this besides `httpAllowHalfOpen`. It is set after the handshake, so a client that leaves earlier is closed at once.
+      // A TLS socket needs this flag besides `httpAllowHalfOpen`. It is set after the handshake, so a client that leaves earlier is closed at once.
       socket.allowHalfOpen = true;
       this.#sockets.add(socket);
       socket.once('close', () => this.#sockets.delete(socket));
@@ -282,7 +282,7 @@ export class HttpServer implements Service {
     this.#server.on('clientError', refuseMalformed);
   }
 
-  /** Plain reads get their responses before node:http sees them. Reader threads have responded to them already. */
+  /** Lets `PlainReads` answer simple requests before node:http sees them. On a reader thread's connection, that thread has already done so. */
   #respondEarly(socket: Socket): void {
     const { clock } = this.#options;
     const border = new RequestBorder(socket);
@@ -312,7 +312,7 @@ export class HttpServer implements Service {
     if (Tunnel.of(socket) !== undefined) response.once('finish', () => this.#settle(socket));
   }
 
-  /** If nothing is left to do for a client of a reader thread, that thread may respond, and decides when the client has been idle for too long. */
+  /** Hands an idle connection back to its reader thread. That thread may then answer plain reads again, and enforces the idle timeout. */
   #settle(socket: Socket): void {
     const tunnel = Tunnel.of(socket);
     if (tunnel === undefined || !this.#borders.get(socket)?.isReached) return;
@@ -341,7 +341,7 @@ export class HttpServer implements Service {
     return table && responseAtOnce(table, values, body);
   }
 
-  /** undefined: only the whole server can respond. */
+  /** Returns the table for a plain read or query, or undefined if the request must take the normal path through node:http. */
   #plainTable(name: string | undefined, credentials: PlainRead['credentials']): TableApi | undefined {
     const { tables, access, explore } = this.#options;
     return this.#draining || isTracing() || explore !== undefined
@@ -349,9 +349,9 @@ export class HttpServer implements Service {
       : (access?.enterQuietly(credentials) ?? tables).named(name, 'login');
   }
 
-  /** Responds to a request and counts it; with `refusal` if that is known already. */
+  /** Responds to a request and counts it. If `refusal` is given, the response is that error. */
   #handle(request: IncomingMessage, response: ServerResponse, refusal?: BitacoraError): void {
-    // Requests that are here already get their responses too.
+    // While draining, close the connection only after its last waiting request, so that all requests that have arrived get responses.
     if (this.#draining && !this.#turns.isFollowed(response)) response.setHeader('Connection', 'close');
     const target = targetOf(request);
     const route = this.#routes.get(target.path);
@@ -405,7 +405,7 @@ export class HttpServer implements Service {
     if (access === undefined) return this.#dispatch({ url, path }, route, tables, request, response);
     const need = this.#isPrivate(path) ? 'login' : (operationOf(route, request.method)?.needs ?? 'login');
     const entrance = { credentials: credentialsOf(request), need, address: request.socket.remoteAddress };
-    // The login comes before all other errors, so that strangers learn nothing from them.
+    // The login is checked before the path and the parameters, so that a client without a token learns nothing from their errors.
     const enter = () => this.#dispatch({ url, path }, route, access.enter(entrance), request, response);
     const verifying = need === 'nothing' ? undefined : access.verify(entrance.credentials);
     return verifying === undefined ? enter() : verifying.then(() => (request.socket.destroyed ? undefined : enter()));
@@ -443,7 +443,7 @@ export class HttpServer implements Service {
     return this.#call(operation, { api, table, tables, values, body: undefined, request, response });
   }
 
-  /** Adds the body to the call, if there is one. */
+  /** Reads the request's body, if there is one, and runs the operation's handler. */
   #call(operation: Operation, call: Call): void | Promise<void> {
     const { api, table, tables, values, request, response } = call;
     const isPage = typeof operation.returns !== 'string';
@@ -454,12 +454,12 @@ export class HttpServer implements Service {
     );
   }
 
-  /** The health pages name topics. Only a node has orchestrators and peers that must read them without a token. */
+  /** Whether a normally public page needs a login. Health pages name topics, and `explore` has no orchestrators or peers that must read them. */
   #isPrivate(path: string): boolean {
     return this.#options.explore !== undefined && path.startsWith('/health/');
   }
 
-  /** The browser hides the refusal from the page. Any page can cause one, so the log gets at most one line a minute. */
+  /** Logs a refused origin, because the browser hides the refusal from the page. Any page can cause one, so it logs at most once a minute. */
   #logOrigin({ socket }: IncomingMessage, { detail }: BitacoraError): void {
     const { clock, logger } = this.#options;
     if (clock.monotonicMs() < this.#nextOriginLineMs) return;
@@ -493,7 +493,7 @@ export class HttpServer implements Service {
       socket.refuse({ status, fields: fields + moreFields, body });
       return;
     }
-    // A script, such as the console's, asks the user itself.
+    // A script, such as the console, asks the user for a token itself, so the browser should not show its password dialog.
     const isScript = /^(cors|same-origin)$/.test(String(request.headers['sec-fetch-mode']));
     const login = status === 401 && !isScript ? basicChallenge : '';
     const own = status === 401 ? fields.replace('Bearer', () => bearerChallenge(this.#api, request)) : fields;
@@ -501,7 +501,7 @@ export class HttpServer implements Service {
   }
 }
 
-/** The span of a request for data, without keys and values. It ends with the response. */
+/** Starts the span of a request for data. The span has no keys or values, and ends with the response. */
 function spanOf(route: string, request: IncomingMessage, response: ServerResponse): RequestSpan | undefined {
   if (!route.startsWith('/rpc')) return undefined;
   const { method = '', headers } = request;
@@ -516,13 +516,13 @@ function spanOf(route: string, request: IncomingMessage, response: ServerRespons
 }
 
 interface Target {
-  /** One character for each byte. */
+  /** The path and the query, with one character for each byte. */
   readonly url: string;
-  /** What comes before the query. */
+  /** The URL without its query. */
   readonly path: string;
 }
 
-/** Also turns a target in absolute form (`http://host/path`) into origin form; its host then counts, not `Host` (RFC 9112, 3.2.2). */
+/** Returns the request's target. A target in absolute form (`http://host/path`) loses its host, which replaces `Host` (RFC 9112, 3.2.2). */
 function targetOf(request: IncomingMessage): Target {
   let { url = '' } = request;
   if (!url.startsWith('/')) {
@@ -541,7 +541,7 @@ function operationOf(route: Route | undefined, method: string | undefined): Oper
   return route?.[(method === 'HEAD' ? 'GET' : method) as keyof Route];
 }
 
-/** Throws when the request is wrong whatever it asks for. */
+/** Throws if the request's target is invalid, or its Host header is missing. */
 function checkTarget(url: string, request: IncomingMessage): void {
   if (url.length > urlBytesMax) {
     throw new BitacoraError('uri_too_long', `The request target may have up to ${urlBytesMax} bytes.`);
@@ -557,13 +557,13 @@ function checkTarget(url: string, request: IncomingMessage): void {
   }
 }
 
-/** For requests that node:http could not parse, or did not get in time; they have no response object. */
+/** Refuses a request that node:http could not parse or did not get in time. Such a request has no response object. */
 function refuseMalformed(error: NodeJS.ErrnoException, socket: Socket): void {
-  // An earlier request of this connection may still be under way, and must not be taken for the failed one. node:http keeps its
-  // response here, and looks at it for the same reason.
+  // If an earlier request is still in progress, the client would take the error for that request's response. node:http keeps the current response
+  // in `_httpMessage`, and checks it for the same reason.
   const { _httpMessage: current } = socket as Socket & { _httpMessage?: ServerResponse | null };
   const isResponding = current != null && (current.req.complete || current.headersSent);
-  // Before the end of the TLS handshake, nothing can be said.
+  // No response can be sent before the TLS handshake has ended.
   const isSecuring = (socket as TLSSocket & { secureConnecting?: boolean }).secureConnecting === true;
   if (error.code === 'ECONNRESET' || !socket.writable || isResponding || isSecuring) {
     socket.destroy();

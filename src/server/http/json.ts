@@ -12,7 +12,7 @@ export function isJson(contentType: string | undefined): boolean {
   return contentType !== undefined && /^application\/json *(;|$)/i.test(contentType);
 }
 
-/** Partition, offset and timestamp as text: a response needs them several times, and V8 makes them slowly. */
+/** The partition, offset and timestamp as text. A response needs them several times, and V8 converts numbers to text slowly. */
 export type VersionText = readonly [partition: string, offset: string, timestamp: string];
 
 export function versionText({ partition, offset, timestampMs }: StoredValue): VersionText {
@@ -22,7 +22,7 @@ export function versionText({ partition, offset, timestampMs }: StoredValue): Ve
 const firstDigits = Array.from({ length: 1_000 }, (_, i) => String(i));
 const laterDigits = firstDigits.map((digits) => digits.padStart(3, '0'));
 
-/** Like `String`, for a whole number. V8 calls into its runtime for every number that is not in its cache. */
+/** Returns the same text as `String`, but faster for whole numbers. `String` calls into V8's runtime for every number that is not in its cache. */
 export function digitsOf(number: number): string {
   if (!(number >= 0 && Number.isSafeInteger(number))) return String(number);
   let text = '';
@@ -37,19 +37,19 @@ export function digitsOf(number: number): string {
 
 export interface EntryOptions {
   readonly version?: VersionText;
-  /** Left out of scans, which only read this node's memory. */
+  /** Where the value came from. Scans leave it out, because they only read this node's memory. */
   readonly source?: 'log' | 'peer';
-  /** From `namedTopic`. */
+  /** The topic to show with the version, as `namedTopic` returns it. */
   readonly topic?: string | undefined;
   readonly keysOnly?: boolean;
-  /** In place of the value as the format shows it. */
+  /** JSON to show instead of the stored value. */
   readonly valueJson?: string | undefined;
   readonly headers?: HeaderList | undefined;
   /** Further members, each with a comma before it. */
   readonly more?: string | undefined;
 }
 
-/** A key and its value as an object. Written by hand: this is the hottest function of the API, and most members are numbers. */
+/** Returns the JSON of an entry. It concatenates the text by hand, because this is the API's hottest function, and most members are numbers. */
 export function jsonEntry(format: TableFormat, key: Buffer, stored: StoredValue, options: EntryOptions): string {
   const { version: [partition, offset, timestamp] = versionText(stored), source, keysOnly = false, headers } = options;
   const { expiresAtMs, contentType } = stored;
@@ -74,7 +74,7 @@ export function jsonEntry(format: TableFormat, key: Buffer, stored: StoredValue,
   );
 }
 
-/** Follows a version. The name of a topic needs no escapes. */
+/** Returns the member `topic` with a comma before it, or nothing without a topic. The name of a topic needs no escapes. */
 export function topicMember(topic: string | undefined): string {
   return topic === undefined ? '' : `,"topic":"${topic}"`;
 }
@@ -108,7 +108,7 @@ export function inflates({ names }: TableFormat): boolean {
 /** Text becomes bytes in pieces of this many characters, so that it can be freed early. */
 const pieceLength = 64 * 1024;
 
-/** A long list in the making. One item may take long to decode, and be far larger than what is stored. */
+/** Builds the text of a long list in steps, because one item may take long to decode, and be far larger than its stored bytes. */
 export class LongList {
   readonly #separator: string;
   readonly #pieces: Buffer[] = [];
@@ -121,7 +121,7 @@ export class LongList {
     this.#separator = separator;
   }
 
-  /** The characters of the items so far. */
+  /** The number of characters in the items added so far. */
   get length(): number {
     return this.#length;
   }
@@ -149,7 +149,7 @@ export class LongList {
     return items.length;
   }
 
-  /** Is called after each new piece. The pieces that it removes are no part of what `end` returns. */
+  /** Is called after each new piece. A subclass may send pieces and remove them from `pieces`, so that `end` does not return them. */
   protected passOn?(pieces: Buffer[]): Promise<void>;
 
   end(closing: string): Buffer {
@@ -160,7 +160,7 @@ export class LongList {
 
 /** Parses a JSON object. Returns undefined for anything else, and for more than `valuesMax` values, nested or not. */
 export function parseObject(body: Buffer, valuesMax: number): Readonly<Record<string, unknown>> | undefined {
-  // Decoding would silently change bytes that are not UTF-8. Half a million values fit into 1 MiB, and take 100 ms to parse.
+  // Check the encoding and size first. Decoding would silently change invalid UTF-8, and 1 MiB can hold half a million values, which take 100 ms to parse.
   if (!isUtf8(body) || countValues(body, valuesMax) > valuesMax) return undefined;
   try {
     const value: unknown = JSON.parse(body.toString('utf8'));

@@ -13,7 +13,7 @@ const loadWs = packageOnDemand<typeof import('ws')>('ws');
 const firstMessageWithinMs = 10_000;
 /** The first message has this much room for its login, besides the body. */
 const loginBytesMax = 32 * 1024;
-/** A short fragment keeps all bytes in memory that have arrived with it, so the limit of a message is not enough. */
+/** Limits all bytes that a socket receives. A limit per message is not enough, because a short fragment keeps its whole network buffer in memory. */
 const receivedBytesMax = 512 * 1024;
 const socketOptions = {
   noServer: true,
@@ -70,14 +70,14 @@ export class LiveSocket {
     });
   }
 
-  /** Returns undefined if the request is plain HTTP. */
+  /** Returns the request's WebSocket, or undefined if the request is plain HTTP. */
   static of(request: IncomingMessage): LiveSocket | undefined {
     return sockets.get(request);
   }
 
   /** Completes the handshake, waits for the first message, and turns `request` into the POST that the message stands for. */
   static async accept(request: IncomingMessage, response: ServerResponse, api: ApiContext): Promise<void> {
-    // Chromium sends no `Sec-Fetch-Site` with a handshake, and `WebGuard` then compares only the host.
+    // Check the scheme here: Chromium sends no `Sec-Fetch-Site` with a handshake, and `WebGuard` then compares only the host.
     const isInsecurePage = request.headers.origin?.startsWith('http:') && originOf(api, request).startsWith('https:');
     if (isInsecurePage && !response.hasHeader('Access-Control-Allow-Origin'))
       throw new BitacoraError('origin_not_allowed', 'Open the page with https, or name its origin in ALLOWED_ORIGINS.');
@@ -99,7 +99,7 @@ export class LiveSocket {
       this.#webSocket.send(bare, { binary: false, fin: i === parts.length - 1 });
   }
 
-  /** Sends a message from `frameOf`. ws holds no frames back, because compression is off, so this keeps their order. */
+  /** Writes a frame from `frameOf` straight to the socket. Messages stay in order, because ws buffers no frames while compression is off. */
   sendFrame({ framed }: Chunk): void {
     if (this.#webSocket.readyState === this.#webSocket.OPEN) this.#response.req.socket.write(framed);
   }
@@ -141,7 +141,7 @@ export class LiveSocket {
     }
     this.body = message.subarray(lineEnd + 1);
     if (this.body.length > queryBodyLimit.bytesMax) throw new BodyTooLargeError(queryBodyLimit);
-    // Browsers add a saved password or a certificate to every handshake. CORS denies those to pages of other origins, and so does this.
+    // Browsers add a saved password or a certificate to every handshake. Pages of other origins must not use those, as CORS ensures for HTTP.
     const isOtherOrigin = this.#response.hasHeader('Access-Control-Allow-Origin');
     if (lineEnd > 0 || isOtherOrigin) request.headers.authorization = message.toString('utf8', 0, lineEnd);
     request.method = 'POST';

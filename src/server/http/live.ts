@@ -18,12 +18,12 @@ interface LiveValues {
   readonly consistency: Consistency['level'];
 }
 
-/** In one request. */
+/** The most queries in one request. */
 export const liveQueriesMax = 32;
 const nameLengthMax = 200;
-/** Proxies close connections that are silent for much longer. */
+/** A stream sends a heartbeat this often, because proxies close connections that stay silent for much longer. */
 const heartbeatEveryMs = 10_000;
-/** A longer result is not copied for each name that clients give it. */
+/** A result up to this size is copied into one line with the query's name. A longer result is sent in parts, so that all names share its bytes. */
 const copiedBytesMax = 16 * 1024;
 /** A stream adds no further result to a write that has this many bytes. */
 const gatheredBytesMax = 64 * 1024;
@@ -40,21 +40,24 @@ interface Asked {
 
 /** One query of a stream. */
 interface Feed {
-  /** The beginning of its lines, up to the name. */
+  /** The beginning of each line for this query, including the query's name. */
   readonly head: string;
-  /** Feeds with the same spelling get the same bytes for an outcome. */
+  /** Identifies the framing and the `head`. Feeds with the same identifier get the same bytes for an outcome. */
   readonly spelling: string;
   readonly table: TableApi;
   subscription?: Subscription;
-  /** Its subscription may have news, or may be over. */
+  /** Whether the subscription may have a new result, or may have ended. */
   isDue: boolean;
 }
 
 /** An outcome is encoded once, however many clients get it. */
 interface Encoded {
-  /** The member `result` or `error`. */
+  /** The JSON member `result` or `error`. */
   readonly member: Chunk;
-  /** The framed lines by their spelling. They are kept only while clients are being served, because the limit on results does not count them. */
+  /**
+   * The framed lines, by the `framingKey` of their feeds. They are kept only while clients are being served, because the memory limit on results
+   * does not count them.
+   */
   readonly lines: Map<string, Chunk>;
 }
 
@@ -78,13 +81,13 @@ export async function streamResults(call: Call<LiveValues>): Promise<void> {
 class ResultStream {
   readonly ending = new AbortController();
   readonly #call: Call<LiveValues>;
-  /** The lines go into the response if there is no socket. */
+  /** The client's WebSocket. Without one, the lines go into the HTTP response. */
   readonly #socket: LiveSocket | undefined;
   readonly #format: typeof lines;
   readonly #feeds: Feed[] = [];
   /** A flush begins with the feed at this index, so that one which changes all the time cannot crowd out the others. */
   #nextFeed = 0;
-  /** It is false again once the stream ends. Asking the signal for each result would be slow. */
+  /** Whether the stream has begun and not yet ended. Checking the abort signal for each result would be slow. */
   #isOpen = false;
   #cancelHeartbeat: (() => void) | undefined;
 
@@ -112,7 +115,7 @@ class ResultStream {
       };
       const onNews = this.#notify.bind(this, feed);
       const subscribing = table.queries.live(api.liveResults, { ...common, query, onNews });
-      // All attempts must end before one fails the request, or their subscriptions would stay.
+      // Wait for all attempts before an error fails the request. Otherwise, subscriptions that succeed later would never be closed.
       attempts.push(subscribing.then(subscribed, (error: unknown) => error));
       await pace();
     }
@@ -144,7 +147,7 @@ class ResultStream {
     for (const { subscription } of this.#feeds) subscription?.close();
   }
 
-  /** Also looks at each query, so that a stream without changes ends when its client loses its rights. */
+  /** Checks every query and schedules the next heartbeat. The check ends a stream without changes when its client loses its rights. */
   #beat(): void {
     for (const feed of this.#feeds) feed.isDue = true;
     this.#flush();
@@ -154,7 +157,7 @@ class ResultStream {
     });
   }
 
-  /** A client that has not read what it got gets nothing more. */
+  /** Whether the stream is open and has room. A client gets nothing more until it has read the earlier lines. */
   get #mayWrite(): boolean {
     const { response } = this.#call;
     return this.#isOpen && !(response.socket ?? response).writableNeedDrain;
@@ -172,7 +175,7 @@ class ResultStream {
     const sink = response.socket ?? response;
     response.socket?.cork();
     for (let left = this.#feeds.length; left > 0 && this.#isOpen; left -= 1) {
-      // The event `drain` comes for the rest.
+      // The `drain` event will flush the remaining feeds.
       if (sink.writableNeedDrain && sink.writableLength >= gatheredBytesMax) break;
       const feed = this.#feeds[this.#nextFeed]!;
       this.#nextFeed = (this.#nextFeed + 1) % this.#feeds.length;
@@ -223,7 +226,7 @@ function memberOf(table: TableApi, { page, error }: LiveOutcome): string {
     .replace(/[\r\n]+/g, ' ')}`;
 }
 
-/** Throws for the first query that is wrong, or whose table the client may not read. */
+/** Parses the queries in the body. Throws for the first query that is invalid, or whose table the client may not read. */
 async function queriesOf({ body, tables, values }: Call<LiveValues>): Promise<Asked[]> {
   const json = memberTexts(objectInBody(body ?? Buffer.alloc(0), example), ['queries'], 'the body').get('queries');
   const members = json?.startsWith('{') ? membersOf(json) : [];

@@ -23,15 +23,15 @@ export interface NodeIdentity {
 
 export type { NodeFacts } from '../../cluster/node-facts.ts';
 
-/** For `/health/node`. */
+/** The facts about this node that `/health/node` shows. */
 export interface OwnFacts extends Pick<NodeFacts, 'version' | 'settings' | 'maxMessageBytes'> {
   readonly memory: Pick<MemoryBudget, 'usedBytes' | 'bytesMax'>;
 }
 
-/** What handlers need besides the request. */
+/** The parts of the node that handlers need besides the request. */
 export interface ApiContext {
   readonly tables: Tables;
-  /** undefined: the process is a node. */
+  /** The mode is `explore` in `bitacora explore`, and undefined in a node. */
   readonly mode?: 'explore' | undefined;
   /** The other nodes. */
   readonly cluster: Pick<Cluster, 'members' | 'objection' | 'ownUrl'> & { readonly isThrottled?: boolean };
@@ -57,7 +57,7 @@ export interface Call<Values = unknown> {
   readonly table: TableApi;
   readonly tables: ClientTables;
   readonly values: Values;
-  /** undefined when the request has no body, or the operation takes none. */
+  /** The request's body, or undefined if it has none or the operation takes none. */
   readonly body: Buffer | undefined;
   readonly request: IncomingMessage;
   readonly response: ServerResponse;
@@ -81,30 +81,30 @@ export type ResultName =
 
 export interface PageResult {
   readonly mediaType: string;
-  /** Descriptions by status. */
+  /** A description of the response for each HTTP status. */
   readonly statuses: Readonly<Record<number, string>>;
 }
 
-/** What the API does for one method at one path. */
+/** Describes and handles one HTTP method at one path. */
 export interface Operation {
   /** `operationId` in the OpenAPI document. */
   readonly id: string;
-  /** That of HEAD; without it the document leaves HEAD out. */
+  /** The `operationId` of the HEAD request. Without it, the OpenAPI document leaves HEAD out. */
   readonly headId?: string;
   readonly summary: string;
-  /** What a client must have if there is an ACCESS_FILE. */
+  /** The permission that a client needs if there is an ACCESS_FILE. */
   readonly needs: Need;
-  /** Nodes send it to each other, with the topic as `table`. */
+  /** Whether nodes send this request to each other. The parameter `table` may then name a topic. */
   readonly isForPeers?: boolean;
-  /** It covers all tables, so its handler checks `needs` for each. */
+  /** Whether the operation covers all tables. Its handler then checks `needs` for each table. */
   readonly isForAllTables?: boolean;
   /** The operation's handler finds the tables itself, and checks `needs`. */
   readonly findsTables?: boolean;
   readonly query: Query;
   readonly body?: 'value' | 'patch' | 'batch' | 'groups' | 'question' | 'query' | 'queries' | 'sql' | 'mcp';
-  /** What a success looks like: named in openapi.ts, or a page. */
+  /** Describes a successful response: the name of a result in openapi.ts, or the media type and statuses of a page. */
   readonly returns: ResultName | PageResult;
   readonly errors: readonly ErrorCode[];
-  /** Responds, or throws or rejects, and then nothing has been sent. */
+  /** Sends the response. If it throws or rejects instead, it must not have sent anything. */
   handle(call: Call): void | Promise<void>;
 }

@@ -23,7 +23,7 @@ export async function writeAsOwner(call: Call<{ sha256: string }>): Promise<void
   api.responses.send(request, response, 200, fields, encodeOutcomes(calls, outcomes));
 }
 
-/** `POST /rpc/cluster/keys`: what this node has of some keys, for a node that keeps other partitions. */
+/** `POST /rpc/cluster/keys`: returns this node's records of some keys to a node that keeps other partitions. */
 export async function holdKeys(call: Call<{ sha256: string }>): Promise<void> {
   const { api, table, request, response } = call;
   const answer = await table.peers.hold(parsedBody(call, parseQuestion));

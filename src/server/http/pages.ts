@@ -42,16 +42,19 @@ function sendJson(response: ServerResponse, json: object | string, status = 200)
   response.end(body);
 }
 
-/** Open to everybody: what orchestrators and other nodes ask before they could log in, and what is in every copy of the program. */
+/**
+ * The routes for health, status and the console. Pages that need `nothing` are public: orchestrators and other nodes read them without a login, or
+ * their content is the same in every copy of the program.
+ */
 export const pages = {
-  // Claims nothing about Kafka, so that an orchestrator does not restart nodes during an outage there.
+  // This page ignores the state of Kafka, so that an orchestrator does not restart nodes during a Kafka outage.
   ...page('/health/live', 'live', 'nothing', 'Whether the process responds.', (_served, response) => {
     sendJson(response, { status: 'live' });
   }),
   ...page('/health/ready', 'ready', 'nothing', 'Whether the node has caught up with Kafka and keeps up.', showReady, {
     statuses: { 200: 'Ready.', 503: 'Not ready, and why.' },
   }),
-  // Open too: "bitacora doctor" finds nodes in Kafka, and should not send a token to whatever is announced there.
+  // This page is public, because "bitacora doctor" finds nodes in Kafka, and should not send a token to any address that is announced there.
   ...page(
     '/health/node',
     'node',
@@ -124,7 +127,7 @@ function showReady({ tables, cluster, identity, mode, isShuttingDown }: ApiConte
   sendJson(response, shown, serves ? 200 : 503);
 }
 
-/** Other nodes learn of a swap by this. */
+/** Returns a table's entry in `/health/ready`. Other nodes learn of a swap from it. */
 function standingOf(table: Table, { changes }: ApiContext['tables']) {
   const { name } = table;
   const swapping = changes.swapOf(name) && 'swap_in_progress';
@@ -136,13 +139,13 @@ function standingOf(table: Table, { changes }: ApiContext['tables']) {
       next: changes.nextOf(name),
       refuses: table.writes.isReadOnly ? 'read_only' : swapping,
     },
-    // For "bitacora status", which has no login. With SHARD, another node may have skipped records.
+    // "bitacora status" has no login, so it reads these members here. With SHARD they are always sent, since another node may have skipped records.
     ...((skipped || table.shard) && { skipped, empty: ready && values + tombstones === 0 }),
   };
 }
 
 async function showNode({ tables, cluster, facts }: ApiContext, response: ServerResponse): Promise<void> {
-  // In a very large table, the search goes on for the next request.
+  // Wait at most a second for split keys. In a very large table, the search continues, and a later request gets its result.
   await unlessAborted(Promise.all(tables.all.map(({ splitKeys }) => splitKeys.find())), AbortSignal.timeout(1_000));
   const split = tables.all.flatMap(({ topic, splitKeys: { examples } }) =>
     examples.length > 0 ? [[topic, examples]] : [],
@@ -174,19 +177,19 @@ async function showNode({ tables, cluster, facts }: ApiContext, response: Server
   sendJson(response, shown);
 }
 
-/** A node that takes no writes never becomes an owner, so it needs no right to the side topic. */
+/** Returns the table's ownership status. A read-only table never becomes an owner, so a missing right to the side topic is not reported for it. */
 function ownershipOf({ writes: { ownership, isReadOnly } }: Table): Ownership {
   return isReadOnly ? { ...ownership, whyOldRecords: undefined } : ownership;
 }
 
-/** Other nodes go by this. */
+/** Returns the members of `/health/ready` from which other nodes learn which partitions this node keeps. */
 function shardOf({ all, announced }: ApiContext['tables']) {
   const shard = all[0]?.shard;
   if (shard === undefined) return {};
   return { shard: String(shard), replicas: shard.replicas, keysAtHome: announced.every((table) => table.areHomesKept) };
 }
 
-/** Removes the members of a table that tell of the node and of Kafka. */
+/** Spreading this object into a table's description removes the members that need the right `status`. */
 const withoutStatus = Object.fromEntries(
   ['topic', 'reason', 'lagMs', 'logAnswers', 'progress', 'ownership', 'hiddenOffsets', 'retention', 'swap'].map(
     (name) => [name, undefined],
@@ -210,7 +213,7 @@ async function showTables({ tables, mode }: ApiContext, response: ServerResponse
     const isPartial = own.rights.shown.isPrivate || !seesStatus(entry);
     const indexes = table.indexes?.all.length ? table.indexes.status : undefined;
     const keys = await own.scans.rowCount();
-    // The samples for `timeFields` of many tables must not add up to one stall.
+    // Let other requests run between tables, because sampling rows for the `timeFields` of many tables could stall the node.
     const turn = pace();
     if (turn !== undefined) await turn;
     const json = JSON.stringify({
@@ -223,14 +226,14 @@ async function showTables({ tables, mode }: ApiContext, response: ServerResponse
       readOnly: table.writes.isReadOnly || undefined,
       ...{ state, ready, reason, keys },
       ...own.queries.timeFields,
-      // These tell of all rows.
+      // These members reveal facts about all rows, including those that the client may not read.
       ...(!isPartial && { splitKeys, memoryBytes, skipped }),
       ...{ lagMs: Math.round(lagMs), logAnswers, progress, ownership: ownershipOf(table) },
       hiddenOffsets: status.hiddenOffsets,
       startedFrom: isPartial ? undefined : startedFrom,
       retention: retention && { ...retention, effect: retentionEffect(retention) },
       indexes: isPartial ? indexes?.map(({ fields, state }) => ({ fields, state })) : indexes,
-      // Their fields tell what other clients ask.
+      // The fields of the columns reveal what other clients query.
       columns: isPartial || !columns?.length ? undefined : columns,
       rights: own.rights.summary,
       swap: tables.changes.swapOf(table.name),
@@ -244,7 +247,7 @@ async function showTables({ tables, mode }: ApiContext, response: ServerResponse
   const views = tables.views.map((name) => client.named(name, 'login')).filter(({ rights }) => rights.mayRead);
   const viewed = views.map((view) => [view, tables.find(view.tableName)] as const);
   const described = await Promise.all(shown);
-  // Each view runs a query, so they take turns.
+  // Describe the views one after the other, because each runs a query.
   for (const [view, table] of viewed) described.push(await viewJson(view, table));
   const head = (mode ? `"mode":"${mode}",` : '') + (seesStatus(entry) ? '' : '"status":false,');
   sendJson(response, `{${head}"tables":[${described}]}`);

@@ -23,37 +23,37 @@ export interface PlainRead {
 /** A request to `/rpc/query`. */
 export interface PlainQuery {
   readonly url: string;
-  /** undefined: the method is GET. */
+  /** The body of a POST request, or undefined for GET. */
   readonly body: Buffer | undefined;
   readonly credentials: Credentials | undefined;
 }
 
-/** A request that has its response, for the metrics. */
+/** Describes an answered request for the metrics. */
 export interface Answered {
   readonly route: string;
   readonly method: string;
   readonly statusCode: number;
 }
 
-/** What memory has under the bytes that the key of a read stands for. */
+/** The result of looking up a plain read's key in memory. `key` has the stored bytes of the key. */
 export interface Recalled {
   readonly key: Buffer;
   readonly reading: Reading | undefined;
   readonly format: TableFormat;
-  /** From `namedTopic`. */
+  /** The topic to show with the version, as `namedTopic` returns it. */
   readonly topic?: string | undefined;
-  /** What `include` adds to the JSON. */
+  /** The JSON members that `include` adds to the entry. */
   readonly more?: string | undefined;
 }
 
 export interface PlainReadsOptions {
   readonly guard: WebGuard;
   readonly responses: ResponseWriter;
-  /** Returns the value in memory if the client may have it. May throw. undefined: only the whole server can respond. */
+  /** Returns the value from memory if the client may read it. If it returns undefined or throws, the request goes to node:http. */
   recall(read: PlainRead): Recalled | undefined;
-  /** The same for a query. Absent: the whole server responds to all of them. */
+  /** Answers a query at once. If it returns undefined or throws, or is absent, the request goes to node:http. */
   query?(query: PlainQuery): QueryResponse | undefined;
-  /** Counts a request among those of its user, just before the response is sent. */
+  /** Counts the request toward its user's limit. It is called just before the response is sent. */
   count?(credentials: Credentials | undefined): void;
 }
 
@@ -69,7 +69,7 @@ const requestLine = /^GET (\/rpc\?[!$-~]+) HTTP\/1\.1\r\n/;
 const queryLine = /^(GET|POST) (\/rpc\/query(?:\?[!$-~]+)?) HTTP\/1\.1\r\n/;
 const lengthLine = /\r\ncontent-length: ([1-9]\d{0,3})(?=\r\n)/i;
 const fieldLine = /^([\w-]+):([\t -~]*)$/;
-/** They change nothing about the response. A request with any other field but those that `#parse` names is not plain. */
+/** These header fields do not affect the response. A request is not plain if it has a field that neither this pattern nor `#parse` knows. */
 const ignoredFields =
   /^(x-[\w-]+|user-agent|content-type|accept-(encoding|language)|cache-control|pragma|sec-fetch-mode)$/;
 const path = '/rpc';
@@ -89,9 +89,9 @@ export class PlainReads {
     this.#options = options;
   }
 
-  /** Returns a function that takes bytes from the connection. That returns undefined unless they were a request that now has its response. */
+  /** Returns a function to call with each chunk from the socket. The function answers the chunk if it is one plain request, or else returns undefined. */
   responder(socket: Socket): (bytes: Buffer) => Answered | undefined {
-    /** A client sends the same fields again and again. */
+    /** Caches the last parsed header fields, because a client sends the same ones again and again. */
     let last: Fields | undefined;
     const fieldsOf = (text: string): Fields | undefined => {
       if (last?.text !== text) last = this.#parse(text, socket);
@@ -100,7 +100,7 @@ export class PlainReads {
     return (bytes) => {
       if (bytes.length > requestBytesMax) return undefined;
       try {
-        // Writes pass without becoming text.
+        // Only "GET" and "POST /rpc/q" can begin a plain request. Testing bytes first saves converting writes to text.
         if (bytes[0] !== 0x47 && (bytes[0] !== 0x50 || bytes[10] !== 0x71)) return undefined;
         const text = bytes.toString('latin1');
         const line = requestLine.exec(text);
@@ -108,7 +108,7 @@ export class PlainReads {
         const fields = fieldsOf(text.slice(line[0].length));
         return fields !== undefined && this.#respond(line[1]!, fields, socket) ? answeredRead : undefined;
       } catch {
-        // It gets the same error from the whole server, which also reports it.
+        // The normal path through node:http will meet the same error, and report it.
         return undefined;
       }
     };
@@ -129,7 +129,7 @@ export class PlainReads {
       const bodyAt = text.indexOf('\r\n\r\n') + 4;
       const length = lengthLine.exec(text.slice(0, bodyAt));
       if (length === null || bodyAt + Number(length[1]) !== bytes.length) return undefined;
-      // `#parse` refuses a second length.
+      // Remove the Content-Length line, which differs between requests. If there is a second one, `#parse` refuses it.
       head = text.slice(0, length.index) + text.slice(length.index + length[0].length, bodyAt);
       body = bytes.subarray(bodyAt);
     }
@@ -164,9 +164,9 @@ export class PlainReads {
     return true;
   }
 
-  /** undefined: the request is not plain. */
+  /** Parses the header fields. Returns undefined if the request is not plain. */
   #parse(text: string, socket: Socket): Fields | undefined {
-    // A body, or another request, would follow the empty line.
+    // The empty line must end the text. Otherwise a body or another request follows it.
     if (text.indexOf('\r\n\r\n') !== text.length - 4) return undefined;
     const headers: IncomingHttpHeaders = {};
     for (const line of text.slice(0, -4).split('\r\n')) {
@@ -181,17 +181,20 @@ export class PlainReads {
     if (headers.host === undefined) return undefined;
     this.#options.guard.checkHost(headers.host);
     const credentials = credentialsOf({ headers, socket });
-    // A signature is valid for one path, and for a moment.
+    // A node's signature cannot be cached, because it is valid for only one path and only for a moment.
     if (credentials !== undefined && 'signature' in credentials) return undefined;
     return { text, credentials, representation: representationOf({ headers }) };
   }
 }
 
-/** More would keep the first client waiting for long. */
+/** The most responses that are held back together. More would keep the first client waiting too long. */
 const heldMax = 8;
 const held: Socket[] = [];
 
-/** The responses of one turn leave together. That wakes a client with many connections less often, and keeps the code of queries in the processor's cache. */
+/**
+ * Holds a response back, so that the responses of one turn leave together. That wakes a client with many connections less often, and keeps the
+ * query code in the processor's cache.
+ */
 function holdUntilTurnEnds(socket: Socket): void {
   if (held.length === heldMax) release();
   else if (held.length === 0) setImmediate(release);

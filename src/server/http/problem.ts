@@ -7,7 +7,7 @@ export interface Problem {
   readonly body: string;
 }
 
-/** What HTTP demands of every response with this status. */
+/** The header fields that every response with a certain status gets. */
 const statusFields: Readonly<Record<number, FieldText>> = {
   401: 'WWW-Authenticate: Bearer\r\n',
   429: 'Retry-After: 1\r\n',
@@ -17,7 +17,7 @@ const statusFields: Readonly<Record<number, FieldText>> = {
 /** Makes browsers ask for a name and a password. */
 export const basicChallenge: FieldText = 'WWW-Authenticate: Basic realm="bitacora", charset="UTF-8"\r\n';
 
-/** An error as problem details (RFC 9457). Programs go by `code`, which is stable. */
+/** Formats an error as problem details (RFC 9457). Programs should test `code`, which is stable. */
 export function problemOf(code: ErrorCode, detail: string, more?: object): Problem {
   const { status, title } = errorTable[code];
   const body = `${JSON.stringify({ type: 'about:blank', title, status, code, detail, ...more })}\n`;

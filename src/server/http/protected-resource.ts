@@ -5,7 +5,7 @@ import type { ApiContext } from './operation.ts';
 
 export const resourcePath = '/.well-known/oauth-protected-resource';
 
-/** `path` is empty for the node as a whole. */
+/** Returns the metadata of the resource at `path`, which is empty for the node as a whole. */
 export function resourceMetadata(api: ApiContext, request: IncomingMessage, path: string): object {
   const issuers = api.issuers();
   const urls = issuers.map(({ url }) => url).filter((url) => /^https?:/i.test(url));
@@ -26,7 +26,7 @@ export function bearerChallenge(api: ApiContext, request: IncomingMessage): stri
   return `Bearer resource_metadata="${originOf(api, request)}${resourcePath}${path}"`;
 }
 
-/** Clients compare the origin with the one that they have asked, which may be that of a proxy. */
+/** Returns the node's origin as the client sees it, which may be a proxy's. Clients compare it with the origin that they requested. */
 export function originOf({ cluster }: ApiContext, { headers }: IncomingMessage): string {
   const isSecure = cluster.ownUrl.startsWith('https:') || headers['x-forwarded-proto'] === 'https';
   return /^[\w.:[\]-]+$/.test(headers.host ?? '') ? `http${isSecure ? 's' : ''}://${headers.host}` : cluster.ownUrl;

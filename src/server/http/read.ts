@@ -20,11 +20,11 @@ interface Showing {
   readonly fields: FieldText;
   readonly representation: Representation;
   readonly format: TableFormat;
-  /** From `namedTopic`. */
+  /** The topic to show with the version, as `namedTopic` returns it. */
   readonly topic: string | undefined;
   /** The headers of the record, if the client has asked for them. */
   readonly headers?: HeaderList | undefined;
-  /** What `include` adds to the JSON. */
+  /** The JSON members that `include` adds to the entry. */
   readonly more?: string | undefined;
 }
 
@@ -81,7 +81,7 @@ export function moreOf({ included, tables, hints }: FoundIncluding): string | un
   return included && includedMembers(included) + positionsMember(tables) + hintsMember(hints);
 }
 
-/** `GET /rpc/cluster`: what this node has, for its peers, which weigh it by the headers. Keys and values are bytes here. */
+/** `GET /rpc/cluster`: returns this node's value of a key to a peer, with headers that say how current it is. Keys and values are raw bytes. */
 export function peekKey(call: Call<{ key: Buffer }>): void {
   const { key } = call.values;
   const reading = call.table.peers.peek(key);
@@ -107,7 +107,7 @@ export function consistencyOf(
   );
 }
 
-/** Made once: it is the most frequent error, and the response to most peers that look for a key. */
+/** This response is built only once, because it is the most frequent error, and the answer to most look-ups by peers. */
 const notFound = problemOf('key_not_found', 'No value is stored under this key.');
 
 function sendReading(
@@ -150,7 +150,7 @@ export function plainResponse(
   return { fields: shown.fields + typeFields[as], body: shown.body() };
 }
 
-/** What a response with a value has. */
+/** Returns the ETag, the header fields and the body of a response with a value. */
 function showValue(
   key: Buffer,
   found: StoredValue,
@@ -159,11 +159,12 @@ function showValue(
 ): { readonly etag: string; readonly fields: FieldText; readonly body: () => string | Buffer } {
   const version = versionText(found);
   const entryOf = (): string => `${jsonEntry(format, key, found, { version, topic, source, headers, more })}\n`;
-  // Strong: it differs for each version and representation. JSON names the source, so its tag differs by source too.
+  // The ETag is strong, so it differs for each version and representation. JSON names the source, so its ETag also differs by source.
   const form = headers === undefined ? representation : 'json-headers';
   const tagged = representation === 'json' && source === 'peer' ? `${form}-peer` : form;
   const json = representation === 'json' && (!format.isPlain || more !== undefined) ? entryOf() : undefined;
-  // A schema may turn up later, other nodes may have other formats, and included rows have versions of their own.
+  // The ETag gets a checksum if one version can have several bodies: a schema may turn up later, other nodes may have other formats, and included
+  // rows have versions of their own.
   const varying = json ?? ((format.keep ?? format.isOfView) && found.latin1);
   const checksum = varying === undefined ? '' : `-${crc32(varying).toString(36)}`;
   const etag = `"${version.join('-')}-${tagged}${checksum}${topicSuffix(topic)}"`;
@@ -174,7 +175,7 @@ function showValue(
   };
 }
 
-/** Raw values are bytes that somebody stored: browsers must not guess a type that runs. */
+/** The Content-Type of each representation. Raw values get `nosniff`, so that a browser never runs stored bytes as a page or a script. */
 const typeFields: Readonly<Record<Representation, FieldText>> = {
   json: 'Content-Type: application/json; charset=utf-8\r\n',
   bytes: 'Content-Type: application/octet-stream\r\nX-Content-Type-Options: nosniff\r\n',
@@ -182,10 +183,10 @@ const typeFields: Readonly<Record<Representation, FieldText>> = {
 };
 
 const accepts = packageOnDemand<typeof import('accepts')>('accepts');
-/** Browsers send about 200 characters. Parsing the 200,000 that fit into the headers would block the event loop for 100 ms. */
+/** A longer Accept header is ignored. Browsers send about 200 characters, and parsing the 200,000 that fit would block the event loop for 100 ms. */
 const acceptLengthMax = 1_024;
 
-/** JSON unless the client prefers the raw bytes; also when Accept is too long or allows nothing (RFC 9110, 12.4.1). */
+/** Chooses JSON unless the client prefers raw bytes or text. It also chooses JSON if Accept is too long or allows nothing (RFC 9110, 12.4.1). */
 export function representationOf(request: Pick<IncomingMessage, 'headers'>): Representation {
   const { accept } = request.headers;
   if (accept === undefined || accept === '*/*' || accept === 'application/json') return 'json';
@@ -200,7 +201,7 @@ export function representationOf(request: Pick<IncomingMessage, 'headers'>): Rep
   }
 }
 
-/** If-None-Match, by weak comparison (RFC 9110, 13.1.2). */
+/** Whether the If-None-Match header matches the ETag, by weak comparison (RFC 9110, 13.1.2). */
 function matches(condition: string, etag: string): boolean {
   return condition.split(',').some((candidate) => {
     const tag = candidate.trim();

@@ -4,7 +4,7 @@ import { itemsOf } from '../../formats/json/text.ts';
 import type { HeaderList } from '../../table/table.ts';
 import { base64, invalid, memberTexts, text } from './json-members.ts';
 
-// The headers of a Kafka record as JSON. It is a list, because names may repeat and the order counts.
+// Converts the headers of a Kafka record to and from JSON. The JSON is a list, because names may repeat and their order matters.
 
 /** Room for the most headers that a write may set, with every byte escaped. */
 const jsonBytesMax = 32 * 1024;

@@ -2,12 +2,12 @@ import type { IncomingMessage, ServerResponse } from 'node:http';
 import type { Socket } from 'node:net';
 
 const blankLine = '\r\n\r\n';
-/** node:http makes objects for all requests in the bytes that it gets. For 64 KiB of short requests, that holds the event loop for 50 ms. */
+/** node:http gets its input in pieces of about this size. It makes objects for all requests of a piece at once, which takes 50 ms for 64 KiB. */
 const pieceBytesMin = 8 * 1024;
 
 /**
- * Tells whether node:http is between two requests of a connection: the last one was whole and has its response, and no part of the next one has
- * arrived. Only then may somebody else respond to what comes next. Where that is not certain, it says no until the next request without a body.
+ * Tracks whether node:http is between two requests of a connection: the last request is complete and answered, and no byte of the next has arrived.
+ * Only then may `PlainReads` answer the next request. In doubt, `isReached` is false until the next request without a body.
  */
 export class RequestBorder {
   readonly #socket: Socket;
@@ -22,14 +22,14 @@ export class RequestBorder {
     this.#socket = socket;
   }
 
-  /** False before the first request of a connection: only a request ends the time limit that node:http has for one. */
+  /** Whether node:http is between two requests. It is false before the first request, which node:http must see to cancel its timeout for headers. */
   get isReached(): boolean {
     // node:http keeps the current response here.
     const { _httpMessage: response } = this.#socket as { _httpMessage?: ServerResponse | null };
     return this.#isWhole && response == null && this.#socket.writableLength === 0;
   }
 
-  /** Call it for each request of the connection. */
+  /** Records that node:http has begun a request. Call it for each request of the connection. */
   saw(request: IncomingMessage): void {
     this.#last = request;
     this.#begun += 1;
@@ -45,7 +45,7 @@ export class RequestBorder {
       this.#passPiece(bytes.subarray(at, end), parse);
       at = end;
       if (at === bytes.length) return;
-      // node:http drops the rest of a piece after a request for an upgrade, so the next piece could begin inside of a body and pass for a request.
+      // node:http drops the rest of a piece after an upgrade request. The next piece could then begin inside a body and be mistaken for a request.
       if (this.#last?.complete && this.#last.headers.upgrade !== undefined) socket.destroy();
       // node:http pauses a connection on which many requests wait.
       else if (socket.isPaused()) {

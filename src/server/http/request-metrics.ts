@@ -8,12 +8,12 @@ interface Count {
   readonly durations: Durations;
 }
 
-/** Reads from memory take less than the first. */
+/** The upper bounds of the histogram's buckets. Reads from memory fall into the first bucket. */
 const bucketsSeconds = [0.0001, 0.00025, 0.0005, 0.001, 0.0025, 0.005, 0.01, 0.025, 0.05, 0.1, 0.25, 0.5, 1, 2.5, 5];
 
 /**
- * How many responses there were, how many seconds they took together, and how many took up to each of `bucketsSeconds`, but longer than the one
- * before. Another thread may read the numbers.
+ * A histogram of response times. Item 0 is the number of responses, and item 1 their total seconds. The other items count the responses in each
+ * bucket of `bucketsSeconds`, not cumulatively. Another thread may read the numbers.
  */
 export type Durations = Float64Array;
 
@@ -26,7 +26,7 @@ export function addDuration(durations: Durations, seconds: number): void {
   if (bucket >= 0) durations[2 + bucket]! += 1;
 }
 
-/** Counts responses. Every request passes here, so these are plain numbers that are only read on a scrape. */
+/** Counts responses. Every request passes here, so the counts are plain numbers that become metrics only on a scrape. */
 export class RequestMetrics {
   readonly #counts = new Map<string, Count>();
   readonly #others: Durations[] = [];
@@ -46,7 +46,7 @@ export class RequestMetrics {
       name: 'bitacora_http_request_duration_seconds',
       help: 'Time from the request line to the response, for reads and writes of data.',
       bounds: bucketsSeconds,
-      // A stream lasts as long as its client wants.
+      // Streams are left out, because they last as long as their clients want.
       read: () => this.#read().filter(({ labels: { route } }) => /^\/rpc(?!\/watch|\/live)/.test(route)),
     });
   }

@@ -3,10 +3,10 @@ import type { Socket } from 'node:net';
 import type { Clock } from '../../runtime/clock.ts';
 import { nextTurn, turnMs } from '../../runtime/turns.ts';
 
-/** What node:http counts for a waiting request. From 16 or 64 KiB on, by its version, it stops reading from the connection. */
+/** Each waiting request is reported to node:http as this many bytes. At 16 or 64 KiB, depending on its version, node:http pauses the connection. */
 const waitingBytes = 1_024;
 
-/** A part of node:http that has no public name: it takes how many more bytes wait behind the current response. */
+/** An undocumented method of node:http's responses. It changes the count of bytes that wait behind the current response. */
 interface QueuedResponse {
   _onPendingData?(bytes: number): void;
 }
@@ -17,7 +17,7 @@ interface QueuedResponse {
  */
 export class RequestTurns {
   readonly #clock: Clock;
-  /** The connection whose requests were started last, one after the other, and since when. */
+  /** The connection that started the last request. `#sinceMs` says since when its requests have been starting without a break. */
   #socket: Socket | undefined;
   #sinceMs = 0;
   /** How many requests of a connection have not started. */
@@ -41,7 +41,7 @@ export class RequestTurns {
     queued._onPendingData?.(waitingBytes);
     this.#count(response.req.socket, 1);
     response.once('socket', (socket: Socket) => {
-      // Not within the event, or the handling of many requests in a row would be nested.
+      // Start the request after the event, or the calls for many pipelined requests would nest on the stack.
       process.nextTick(() => {
         queued._onPendingData?.(-waitingBytes);
         this.#count(socket, -1);

@@ -10,11 +10,11 @@ export type FieldText = string;
 
 export interface ResponseWriterOptions {
   readonly clock: Clock;
-  /** How long the server keeps idle connections, which responses announce. */
+  /** How long the server keeps idle connections. Responses announce this time in `Keep-Alive`. */
   readonly keepAliveTimeoutMs: number;
 }
 
-/** Longer than common load balancers keep idle connections (60 s), so that they close them and not the node. */
+/** This timeout is longer than that of common load balancers (60 s), so that the balancer closes an idle connection before the node does. */
 export const keepAliveTimeoutMs = 65_000;
 
 /**
@@ -25,7 +25,7 @@ export const noCache: FieldText = 'Cache-Control: no-cache\r\n';
 /** Pages of other origins get this field. The web client then need not bypass the browser's cache, which would repeat each preflight. */
 const noStore: FieldText = 'Cache-Control: no-store\r\n';
 
-/** node:http sends longer responses: its cost does not matter beside their bytes. */
+/** Longer bodies are sent through node:http, whose overhead is small compared with the cost of their bytes. */
 const lengthMax = 16 * 1024;
 const statusLines = new Map<number, string>();
 
@@ -56,7 +56,7 @@ export class ResponseWriter {
     this.#keepAlive = `Connection: keep-alive\r\nKeep-Alive: timeout=${Math.floor(keepAliveTimeoutMs / 1_000)}\r\n`;
   }
 
-  /** `body` is text, sent as UTF-8, or bytes, or undefined for a status without one. HEAD gets its length only. */
+  /** Sends a response. `body` is text (sent as UTF-8), bytes, or undefined for a status without a body. A HEAD request gets only the body's length. */
   send(
     request: IncomingMessage,
     response: ServerResponse,
@@ -98,7 +98,7 @@ export class ResponseWriter {
     else socket.write(head + body, length === body.length ? 'latin1' : 'utf8');
   }
 
-  /** What node:http adds to every response, and the end of the head. Made once a second. */
+  /** Returns the fields that node:http adds to every response, and the blank line that ends the head. The text is cached for a second. */
   #connectionFields(): FieldText {
     const second = Math.floor(this.#clock.nowMs() / 1_000);
     if (second !== this.#second) {
@@ -119,7 +119,7 @@ function freeSocket(request: IncomingMessage, response: ServerResponse): Socket 
   if (!socket?.writable || socket.writableLength > 0) return undefined;
   const isFree =
     response.shouldKeepAlive &&
-    // Set during shutdown, and for web pages of allowed origins.
+    // `Connection` is set during shutdown, and the CORS header for web pages of allowed origins.
     !response.hasHeader('Connection') &&
     !response.hasHeader('Access-Control-Allow-Origin') &&
     // In HTTP/1.0, a response without a length ends with its connection.
@@ -144,7 +144,7 @@ function statusLine(status: number): string {
   return line;
 }
 
-/** As `writeHead` takes them: names and values in turn. */
+/** Splits header fields into the flat list that `writeHead` takes: name, value, name, value. */
 function pairsOf(fields: FieldText): string[] {
   return fields
     .split('\r\n')

@@ -32,7 +32,7 @@ export async function scanKeys(call: Call<ScanValues>): Promise<void> {
   const scan = await (values.where === undefined
     ? table.scans.rows(values, consistency)
     : table.scans.matches(values, values.where, consistency));
-  // The header has the position, which is known only after the last page.
+  // Collect all pages first, because a response header has the position, which is known only after the last page.
   const pages: ScanPage[] = [];
   for await (const page of scan.pages()) pages.push(page);
   const position = formatAllPositions(scan.positions, topic);
@@ -52,7 +52,7 @@ export async function scanKeys(call: Call<ScanValues>): Promise<void> {
     after = added < entries.length ? entries[added - 1]![0] : page.after;
     if (json.length >= responseLengthMax) break;
   }
-  // The client sends it back as it is, so it is bytes in every format.
+  // `after` has the key's raw bytes in every format, because the client only sends it back unchanged.
   const next = after === undefined ? '' : `,${bytesMember('after', after.toString('latin1'))}`;
   const notJson = 'notJson' in scan && scan.notJson > 0 ? `,"notJson":${scan.notJson}` : '';
   const hints = 'hints' in scan ? hintsMember(scan.hints) : '';

@@ -8,7 +8,7 @@ const entriesMax = 4096;
 /** Many clients and proxies reject longer headers. */
 export const positionHeaderMax = 4_096;
 
-/** The end of versions and positions. `topic` is from `namedTopic`. */
+/** Returns the `@TOPIC` that ends versions and positions, or nothing without a topic. `topic` is the result of `namedTopic`. */
 export function topicSuffix(topic: string | undefined): string {
   return topic === undefined ? '' : `@${topic}`;
 }
@@ -18,7 +18,7 @@ export function formatPosition(partition: number, position: number, topic: strin
   return `${partition}:${position}${topicSuffix(topic)}`;
 }
 
-/** Positions of several partitions, in their order. */
+/** Formats the positions of several partitions, sorted by partition and separated by commas. */
 export function formatPositions(
   positions: Iterable<readonly [partition: number, position: number]>,
   topic: string | undefined,
@@ -27,30 +27,30 @@ export function formatPositions(
   return sorted.map(([partition, position]) => formatPosition(partition, position, topic)).join();
 }
 
-/** The same for the position of every partition. */
+/** Formats the positions of all partitions, separated by commas. The index in `positions` is the partition. */
 export function formatAllPositions(positions: readonly number[], topic: string | undefined): string {
   let text = '';
   for (let i = 0; i < positions.length; i += 1) text += (i === 0 ? '' : ',') + formatPosition(i, positions[i]!, topic);
   return text;
 }
 
-/** The header for positions of several partitions; empty when it would be too long, as the body has them too. */
+/** Returns the header `Bitacora-Position`. Returns nothing if there are no positions or the header would be too long; the body has them too. */
 export function positionField(positions: string): FieldText {
   return positions === '' || positions.length > positionHeaderMax ? '' : `Bitacora-Position: ${positions}\r\n`;
 }
 
-/** Headers for the age of what a node reads from its snapshot, and for where a table of records begins; usually none. */
+/** Returns the headers that tell the age of data served from a snapshot, and since when a table of records is complete. Usually there are none. */
 export function ageFields(table: Pick<Table, 'staleMs' | 'completeSince'>, staleMs = table.staleMs): FieldText {
   const since = table.completeSince === undefined ? '' : `Bitacora-Complete-Since: ${table.completeSince}\r\n`;
   return staleMs === undefined ? since : `${since}Bitacora-Stale-Ms: ${staleMs}\r\n`;
 }
 
-/** The same for a body. It follows another member. */
+/** Returns the JSON member `completeSince` with a comma before it, or nothing if the table has no such time. */
 export function sinceMember({ completeSince }: Pick<Table, 'completeSince'>): string {
   return completeSince === undefined ? '' : `,"completeSince":"${completeSince}"`;
 }
 
-/** `Bitacora-Position` as a client sends it: entries separated by commas. The highest position of each partition counts. */
+/** Parses a client's `Bitacora-Position`, whose entries are separated by commas. The highest position of each partition counts. */
 export function parsePositions(text: string, table: TableNames): ReadonlyMap<number, number> {
   const positions = new Map<number, number>();
   const entries = text.split(',', entriesMax + 1);

@@ -9,8 +9,9 @@ const between = tokensOf('} ,');
 const closing = tokensOf('} ] }');
 
 /**
- * The writes of a body in UTF-8 that only sets keys to texts, as loads do: `{"writes":[{"key":"K","value":"V"}, ...]}`. It goes from bytes to
- * bytes in one pass. undefined: the body is anything else, or has a fault, which `parseBatch` then names. `npm run bench -- load` measures what this saves.
+ * Parses a UTF-8 body that only sets keys to texts, as loads do: `{"writes":[{"key":"K","value":"V"}, ...]}`. It copies the bytes in one pass, and
+ * `npm run bench -- load` measures what that saves. Returns undefined for any other body, including an invalid one, which `parseBatch` then
+ * handles.
  */
 export function simpleWrites(body: Buffer, writesMax: number): Write[] | undefined {
   const reader = new BodyReader(body);
@@ -28,7 +29,7 @@ export function simpleWrites(body: Buffer, writesMax: number): Write[] | undefin
 class BodyReader {
   readonly #body: Buffer;
   #at = 0;
-  /** Holds all texts. None is longer than its JSON. */
+  /** Holds the bytes of all decoded strings. A buffer of the body's size is enough, because no string is longer than its JSON. */
   #texts: Buffer | undefined;
   #textsEnd = 0;
 
@@ -52,7 +53,7 @@ class BodyReader {
     return true;
   }
 
-  /** Reads a string from after its first quote. 0x22 is a quote and 0x5c a backslash, whose names would slow the loop down. */
+  /** Reads a string whose opening quote has been passed. 0x22 is a quote and 0x5c a backslash; named constants would slow the loop down. */
   text(): Buffer | undefined {
     const body = this.#body;
     this.#texts ??= Buffer.allocUnsafe(body.length);
@@ -75,7 +76,7 @@ class BodyReader {
     return undefined;
   }
 
-  /** The same for a string with rarer escapes. */
+  /** Reads the current string with `JSON.parse`, because it has an escape other than a quote or a backslash. Returns undefined if it is invalid. */
   #parsed(): Buffer | undefined {
     const start = this.#at - 1;
     this.#at = skipString(this.#body, start, this.#body.length);

@@ -2,11 +2,11 @@ import { BitacoraError } from '../../runtime/errors.ts';
 import { slowLimits } from '../../table/api/table-api.ts';
 import type { Call } from './operation.ts';
 
-/** `GET /queries/slow`: those of the tables that the client is an admin of. */
+/** `GET /queries/slow`: lists the slow queries of the tables for which the client has the right `admin`. */
 export function listSlowQueries({ api, table, tables, request, response }: Call): void {
   const lists = api.tables.all.map(({ name }) => tables.named(name, 'login').queries.slowest);
   if (lists.length > 0 && lists.every((list) => list === undefined)) {
-    // This logs the refusal. It lets an admin of a prefix pass.
+    // `checkAny` logs the refusal and throws. It lets the admin of a prefix pass, whom the next line refuses.
     table.rights.checkAny('admin');
     throw new BitacoraError('access_denied', 'The list of slow queries needs the right admin to a whole table.');
   }

@@ -72,7 +72,7 @@ export async function tablesJson(
   return JSON.stringify({ tables: [{ name, columns: columns.map(columnJson) }] });
 }
 
-/** Returns undefined if the error is a bug. */
+/** Converts an error of a SQL request to a problem document. Returns undefined if the error is a bug. */
 export function sqlProblem(error: unknown): Problem | undefined {
   if (error instanceof BitacoraError) return problemOf(error.code, error.detail);
   if (!(error instanceof SqlError)) return undefined;
@@ -91,7 +91,7 @@ export function columnJson({ name, typeName }: NamedColumn): object {
   return { name, type: typeName };
 }
 
-/** These loops take a third of the time of `map` and `join`. */
+/** Formats rows as JSON arrays, one on each line. Plain loops take a third of the time of `map` and `join`. */
 export function jsonLines(rows: readonly Cell[][], writers: readonly ((cell: string) => string)[]): string {
   let text = '';
   for (const row of rows) {
@@ -108,7 +108,7 @@ export function jsonLines(rows: readonly Cell[][], writers: readonly ((cell: str
 export function jsonWriterOf({ typeOid }: NamedColumn): (cell: string) => string {
   const kind = kinds[typeOid];
   if (kind === 'boolean') return (cell) => String(cell === 't');
-  // JSON has line ends only between its tokens.
+  // Replacing line ends is safe, because JSON has them only between its tokens.
   if (kind === 'json') return (cell) => cell.replace(/[\r\n]/g, ' ');
   if (kind === 'number') return (cell) => (/\d$/.test(cell) ? cell : JSON.stringify(cell));
   return kind === 'time' ? (cell) => JSON.stringify(isoTime(cell)) : JSON.stringify;
@@ -120,7 +120,7 @@ function csvOf(cell: Cell, { typeOid }: NamedColumn): string {
   return kind === 'boolean' ? String(cell === 't') : kind === 'time' ? isoTime(cell) : textCell(cell);
 }
 
-/** Infinity and times before the year 1 keep PostgreSQL's form. */
+/** Converts PostgreSQL's text of a time to ISO 8601. Infinity and times before the year 1 stay unchanged. */
 function isoTime(text: string): string {
   const [, day, time, zone = ''] = /^(\S+) ([\d:.]+)([+-][\d:]+)?$/.exec(text) ?? [];
   if (day === undefined) return text;

@@ -35,7 +35,7 @@ interface Asking {
   readonly sql: SqlService;
   readonly client: SqlClient;
   readonly signal: AbortSignal;
-  /** It is set if the statement reads one table. An error can then tell that table's positions. */
+  /** The statement's table, if it reads only one. An error response can then carry that table's positions. */
   onlyTable?: TableNames;
 }
 
@@ -119,7 +119,7 @@ function fieldsOf(result: SqlResult, isCsv: boolean): FieldText {
   return `Content-Type: text/csv; charset=utf-8\r\n${common}${firstNotices(notices, noticesInHeadersMax).map(noticeField).join('')}`;
 }
 
-/** Any body that is no JSON object is the statement itself, because curl labels every body as a form. */
+/** Reads the statement from the body. A body that is not JSON is the SQL text, whatever its content type, because curl labels bodies as forms. */
 async function statementOf(
   { body = Buffer.alloc(0), request }: Call,
   { sql, client, signal }: Asking,
@@ -129,7 +129,7 @@ async function statementOf(
   const members = memberTexts(objectInBody(body, '{"sql":"select 1"}'), ['sql', 'parameters', 'zone'], 'the body');
   const member = (name: string): string => text(JSON.parse(members.get(name) ?? 'null'), `"${name}"`).toString();
   const zone = members.has('zone') ? member('zone') : undefined;
-  // PostgreSQL would take +02:00 for a zone west of Greenwich.
+  // Offsets are refused, because PostgreSQL would take +02:00 for a zone west of Greenwich.
   if (zone !== undefined && !/^[A-Za-z_]+(\/[\w+-]+)*$/.test(zone)) {
     throw invalid('"zone" must be the name of a time zone, such as Europe/Madrid.');
   }
@@ -147,16 +147,16 @@ async function statementOf(
   return { ...statement, parameters };
 }
 
-/** Numbers keep all of their digits. */
+/** Converts a JSON value to the text of a SQL parameter. Numbers keep all of their digits. */
 function parameterOf(item: string): string | null {
   return item === 'null' ? null : item.startsWith('"') ? text(JSON.parse(item), 'A parameter').toString() : item;
 }
 
-/** With one table, positions mean what they mean elsewhere. With several, each position counts for the table whose topic it names. */
+/** Returns a function that gives each table's consistency. If a statement reads several tables, each position applies to the table whose topic it names. */
 function consistenciesOf({ values, request }: Call<SqlValues>): NonNullable<RunOptions['consistency']> {
   const { consistency: level } = values;
   if (level !== 'session') return () => ({ level });
-  // This checks the header's form.
+  // This call only checks that `Bitacora-Position` is present and well-formed.
   consistencyOf(level, request, { name: '', topic: '' });
   const entries = String(request.headers['bitacora-position']).split(',');
   const topicOf = (entry: string): string | undefined => entry.trim().split('@')[1];

@@ -1,7 +1,7 @@
 import type { Socket } from 'node:net';
 import type { Clock } from '../../runtime/clock.ts';
 
-/** How long a client may take nothing of its response; the same as on the Avro port. */
+/** A connection is closed if its client reads nothing of a response for this long. The Avro port has the same limit. */
 const stalledTimeoutMs = 60_000;
 const checkEveryMs = 5_000;
 
@@ -56,7 +56,7 @@ export class StalledConnections {
   }
 }
 
-/** What the operating system has taken, parts of a write included. */
+/** Returns how many bytes the operating system has accepted from the socket, including those of a partial write. */
 function takenBytesOf(socket: Socket): number {
   const { _bytesDispatched, _handle } = socket as unknown as SocketWithHandle;
   return (_bytesDispatched ?? 0) - (_handle?.writeQueueSize ?? 0);

@@ -1,9 +1,9 @@
 import type { IncomingMessage, ServerResponse } from 'node:http';
 import type { Call } from './operation.ts';
 
-// Responses that last: watches and live results.
+// Helpers for responses that stay open: watches and live results.
 
-/** Events with the framing of HTTP's chunked encoding or of a WebSocket, and the same memory without it. */
+/** Bytes to send. `framed` has the framing of HTTP's chunked encoding or of a WebSocket, and `bare` is the same memory without the framing. */
 export interface Chunk {
   readonly framed: Buffer;
   readonly bare: Buffer;
@@ -32,7 +32,7 @@ export function openStream({ request, response }: Call, contentType: string, mor
   response.flushHeaders();
 }
 
-/** Also aborts when the client's JWT expires, with that error as the reason. Call the returned function at the end of the stream. */
+/** Aborts `stream` when the client leaves, or when its JWT expires, with that error as the reason. Call the returned function at the stream's end. */
 export function abortWhenClientLeaves(
   { request: { socket }, response, tables }: Call,
   stream: AbortController,
@@ -56,8 +56,8 @@ export function endStream(response: ServerResponse): void {
 }
 
 /**
- * node:http would frame the same events anew for each client. All events must go this way: in Node.js 24, it holds its own chunks
- * back until the next tick. It has no socket yet while earlier responses are under way.
+ * Writes a framed chunk straight to the socket, because node:http would frame it anew for each client. All events must use this function to stay in
+ * order: in Node.js 24, node:http holds its own chunks back until the next tick. A response has no socket while earlier responses are in progress.
  */
 export function send(response: ServerResponse, { framed, bare }: Chunk): void {
   if (response.socket === null) response.write(bare);
@@ -68,7 +68,7 @@ export function sendText(response: ServerResponse, text: string): void {
   if (text !== '') send(response, chunkOf(Buffer.from(text)));
 }
 
-/** The parts must not all be empty, because an empty chunk ends the response. */
+/** Frames the parts as one HTTP chunk. They must not all be empty, because an empty chunk ends the response. */
 export function chunkOf(...parts: Buffer[]): Chunk {
   const size = Buffer.from(`${parts.reduce((sum, { length }) => sum + length, 0).toString(16)}\r\n`);
   const framed = Buffer.concat([size, ...parts, chunkEnd]);

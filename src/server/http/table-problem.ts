@@ -23,7 +23,7 @@ export function tableProblem(
   return { status, fields: fields + positionField(formatPositions(ends ?? [], topic)) + version, body };
 }
 
-/** Gives an error its real reason if the request's headers name another topic. */
+/** Rewrites an error that was caused by a version or position of another topic in the request's headers, so that it names the real reason. */
 export function explained(error: BitacoraError, request: IncomingMessage, table: TableNames): BitacoraError {
   if (error.code === 'condition_failed' && hasForeignVersion(request, table)) return explainVersion(error, table);
   const positions = request.headers['bitacora-position'];

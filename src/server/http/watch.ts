@@ -44,7 +44,7 @@ interface Events {
 const changesPerPage = 500;
 /** Decoded values may be far larger than the stored ones, so a page is sent in chunks of about this many characters. */
 const chunkLengthMax = 4 * 1024 * 1024;
-/** Proxies close connections that are silent for much longer. */
+/** An idle watch sends a bookmark this often, because proxies close connections that stay silent for much longer. */
 const bookmarkEveryMs = 15_000;
 /** `EventSource` reconnects after this time, or up to twice as much. */
 const retryMsMin = 2_000;
@@ -53,11 +53,11 @@ const retryMsMin = 2_000;
 interface EventFormat {
   readonly contentType: string;
   opening(): string;
-  /** `json` is an object. */
+  /** Formats one event. `json` must be the text of a JSON object. */
   write(name: string, id: string, json: string): string;
-  /** Ends a stream whose position is gone. A client that continues after `id` is told so again, and must then start over. */
+  /** Returns the last text of a stream whose position is gone. A client that continues after `id` learns that again, and must then start over. */
   lost(id: string): string;
-  /** The first chunk of each page written so far: watchers of the same keys get the same page. */
+  /** Caches the first chunk of each page, because watchers of the same keys get the same page. */
   readonly written: WeakMap<ChangePage, Promise<Events>>;
 }
 
@@ -71,15 +71,15 @@ const lines: EventFormat = {
 
 const serverSentEvents: EventFormat = {
   contentType: 'text/event-stream',
-  // A random time, because ten thousand clients may reconnect when a node stops.
+  // The delay is random, because ten thousand clients may reconnect when a node stops.
   opening: () => `retry: ${retryMsMin + Math.floor(Math.random() * retryMsMin)}\n\n`,
   write: (name, id, json) => `event: ${name}\nid: ${id}\ndata: ${json}\n\n`,
-  // `EventSource` gets `reset` with the new entries, so that a page is never empty in between.
+  // `EventSource` gets `reset` only after it reconnects, together with the new entries, so that a web page is never empty in between.
   lost: () => `retry: ${Math.floor(Math.random() * retryMsMin)}\n\n`,
   written: new WeakMap(),
 };
 
-/** It has no id, so a client that is cut off before it has the entries gets it again. */
+/** The `reset` event has no id, so a client that is cut off before it has the new entries gets the event again. */
 const reset = 'event: reset\ndata: {}\n\n';
 
 /** `GET /rpc/watch`. If the stream has to end, the client reconnects to any node and continues after its last event. */
@@ -148,16 +148,16 @@ async function sendChanges(
   const output = response.socket ?? response;
   const drained = () => once(output, 'drain', { signal }).catch(() => {});
   let isSynced = false;
-  // The client does not hear of changes to other keys.
+  // The `synced` event names the node's shard, because the client gets no changes to keys outside it.
   const { shard } = table.facts;
-  // Records may leave the table while the first ones are sent.
+  // `completeSince` is read late, because old records may leave the table while the first events are sent.
   const coverage = (): string =>
     JSON.stringify({ shard: shard?.toString(), replicas: shard?.replicas, completeSince: table.facts.completeSince });
   for (let page = first; !signal.aborted; page = await next(page.position, isSynced ? bookmarkEveryMs : 0)) {
     const { changes, position, isCurrent } = page;
     for (let sent = 0; sent < changes.length; ) {
       if (sent > 0 && output.writableNeedDrain) await drained();
-      // The pages of a live query are its own.
+      // The pages of a filtered watch belong to that watch alone, so they are not cached.
       const isShared = sent === 0 && changes[0]!.match === undefined;
       const events = (isShared && format.written.get(page)) || eventsOf(changes.slice(sent), format, table, fields);
       if (isShared) format.written.set(page, events);
@@ -219,7 +219,7 @@ function watchOf({ key, prefix }: WatchValues, table: TableApi): Promise<NextCha
   throw new BitacoraError('parameter_invalid', 'Watch a "key" or a "prefix", not both.');
 }
 
-/** `Last-Event-ID` comes first: `EventSource` reconnects with the same URL, which may have `initial=true`. */
+/** Returns where a watch starts. `Last-Event-ID` wins over `initial`, because `EventSource` reconnects with the same URL, even with `initial=true`. */
 function startOf({ headers }: IncomingMessage, initial: boolean): WatchRequest['after'] {
   const id = headers['last-event-id'];
   if (id !== undefined && id !== '') return parseWatchPosition(String(id));

@@ -11,18 +11,18 @@ export interface WebGuardOptions {
 }
 
 /**
- * Keeps web pages away that this node does not serve. A page can make the browser of everybody who opens it send requests to that
- * machine and its network, so without this check any page could write to a node on a developer's laptop.
+ * Refuses requests from web pages whose origin is not allowed. A page can make a visitor's browser send requests to the visitor's machine and
+ * network, so without this check any page could write to a node on a developer's laptop.
  *
- * Browsers say where a request comes from: in `Sec-Fetch-Site`, which they send to localhost and over TLS, and in `Origin`, which they
- * send with everything but simple reads. That does not help when the host name of a page begins to resolve to the node's address
- * (DNS rebinding), since the browser then takes the node for that page's own server. `Host` still has the page's name.
+ * Browsers say where a request comes from: in `Sec-Fetch-Site`, which they send to localhost and over TLS, and in `Origin`, which they send with
+ * everything but simple reads. Neither helps if a page's host name begins to resolve to the node's address (DNS rebinding), since the browser then
+ * takes the node for the page's own server. `Host` still has the page's name, so the guard checks it too.
  */
 export class WebGuard {
   readonly #nodeName: string;
   readonly #anyHost: boolean;
   readonly #allowedOrigins: readonly string[];
-  /** Nearly all requests have the same one. */
+  /** Caches the last accepted `Host`, because nearly all requests have the same one. */
   #checkedHost: string | undefined;
 
   constructor({ nodeId, anyHost, allowedOrigins }: WebGuardOptions) {
@@ -32,8 +32,8 @@ export class WebGuard {
   }
 
   /**
-   * Throws `host_not_allowed` or `origin_not_allowed`. Programs other than browsers send none of the headers but `Host`. Lets pages of
-   * allowed origins see the response. Returns `preflight` if the browser only asks what such a page may do.
+   * Checks a request's host and origin, and throws `host_not_allowed` or `origin_not_allowed`. For programs other than browsers, only `Host` is
+   * checked. An allowed origin gets the CORS headers. Returns `preflight` if the request is the CORS preflight of such an origin.
    */
   admit({ method, headers }: IncomingMessage, response: ServerResponse): 'preflight' | undefined {
     const { host, origin, 'sec-fetch-site': site } = headers;
@@ -53,7 +53,7 @@ export class WebGuard {
       headers['sec-fetch-mode'] === 'navigate' &&
       headers['sec-fetch-dest'] === 'document'
     ) {
-      // A link to the node: the browser shows the response to the user and hides it from the page with the link.
+      // The user followed a link to the node. That is safe, because the browser hides the response from the page with the link.
       return;
     }
     const page = origin === undefined || origin === 'null' ? 'another site' : JSON.stringify(origin.slice(0, 200));
@@ -63,7 +63,7 @@ export class WebGuard {
     );
   }
 
-  /** Throws `host_not_allowed`. */
+  /** Throws `host_not_allowed` unless the node accepts requests for this host name. */
   checkHost(host: string): void {
     if (host === this.#checkedHost) return;
     if (!this.#anyHost) this.#checkName(host);
@@ -81,7 +81,7 @@ export class WebGuard {
   }
 }
 
-/** Browsers remember for `Max-Age` seconds what a page may send. */
+/** The CORS headers for allowed origins. Browsers cache the result of a preflight for `Max-Age` seconds. */
 const corsFields = {
   'Access-Control-Allow-Methods': 'GET, HEAD, PUT, POST, PATCH, DELETE',
   'Access-Control-Allow-Headers':
