@@ -45,8 +45,8 @@ export class StartedCall {
 }
 
 /**
- * A handler with `mayWait` returns this if it has nothing to respond yet. It must not keep the call's parameters, because other calls reuse their
- * memory while it waits.
+ * A handler with `mayWait` returns this if it has nothing to respond yet. It must not keep the call's parameters, because their
+ * memory no longer counts toward the connection's limit while the call waits.
  */
 export class LongPoll {
   /** Resolves with the response, or at once when the signal aborts. */
