@@ -49,25 +49,25 @@ export function readWithFile<const O extends Options>(
   environment: NodeJS.ProcessEnv,
 ): ReadOptions<O> & { readonly file: ConfigFile | undefined } {
   const named = 'configFile' in flags ? readOption(flags, 'configFile', argv, environment) : undefined;
-  if (named === undefined) return { ...readOwn(flags, argv, environment, undefined), file: undefined };
+  if (named === undefined) return { ...readWithoutForeign(flags, argv, environment, undefined), file: undefined };
   const { env } = options.configFile;
   const path = named.value as string;
   const watched = new WatchedFiles({ [env]: path });
   const text = watched.texts[0]!;
   // Another program's file is ignored. A missing file has already stopped the start, because it may be bitacora's and may set ACCESS_FILE.
   if (named.source === env && isForeignFile(text, [...fileOptions.keys(), ...sections])) {
-    const read = readOwn(flags, argv, { ...environment, [env]: undefined }, undefined);
+    const read = readWithoutForeign(flags, argv, { ...environment, [env]: undefined }, undefined);
     const warning = foreignWarning(env, `${path} has none of bitacora's options`);
     return { ...read, warnings: [warning, ...read.warnings], file: undefined };
   }
   const content = parseConfigFile(path, text);
-  const read = readOwn(flags, argv, environment, content);
-  const valuesWith: ConfigFile['valuesWith'] = (next) => readOwn(options, argv, environment, next).values;
+  const read = readWithoutForeign(flags, argv, environment, content);
+  const valuesWith: ConfigFile['valuesWith'] = (next) => readWithoutForeign(options, argv, environment, next).values;
   return { ...read, file: { ...content, path, watched, overridden: read.given, valuesWith } };
 }
 
 /** Like `readOptions`, but leaves out the variables that are meant for other programs. */
-function readOwn<const O extends Options>(
+function readWithoutForeign<const O extends Options>(
   flags: O,
   argv: readonly string[],
   environment: NodeJS.ProcessEnv,

@@ -21,7 +21,7 @@ import { withViews } from './view-settings.ts';
 export { formatOf } from './table-settings.ts';
 
 /** If AVRO_PORT is not set, the Avro port is API_PORT plus this number. */
-const avroPortDistance = 100;
+const avroPortOffset = 100;
 
 const [major, minor] = process.versions.node.split('.').map(Number) as [number, number];
 const canSharePorts = process.platform === 'linux' && (major > 22 || (major === 22 && minor >= 12));
@@ -67,7 +67,7 @@ export type Config = Omit<
 
 /** Checks the options that depend on each other, and derives the rest of the configuration. Throws a `FatalError` with a one-line message. */
 export function nodeConfig(values: Values, file?: ConfigFile): Config {
-  const { apiHost, apiPort, peers, zookeeperHost, avroPort = apiPort + avroPortDistance } = values;
+  const { apiHost, apiPort, peers, zookeeperHost, avroPort = apiPort + avroPortOffset } = values;
   if (!values.allowAnonymous && values.accessFile === undefined && !isLoopback(apiHost)) {
     throw new FatalError(
       `API_HOST is "${apiHost}", so other machines can reach this node: ` +

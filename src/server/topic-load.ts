@@ -81,7 +81,7 @@ export class TopicLoad {
   readonly #registry: SchemaRegistry | undefined;
   readonly #format: TableFormat;
   /** Keeps the process alive during the load, which the clock's timers do not. */
-  readonly #keeper = setInterval(() => {}, 2 ** 30);
+  readonly #keepAliveTimer = setInterval(() => {}, 2 ** 30);
   #description: TopicDescription | undefined;
   #table: Table | undefined;
 
@@ -89,7 +89,7 @@ export class TopicLoad {
   static async open(options: TopicLoadOptions): Promise<TopicLoad> {
     const load = new TopicLoad(options);
     try {
-      await load.#look();
+      await load.#inspectTopic();
       return load;
     } catch (error) {
       await load.close();
@@ -132,7 +132,7 @@ export class TopicLoad {
   async check(rows: readonly Entry[]): Promise<readonly string[]> {
     const table = this.#table;
     const keys = await (table === undefined
-      ? Promise.all(rows.map((row) => this.#checkAlone(row)))
+      ? Promise.all(rows.map((row) => this.#checkWithoutTable(row)))
       : new TableApi(table).writes.plan(rows.map((row) => this.#writeOf(row))));
     return keys.map((key) => key.toString('latin1'));
   }
@@ -180,7 +180,7 @@ export class TopicLoad {
     await Promise.all([this.#side.stop(), (this.#table ?? this.#log).stop()]);
     this.#registry?.stop();
     await this.#kafka.stop();
-    clearInterval(this.#keeper);
+    clearInterval(this.#keepAliveTimer);
   }
 
   #isDatedAhead(key: Buffer): boolean {
@@ -189,7 +189,7 @@ export class TopicLoad {
     return this.#table.store.copies(key, nowMs).some(({ timestampMs }) => rankMs(timestampMs) >= nowMs);
   }
 
-  async #look(): Promise<void> {
+  async #inspectTopic(): Promise<void> {
     const { topic, listsKeys } = this.#options;
     if (topic.endsWith(membersSuffix)) {
       throw new FatalError(`nodes use topics that end in ${membersSuffix} for themselves: choose another name`);
@@ -279,7 +279,7 @@ export class TopicLoad {
   }
 
   /** Checks an entry when the topic was not read into memory. Returns the bytes of its key. */
-  async #checkAlone({ key: text, json }: Entry): Promise<Buffer> {
+  async #checkWithoutTable({ key: text, json }: Entry): Promise<Buffer> {
     const key = await this.#format.key.bytesOf(Buffer.from(text), 'text');
     const value = await this.#format.value.bytesOf(this.#textOf(json!), 'text');
     checkWrittenKey(key);

@@ -22,7 +22,7 @@ export interface ConnectionLimits {
   readonly messageBytesMax: number;
   /** The most calls that one connection may have in progress. */
   readonly callsMax: number;
-  /** Limits the bytes of one connection's requests in progress. Each value adds `bytesOfValue`, since even a one-byte key takes that much memory. */
+  /** Limits the bytes of one connection's requests in progress. Each value adds `overheadBytesPerValue`, since even a one-byte key takes that much memory. */
   readonly callBytesMax: number;
   /** The most calls that wait for a change. They do not count as calls in progress. */
   readonly waitsMax: number;
@@ -68,15 +68,15 @@ const lingerMs = 1_000;
 const quietMs = 500;
 /** While the node drains, it refuses the calls of an active client for this long, and then closes the connection. */
 const refusingMs = 3_000;
-const bytesOfValue = 512;
+const overheadBytesPerValue = 512;
 /** The memory that is reserved for a call that keeps a page of changes or entries until it is sent. */
 const pageBytes = 256 * 1024;
 /** A connection yields to others after this many units of work. A failed call is 1 unit, since it costs ten times as much as a response. */
 const turnWorkMax = 200;
 const costlyCallWork = 12;
 /** A costly call counts as one more unit of work for every this many bytes, because its filter has to be parsed. */
-const bytesOfWork = 256;
-const responseBytesOfWork = 16 * 1024;
+const requestBytesPerWorkUnit = 256;
+const responseBytesPerWorkUnit = 16 * 1024;
 /** The connection closes after this many handshakes without a known protocol. A correct client needs only one such handshake. */
 const unknownProtocolsMax = 8;
 const systemErrors = onDemand(() => typeOf(['string']));
@@ -94,7 +94,7 @@ export class Connection {
   readonly #reader: FrameReader;
   readonly #outbox: Outbox;
   /** Has one function for each finished call, which sends the call's response. */
-  readonly #finished: (() => void)[] = [];
+  readonly #pendingResponses: (() => void)[] = [];
   /** The messages of the client's protocol. They are undefined until the handshake has succeeded. */
   #methods: Methods | undefined;
   /** The last token that the client has sent, or else its certificate. */
@@ -218,7 +218,7 @@ export class Connection {
           isBlocked = this.#isFull();
           if (isBlocked) break;
         }
-        const respond = this.#finished.shift();
+        const respond = this.#pendingResponses.shift();
         if (respond !== undefined) {
           respond();
           continue;
@@ -237,7 +237,7 @@ export class Connection {
           break;
         }
         this.#frameBeganMs = undefined;
-        this.#carryOut(frame);
+        this.#handleFrame(frame);
       }
     } catch (error) {
       this.#refuse(error);
@@ -281,7 +281,7 @@ export class Connection {
     );
   }
 
-  #carryOut({ serial, body }: Frame): void {
+  #handleFrame({ serial, body }: Frame): void {
     const walk = new Walk(body, 0);
     const handshake = this.#methods === undefined ? this.#shakeHands(serial, walk) : undefined;
     if (this.#methods === undefined) return;
@@ -325,7 +325,7 @@ export class Connection {
       }
       method = this.#methods!.named(name);
       const { handler } = method;
-      if (handler.isCostly) this.#work += costlyCallWork + body.length / bytesOfWork;
+      if (handler.isCostly) this.#work += costlyCallWork + body.length / requestBytesPerWorkUnit;
       tables = this.#enter(handler.needs);
       const parameters = method.parametersAt(walk) as { readonly table?: string | null };
       if (this.#drainingSinceMs !== undefined) {
@@ -353,11 +353,11 @@ export class Connection {
       return;
     }
     const { mayWait, keepsPage } = method.handler;
-    const requestBytes = body.length + bytesOfValue * walk.values + (mayWait || keepsPage ? pageBytes : 0);
+    const requestBytes = body.length + overheadBytesPerValue * walk.values + (mayWait || keepsPage ? pageBytes : 0);
     this.#openCalls += 1;
     this.#callBytes += requestBytes;
     this.#options.held.callBytes += requestBytes;
-    if (mayWait) value = this.#patient(value, requestBytes, tables);
+    if (mayWait) value = this.#awaitLongPoll(value, requestBytes, tables);
     const [sent, known] = [handshake, method];
     (value as Promise<unknown>).then(
       (result) => this.#finishCall(requestBytes, () => this.#respondSuccess(serial, sent, known, result)),
@@ -396,7 +396,7 @@ export class Connection {
   }
 
   /** Awaits the response of a call that may wait for a change. While it waits, it does not count as a call in progress. */
-  async #patient(response: Promise<unknown>, requestBytes: number, { client }: ClientTables): Promise<unknown> {
+  async #awaitLongPoll(response: Promise<unknown>, requestBytes: number, { client }: ClientTables): Promise<unknown> {
     const result = await response;
     if (!(result instanceof LongPoll)) return result;
     if (this.#waitsEnd === undefined) {
@@ -428,7 +428,7 @@ export class Connection {
   #finishCall(requestBytes: number, respond: () => void): void {
     // Release the shared memory now and not when the response is sent, so that a client that reads slowly does not block others.
     this.#options.held.callBytes -= requestBytes;
-    this.#finished.push(() => {
+    this.#pendingResponses.push(() => {
       this.#openCalls -= 1;
       this.#callBytes -= requestBytes;
       respond();
@@ -449,7 +449,7 @@ export class Connection {
   #respondSuccess(serial: number, handshake: Buffer | undefined, method: Method, value: unknown): void {
     try {
       const bytes = this.#outbox.put(serial, headOf(handshake, succeeded), method.responseType, value);
-      this.#work += Math.floor(bytes / responseBytesOfWork);
+      this.#work += Math.floor(bytes / responseBytesPerWorkUnit);
     } catch (error) {
       this.#respondFailure(serial, handshake, method, error);
       return;

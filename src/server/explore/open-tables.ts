@@ -131,7 +131,7 @@ export class OpenTables<About> {
       const grown = holders.find(({ reading }) => reading.table.store === store);
       // A table that is alone may take all memory.
       if (grown === undefined || holders.length === 1) break;
-      if (this.#isHopeless(grown.reading)) return false;
+      if (this.#cannotFitAlone(grown.reading)) return false;
       this.#displace(this.#leastUsed(holders)!);
     }
     return true;
@@ -141,7 +141,7 @@ export class OpenTables<About> {
    * Whether the topic would not fit into memory even alone, so that closing other tables is useless. It estimates the size only once the table has
    * a quarter of the memory, because overwritten keys mislead an early estimate.
    */
-  #isHopeless({ table, settings }: Reading): boolean {
+  #cannotFitAlone({ table, settings }: Reading): boolean {
     const { bytesMax } = this.#options.memory;
     const { progress } = table.status();
     if (settings.rows === 'records' || !progress?.offsetsDone) return false;

@@ -260,11 +260,11 @@ export class HttpServer implements Service {
       this.#respondEarly(socket);
     });
     this.#server.on('request', (request, response) => {
-      this.#saw(request, response);
+      this.#trackRequest(request, response);
       this.#turns.start(response, () => this.#handle(request, response));
     });
     this.#server.on('checkContinue', (request: IncomingMessage, response: ServerResponse) => {
-      this.#saw(request, response);
+      this.#trackRequest(request, response);
       const { path } = targetOf(request);
       const limit = this.#bodyLimits[operationOf(this.#routes.get(path), request.method)?.body ?? 'value'];
       const refusal = announcesTooMuch(request, limit) ? new BodyTooLargeError(limit) : undefined;
@@ -274,7 +274,7 @@ export class HttpServer implements Service {
       });
     });
     this.#server.on('checkExpectation', (request: IncomingMessage, response: ServerResponse) => {
-      this.#saw(request, response);
+      this.#trackRequest(request, response);
       const detail = 'The header Expect may only be 100-continue.';
       const refusal = new BitacoraError('expectation_unknown', detail);
       this.#turns.start(response, () => this.#handle(request, response, refusal));
@@ -299,21 +299,21 @@ export class HttpServer implements Service {
         this.#requests.count(answered.route, answered, answered, clock.monotonicMs() - startedMs);
         return;
       }
-      // `#settle` has switched the idle timeout off. Without it, a client that sends only a line end would stay connected forever.
+      // `#returnToReaderThread` has switched the idle timeout off. Without it, a client that sends only a line end would stay connected forever.
       if (isTunnel && border.isReached) socket.setTimeout(keepAliveTimeoutMs);
       border.pass(bytes, (piece) => parse.call(socket, piece));
-      this.#settle(socket);
+      this.#returnToReaderThread(socket);
     });
   }
 
-  #saw(request: IncomingMessage, response: ServerResponse): void {
+  #trackRequest(request: IncomingMessage, response: ServerResponse): void {
     const { socket } = request;
     this.#borders.get(socket)?.saw(request);
-    if (Tunnel.of(socket) !== undefined) response.once('finish', () => this.#settle(socket));
+    if (Tunnel.of(socket) !== undefined) response.once('finish', () => this.#returnToReaderThread(socket));
   }
 
   /** Hands an idle connection back to its reader thread. That thread may then answer plain reads again, and enforces the idle timeout. */
-  #settle(socket: Socket): void {
+  #returnToReaderThread(socket: Socket): void {
     const tunnel = Tunnel.of(socket);
     if (tunnel === undefined || !this.#borders.get(socket)?.isReached) return;
     socket.setTimeout(0);

@@ -43,7 +43,7 @@ interface Feed {
   /** The beginning of each line for this query, including the query's name. */
   readonly head: string;
   /** Identifies the framing and the `head`. Feeds with the same identifier get the same bytes for an outcome. */
-  readonly spelling: string;
+  readonly framingKey: string;
   readonly table: TableApi;
   subscription?: Subscription;
   /** Whether the subscription may have a new result, or may have ended. */
@@ -108,7 +108,7 @@ class ResultStream {
     const attempts: Promise<unknown>[] = [];
     for (const { name, table, query } of asked) {
       const head = `${this.#format.start}{"name":${JSON.stringify(name)},`;
-      const feed: Feed = { head, spelling: `${this.#socket === undefined} ${head}`, table, isDue: true };
+      const feed: Feed = { head, framingKey: `${this.#socket === undefined} ${head}`, table, isDue: true };
       this.#feeds.push(feed);
       const subscribed = (subscription: Subscription): void => {
         feed.subscription = subscription;
@@ -187,18 +187,18 @@ class ResultStream {
     response.socket?.uncork();
   }
 
-  #send({ head, spelling, table }: Feed, outcome: LiveOutcome): void {
+  #send({ head, framingKey, table }: Feed, outcome: LiveOutcome): void {
     const { member, lines } = encodings.get(outcome) ?? encode(table, outcome);
     const { tail } = this.#format;
     if (member.bare.length > copiedBytesMax) {
       this.#writeParts(head, member, tail);
       return;
     }
-    let line = lines.get(spelling);
+    let line = lines.get(framingKey);
     if (line === undefined) {
       if (lines.size === 0) queueMicrotask(() => lines.clear());
       line = (this.#socket === undefined ? chunkOf : frameOf)(Buffer.from(head), member.bare, Buffer.from(tail));
-      lines.set(spelling, line);
+      lines.set(framingKey, line);
     }
     if (this.#socket === undefined) send(this.#call.response, line);
     else this.#socket.sendFrame(line);

@@ -119,7 +119,7 @@ function showReady({ tables, cluster, identity, mode, isShuttingDown }: ApiConte
     writeProtocol,
     heartbeatsThrottled: cluster.isThrottled || undefined,
     readOnly: tables.all.every(({ writes }) => writes.isReadOnly) || undefined,
-    tables: Object.fromEntries(tables.all.map((table) => [table.name, standingOf(table, tables)])),
+    tables: Object.fromEntries(tables.all.map((table) => [table.name, readinessOf(table, tables)])),
     swaps: swaps.length === 0 ? undefined : swaps,
     writesStopped: stopped.length === 0 ? undefined : stopped,
     ...shardOf(tables),
@@ -128,7 +128,7 @@ function showReady({ tables, cluster, identity, mode, isShuttingDown }: ApiConte
 }
 
 /** Returns a table's entry in `/health/ready`. Other nodes learn of a swap from it. */
-function standingOf(table: Table, { changes }: ApiContext['tables']) {
+function readinessOf(table: Table, { changes }: ApiContext['tables']) {
   const { name } = table;
   const swapping = changes.swapOf(name) && 'swap_in_progress';
   const { ready, skipped } = table.status();

@@ -69,7 +69,7 @@ class BodyReader {
       if (byte === 0x5c) {
         at += 1;
         byte = body[at]!;
-        if (byte !== 0x22 && byte !== 0x5c) return this.#parsed();
+        if (byte !== 0x22 && byte !== 0x5c) return this.#parseEscapedString();
       } else if (byte < 0x20) break;
       texts[end++] = byte;
     }
@@ -77,7 +77,7 @@ class BodyReader {
   }
 
   /** Reads the current string with `JSON.parse`, because it has an escape other than a quote or a backslash. Returns undefined if it is invalid. */
-  #parsed(): Buffer | undefined {
+  #parseEscapedString(): Buffer | undefined {
     const start = this.#at - 1;
     this.#at = skipString(this.#body, start, this.#body.length);
     try {

@@ -52,7 +52,7 @@ const noticesInHeadersMax = 8;
 
 /** Serves `GET /rpc/sql`. */
 export function listSqlTables(call: Call<{ readonly table: string | undefined }>): Promise<void> {
-  return asking(call, async ({ sql, client, signal }) => {
+  return withSqlClient(call, async ({ sql, client, signal }) => {
     const body = await tablesJson(sql, client, call.values.table, signal);
     call.api.responses.send(call.request, call.response, 200, json, body);
   });
@@ -60,7 +60,7 @@ export function listSqlTables(call: Call<{ readonly table: string | undefined }>
 
 /** Serves `POST /rpc/sql`. */
 export function runSql(call: Call<SqlValues>): Promise<void> {
-  return asking(call, async (asked) => {
+  return withSqlClient(call, async (asked) => {
     const { api, values, request, response } = call;
     const { sql, client, signal } = asked;
     const statement = await statementOf(call, asked);
@@ -84,7 +84,7 @@ export function runSql(call: Call<SqlValues>): Promise<void> {
   });
 }
 
-async function asking(call: Call, work: (asked: Asking) => Promise<void>): Promise<void> {
+async function withSqlClient(call: Call, work: (asked: Asking) => Promise<void>): Promise<void> {
   const { api, tables, request, response } = call;
   const client = sqlClientOf(tables, api.tables);
   client.rights();
