@@ -17,7 +17,7 @@ export class Breaker {
     return this.#openMs === 0 || (nowMs >= this.#openUntilMs && !this.#isTrying);
   }
 
-  /** The same, and a request follows if so. After an open time there is only one until it has ended. */
+  /** Returns whether the peer may be asked now, and if so expects a request. An open breaker allows only one trial request at a time. */
   begins(nowMs: number): boolean {
     if (!this.allows(nowMs)) return false;
     this.#isTrying = this.#openMs > 0;
@@ -30,7 +30,7 @@ export class Breaker {
     this.#isTrying = false;
   }
 
-  /** The peer responds to other questions: it may be tried at once. Only the outcome of the trial closes the breaker. */
+  /** Allows a trial request at once, because the peer has passed a health check. Only a successful trial closes the breaker. */
   revived(nowMs: number): void {
     this.#openUntilMs = Math.min(this.#openUntilMs, nowMs);
   }
@@ -45,7 +45,7 @@ export class Breaker {
     this.#openUntilMs = nowMs + this.#openMs;
   }
 
-  /** Whether the peer is left alone, or tried for the first time since. */
+  /** Whether the breaker has opened, and no request has succeeded since. */
   get isOpen(): boolean {
     return this.#openMs > 0;
   }

@@ -15,14 +15,14 @@ import { singleRequests, urlOf } from './peer-http.ts';
 export interface ClusterOptions {
   readonly membership: Membership;
   readonly self: Self;
-  /** For each question to a peer for a key. */
+  /** The time limit of each request to a peer for a key. */
   readonly timeoutMs: number;
   readonly valueBytesMax: number;
   /** Whether nodes speak TLS. */
   readonly tls?: boolean;
   /** CLUSTER_SECRET. */
   readonly secret?: string | undefined;
-  /** undefined: this node keeps whole tables. */
+  /** The partitions that this node keeps, or undefined if it keeps whole tables. */
   readonly shard?: Shard | undefined;
   readonly clock: Clock;
   readonly logger: Logger;
@@ -33,32 +33,32 @@ export interface ClusterOptions {
 export interface Member {
   readonly id: string;
   readonly url: string;
-  /** What the node said last, or its `Reach` if it did not respond to the last question. */
+  /** The state that the node last reported, or its `Reach` if it failed the last health check. */
   readonly state: string;
   readonly ready: boolean;
   readonly partitions: readonly PartitionStatus[];
   readonly lagMs: number | undefined;
-  /** Whether Kafka responds to it; undefined while it does not respond itself. */
+  /** Whether Kafka responds to the node. It is undefined while the node itself does not respond. */
   readonly logAnswers: boolean | undefined;
-  /** Keys with records in several partitions. */
+  /** The number of keys with records in several partitions. */
   readonly splitKeys: number | undefined;
-  /** As in SHARD; undefined: it keeps whole tables. */
+  /** The node's SHARD, or undefined if it keeps whole tables. */
   readonly shard: string | undefined;
-  /** When it last responded to this node, in milliseconds since the epoch. */
+  /** When the node last responded to this one, in milliseconds since the epoch. */
   readonly lastSeenMs: number | undefined;
 }
 
-/** What another node has said of one of its tables. */
+/** The state that another node has reported for one of its tables. */
 export interface Standing {
   readonly id: string;
   readonly topic: string;
-  /** The topic that it is going to switch to. */
+  /** The topic that the node is going to switch to. */
   readonly next: string | undefined;
-  /** Whether it responds, takes writes, and would stop that if it heard of a swap. */
+  /** Whether the node responds, accepts writes, and would stop accepting them if it heard of a swap. */
   readonly takesWrites: boolean;
 }
 
-/** A key is asked of so many peers at most: in a large cluster, more only cost time. */
+/** The most peers that a look-up asks. In a large cluster, asking more would only cost time. */
 const askedMax = 8;
 
 const noticeMarginMs = 500;
@@ -71,10 +71,7 @@ const clocksDifferMsMax = 60_000;
 
 const registries = { topic: 'a topic of heartbeats', zookeeper: 'ZooKeeper', list: 'the list in PEERS' } as const;
 
-/**
- * The other nodes. A registry tells which there are; whether they can be reached from here, and how they are, this node asks them
- * itself over HTTP.
- */
+/** Tracks the other nodes. A registry lists them, and this node checks their health itself over HTTP. */
 export class Cluster implements Service, Peers {
   readonly name = 'cluster';
   readonly timeoutMs: number;
@@ -92,10 +89,10 @@ export class Cluster implements Service, Peers {
     overloaded: 0,
     breaker_open: 0,
   };
-  /** By topic, until a peer says something new: every read needs them. */
+  /** Caches the holders of each topic until the next health report, because every read needs them. */
   readonly #holders = new Map<string, readonly Peer[]>();
   #isRunning = false;
-  /** A node waits for the registry only once, so that one that stays away does not delay later writes. */
+  /** A node waits for the registry only once, so that an unavailable registry does not delay later writes. */
   #hasWaitedForList = false;
   #saidFull = false;
   #saidUnauthorized = false;
@@ -123,7 +120,7 @@ export class Cluster implements Service, Peers {
     await membership.join(self);
   }
 
-  /** Others stop asking this node before it stops responding. It can still ask them. */
+  /** Leaves the registry, so that peers stop asking this node before it stops responding. This node can still ask them. */
   async drain(): Promise<void> {
     await this.#options.membership.withdraw();
   }
@@ -174,7 +171,7 @@ export class Cluster implements Service, Peers {
     const possible = all.filter((peer) => !peer.isLeftAlone);
     this.#requests.breaker_open += all.length - possible.length;
     if (possible.length <= askedMax) return possible;
-    // From another one each time, so that not all nodes ask the same few.
+    // Start at a random peer, so that not all nodes ask the same few.
     const first = Math.floor(Math.random() * possible.length);
     const inTurn = [...possible.slice(first), ...possible.slice(0, first)];
     return inTurn.sort((a, b) => b.chance - a.chance).slice(0, askedMax);
@@ -187,7 +184,7 @@ export class Cluster implements Service, Peers {
   ranked(topic: string, partition: number): readonly (Peer | 'self')[] {
     const serving = [...this.#peers.values()].filter((peer) => peer.canWrite(topic, partition) && this.#fits(peer));
     const ready = serving.filter(({ health }) => health?.ready);
-    // Otherwise, nodes that are all behind would take the partition from each other.
+    // Peers that lag count if none is ready. Otherwise, nodes that all lag would take the partition from each other.
     const able = ready.length > 0 ? ready : serving;
     const own = (this.#options.shard?.holds(partition) ?? true) ? (['self'] as const) : [];
     if (able.length === 0) return own;
@@ -207,7 +204,7 @@ export class Cluster implements Service, Peers {
     return undefined;
   }
 
-  /** Those after this one come first, so that not all nodes ask the same. */
+  /** Returns the peers that have the topic. The shards after this node's come first, so that not all nodes ask the same peer. */
   holders(topic: string): readonly Holder[] {
     let holders = this.#holders.get(topic);
     if (holders === undefined) {
@@ -221,12 +218,12 @@ export class Cluster implements Service, Peers {
     return holders;
   }
 
-  /** The other nodes that have a table of this name. */
+  /** Returns the state of this table at each other node that has it. */
   standings(name: string): readonly Standing[] {
     const standings: Standing[] = [];
     for (const peer of this.#peers.values()) {
       const { id, health, reach } = peer;
-      // A node of a list stays a member when it is gone for good.
+      // A node in PEERS stays a member even when it is gone for good.
       const isGone = reach !== 'reachable' && this.#options.membership.registry === 'list';
       if (health === undefined || isGone || !this.#fits(peer)) continue;
       const table = health.named?.get(name);
@@ -251,7 +248,7 @@ export class Cluster implements Service, Peers {
       .map(({ id }) => id);
   }
 
-  /** Asks all other nodes how they are now. */
+  /** Checks the health of all other nodes now. */
   async askAll(): Promise<void> {
     const { membership, clock } = this.#options;
     const isListed = (): boolean => membership.members.isListed || membership.refusal !== undefined;
@@ -285,7 +282,7 @@ export class Cluster implements Service, Peers {
 
   get whyIsolated(): string | undefined {
     const { registry, isRegistered, refusal } = this.#options.membership;
-    // The nodes of a list may not have been started yet.
+    // The nodes in PEERS may not have been started yet.
     if (registry === 'list') return undefined;
     if (!isRegistered) return refusal ?? `it has not been able to announce itself through ${registries[registry]}`;
     const peers = [...this.#peers.values()];
@@ -293,7 +290,7 @@ export class Cluster implements Service, Peers {
     return `node ${peers[0]!.id} has announced itself, but cannot be reached; check its NODENAME and the network`;
   }
 
-  /** Why this node does not use some of the others, as text for users; undefined if it uses all. */
+  /** Why this node does not use some of the others, as text for users. It is undefined if this node uses them all. */
   get objection(): string | undefined {
     const stranger = [...this.#peers.values()].find((peer) => !this.#fits(peer));
     if (stranger === undefined) return undefined;
@@ -322,12 +319,12 @@ export class Cluster implements Service, Peers {
     return isOff;
   }
 
-  /** Where this node serves HTTP. */
+  /** The URL at which this node serves HTTP. */
   get ownUrl(): string {
     return urlOf(this.#options.self.id, this.#options.tls);
   }
 
-  /** The other nodes, by id. */
+  /** Returns the other nodes, sorted by id. */
   members(): readonly Member[] {
     const peers = [...this.#peers.values()].sort((a, b) => (a.id < b.id ? -1 : 1));
     return peers.map(({ id, reach, health, seenAtMs: lastSeenMs }) => {

@@ -1,7 +1,7 @@
 import type { PartitionStatus } from '../kafka/follow/follower.ts';
 import { Shard } from '../table/shard.ts';
 
-/** What a node says of itself at `/health/ready`. */
+/** The state that a node reports at `/health/ready`. */
 export interface Health {
   readonly node: string;
   readonly instance: string;
@@ -12,21 +12,21 @@ export interface Health {
   readonly lagMs: number;
   /** Whether Kafka responded to the node's last request. */
   readonly logAnswers: boolean;
-  /** Whether a quota of Kafka may delay its heartbeats. Absent: it does not. */
+  /** Whether a quota of Kafka may delay the node's heartbeats. The default is false. */
   readonly isThrottled?: boolean;
   readonly partitions: readonly PartitionStatus[];
-  /** Keys with records in several partitions. */
+  /** The number of keys with records in several partitions. */
   readonly splitKeys: number;
   /** Whether the node accepts no writes (`READ_ONLY`). */
   readonly readOnly: boolean;
   /** The topics that the node can be asked about. */
   readonly tables: ReadonlySet<string>;
-  /** Its tables, by name. undefined: it is too old to say, and each has the name of its topic. */
+  /** The node's tables, by name. An old node does not report them, and each of its tables has the name of its topic. */
   readonly named?: ReadonlyMap<string, NamedTable> | undefined;
-  /** undefined: it keeps them whole. */
+  /** The partitions that the node keeps, or undefined if it keeps whole tables. */
   readonly shard: Shard | undefined;
   readonly areHomesKept: boolean;
-  /** Whether it runs release 0.1.0. */
+  /** Whether the node runs release 0.1.0. */
   readonly isOld: boolean;
 }
 
@@ -34,15 +34,15 @@ export interface NamedTable {
   readonly topic: string;
   /** The topic that the node is going to switch to. */
   readonly next?: string | undefined;
-  /** Why the node takes no writes; undefined: it takes them. */
+  /** Why the node refuses writes, or undefined if it accepts them. */
   readonly refuses?: 'read_only' | 'swap_in_progress' | undefined;
 }
 
-/** Room for the longest host name and a port, and for more than a UUID. */
+/** This leaves room for the longest host name with a port, and for more than a UUID. */
 const nameLengthMax = 300;
 const reasonLengthMax = 1_000;
 
-/** undefined for anything that a node does not say: whatever responds may be something else. */
+/** Returns undefined unless the text is a node's health report. Another program may have responded at the address. */
 export function parseHealth(text: string): Health | undefined {
   try {
     const fields = (JSON.parse(text) ?? {}) as Record<string, unknown>;
@@ -96,7 +96,7 @@ function shardOf(shard: unknown, replicas: unknown): Shard {
   return new Shard(Number(index), Number(total), replicas);
 }
 
-/** Kept in memory, and written to log lines. */
+/** Names must be short and printable, because they are kept in memory and written to log lines. */
 function isName(value: unknown): value is string {
   return typeof value === 'string' && value.length <= nameLengthMax && /^[\x21-\x7e]+$/.test(value);
 }

@@ -12,7 +12,7 @@ type Copy = HolderAnswer['copies'][number][number];
 const lineEnd = 0x0a;
 const rangeBounds = ['prefix', 'from', 'to', 'after'] as const;
 const pageEntriesMax = 500;
-/** Nodes ask for fewer at a time. An answer may always leave out the last keys. */
+/** The most keys that one answer covers. Nodes ask for fewer at a time, and an answer may always leave out the last keys. */
 const answeredKeysMax = 5_000;
 
 export function encodeQuestion(question: HolderQuestion): Buffer {
@@ -123,7 +123,7 @@ export function encodeHeld({
   return Buffer.concat([Buffer.from(`${JSON.stringify(head)}\n`), ...values]);
 }
 
-/** undefined: the node cannot be asked now, or what came is not an answer to the question. */
+/** Parses a holder's response. Returns undefined if the holder cannot be asked now, or if the response does not answer the question. */
 export function parseHeld(raw: RawAnswer, question: HolderQuestion): HolderAnswer | BitacoraError | undefined {
   const { status, body } = raw;
   const end = body.indexOf(lineEnd);
@@ -140,7 +140,7 @@ export function parseHeld(raw: RawAnswer, question: HolderQuestion): HolderAnswe
   }
 }
 
-/** Errors that say something about the question, and not about this node's right to ask it. */
+/** Returns the holder's error if it is about the question, and undefined for others, such as a refused signature. */
 function errorOf({ code, detail }: Fields, { status, headers }: RawAnswer): BitacoraError | undefined {
   if (![409, 422, 501, 503].includes(status)) return undefined;
   if (!isText(code) || !Object.hasOwn(errorTable, code) || !isText(detail)) return undefined;
@@ -207,7 +207,7 @@ function copyOf(row: unknown, values: Buffer, at: number): Copy | undefined {
     ...{ partition, offset, timestampMs: copy.timestampMs, latin1 },
     expiresAtMs: expiresAtMs ?? undefined,
     contentType: contentType ?? undefined,
-    // Nodes of version 0.1.0 do not send it.
+    // Nodes of version 0.1.0 do not send `hasHeaders`.
     hasHeaders: hasHeaders !== false,
     get value() {
       return Buffer.from(latin1, 'latin1');
@@ -232,7 +232,7 @@ function isText(value: unknown): value is string {
   return typeof value === 'string';
 }
 
-/** JSON has null where there is none. */
+/** Whether the value is a node's id, or null, which stands for a partition without an owner. */
 function isOwner(value: unknown): value is string | null {
   return value === null || (isText(value) && value.length <= 300);
 }

@@ -4,25 +4,25 @@ import type { Partitioning } from '../table/homes.ts';
 import { type Ownership, type SplitKey, splitExamplesMax } from '../table/table.ts';
 import { type PeerHttp, PeerRequestError } from './peer-http.ts';
 
-/** What a node says at `/health/node`, for `bitacora doctor`. */
+/** The facts that a node reports at `/health/node`, for `bitacora doctor`. */
 export interface NodeFacts {
   readonly version: string;
-  /** Those that all nodes of a cluster need alike, by the names of their variables. */
+  /** The settings that must be equal on all nodes of a cluster, by the names of their variables. */
   readonly settings: Readonly<Record<string, string>>;
-  /** What `max.message.bytes` of its topics should be. */
+  /** The `max.message.bytes` that the node's topics should have. */
   readonly maxMessageBytes: number;
   readonly memory: { readonly usedBytes: number; readonly maxBytes: number };
-  /** Other nodes: how many it knows, and how many of them respond to it. */
+  /** How many peers the node knows, and how many of them respond to it. */
   readonly peers: { readonly known: number; readonly reachable: number };
-  /** How it chooses the partition of a key, by topic. */
+  /** How the node chooses the partition of a key, by topic. */
   readonly tables: Readonly<Record<string, Partitioning>>;
-  /** By topic, also for those with one partition. Nodes of release 0.1.0 do not tell. */
+  /** The state of ownership for each topic, including topics with one partition. Nodes of release 0.1.0 do not report it. */
   readonly ownership?: Readonly<Record<string, Partial<Ownership>>> | undefined;
-  /** By topic, the settings that would show its records as rows. */
+  /** The settings that would show a topic's records as rows, by topic. */
   readonly betterFormats?: Readonly<Record<string, string>> | undefined;
-  /** By topic, how many times as large as their rows the values are, where `keep: rows` would pay. */
+  /** The ratio of the size of values to the size of their rows, for each topic where `keep: rows` would save memory. */
   readonly envelopeRatios?: Readonly<Record<string, number>> | undefined;
-  /** By topic, where some keys with records in several partitions are. */
+  /** The partitions and offsets of some split keys, by topic. */
   readonly splitExamples?: Readonly<Record<string, readonly SplitKey[]>> | undefined;
 }
 
@@ -31,7 +31,7 @@ const textLengthMax = 1_000;
 /** A reason may name the topic several times. */
 const reasonLengthMax = 4_000;
 
-/** `clockAheadMs`: see `clockAhead`. Rejects with a `PeerRequestError`, also if the node is too old to have this page. */
+/** Fetches a node's facts, with the result of `clockAhead`. Rejects with a `PeerRequestError`, also if the node is too old to have `/health/node`. */
 export async function askFacts(
   http: PeerHttp,
   timeoutMs: number,
@@ -51,7 +51,7 @@ export async function askFacts(
   return { ...facts, clockAheadMs: clockAhead([shownMs, shownMs + 999], [askedAtMs, answeredAtMs]) };
 }
 
-/** undefined for anything that a node does not say. */
+/** Returns undefined unless the text has valid facts of a node. */
 export function parseFacts(text: string): NodeFacts | undefined {
   try {
     const told = JSON.parse(text) as NodeFacts;
@@ -79,7 +79,7 @@ export function parseFacts(text: string): NodeFacts | undefined {
     if (!texts.every((each) => typeof each === 'string' && each.length <= textLengthMax)) return undefined;
     // Settings list all tables, so only the size of the page limits them.
     if (!Object.values(settings).every((each) => typeof each === 'string')) return undefined;
-    // They are printed on a terminal.
+    // Control characters are refused, because these texts are printed on a terminal.
     if (/\p{Cc}/u.test([...texts, ...reasons, ...Object.entries(settings).flat(), ...Object.keys(tables)].join('')))
       return undefined;
     return {

@@ -24,18 +24,18 @@ import { fromJson, toJson } from './plain-data.ts';
 // Both ends of `POST /rpc/cluster`, by which a node forwards operations to the owner of a partition. Writes and their outcomes are arrays, as
 // release 0.1.0 has them. Other operations and their outcomes are objects.
 
-/** What `/health/ready` says as `writeProtocol`. Release 0.1.0 says nothing. */
+/** The value of `writeProtocol` in `/health/ready`. Release 0.1.0 does not report one. */
 export const writeProtocol = 2;
 
 /** Room for the longest error. */
 const outcomeBytesMax = 2_048;
 const writesMax = 10_000;
-/** Twice as many as a node sends at once. */
+/** The most calls in one request. This is twice as many as a node sends at once. */
 const callsMax = 2_000;
 
 type Fields = Readonly<Record<string, unknown>>;
 
-/** In hex, as in the path of the request. */
+/** Returns the hash of the body in hex, as the path of the request has it. */
 export function sha256(body: Buffer): string {
   return createHash('sha256').update(body).digest('hex');
 }
@@ -148,7 +148,7 @@ export function encodeOutcomes({ calls }: OwnerCall, outcomes: readonly CallOutc
   return `${JSON.stringify({ outcomes: shown })}\n`;
 }
 
-/** `requestBytes`: the outcomes of operations repeat their keys. A result may have a value. */
+/** Returns the size limit of the response. It includes `requestBytes` because outcomes repeat their keys, and room for a value in each result. */
 export function outcomesBytesMax({ calls }: OwnerCall, requestBytes: number, valueBytesMax: number): number {
   const results = calls.filter(({ name }) => name !== writeName).length;
   return (

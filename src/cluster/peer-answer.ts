@@ -10,10 +10,10 @@ import {
   topicIn,
 } from '../table/peers.ts';
 
-/** A note must leave room for the other headers. */
+/** The limit on the note of a row, which must leave room for the other headers. */
 const noteLengthMax = 32 * 1024;
 
-/** The headers of a reading, as HTTP writes them: where it was found, and the value's version. */
+/** Returns the HTTP header lines for the result of a read: its partition and position, and the value's version. */
 export function readingFields({ partition, position, found }: Reading, positions = `${partition}:${position}`): string {
   let fields = `Bitacora-Partition: ${partition}\r\nBitacora-Position: ${positions}\r\n`;
   if (found === undefined) return fields;
@@ -24,14 +24,14 @@ export function readingFields({ partition, position, found }: Reading, positions
   return fields;
 }
 
-/** The headers of a response to `GET /rpc/cluster?key=`: those of a reading, and what a peer needs to weigh it: all positions, too. */
+/** Returns the headers of a response to `GET /rpc/cluster?key=`. They add all positions to `readingFields`, so that the peer can judge the answer. */
 export function answerFields(peeked: Peeked): string {
   const { positions, caughtUp, topic } = peeked;
   const all = positions.map((position, partition) => `${partition}:${position}`).join();
   return `${readingFields(peeked, all)}${noteField(peeked.found?.contentType)}Bitacora-Caught-Up: ${caughtUp}\r\nBitacora-Topic: ${printable(topic)}\r\n`;
 }
 
-/** The note of a kept row. Without all of it, the peer would compare the row wrongly. */
+/** Returns the header with the note of a kept row. Throws if the note is too long, because the peer would compare the row wrongly with only a part. */
 function noteField(stored: string | undefined): string {
   if (!isNote(stored)) return '';
   if (stored.length <= noteLengthMax)
@@ -42,31 +42,31 @@ function noteField(stored: string | undefined): string {
   );
 }
 
-/** A record's header may have any bytes, an HTTP field may not. */
+/** Makes text safe for an HTTP header. A record's header may have any bytes, but an HTTP header may not. */
 function printable(text: string): string {
   return text.replace(/[^\x20-\x7e]/g, '?').slice(0, 256);
 }
 
-/** Of one topic, as far as nodes tell each other. */
+/** The most partitions of one topic that a message between nodes may name. */
 export const partitionsMax = 4_096;
 
-/** A response as it came, not yet believed. */
+/** An HTTP response that has not been validated yet. */
 export interface RawAnswer {
   readonly status: number;
-  /** Names in lower case; a field that came several times is an array. */
+  /** The headers, by their names in lower case. A repeated header is an array. */
   readonly headers: Readonly<Record<string, string | string[] | undefined>>;
   readonly body: Buffer;
 }
 
 /** Why an answer cannot be used. */
 export type Refusal =
-  /** A server error, such as 503, or the peer does not serve this table, or keeps other things of it: it does not know. */
+  /** The peer cannot tell: it returned a server error such as 503, does not serve this table, or keeps the table's records in another form. */
   | 'unavailable'
   /** The peer does not accept this node's signature, or got none. */
   | 'unauthorized'
-  /** Of another topic or Kafka cluster. */
+  /** The answer is about another topic or Kafka cluster. */
   | 'foreign'
-  /** Not what a node returns. */
+  /** The response is not one that a node would send. */
   | 'malformed';
 
 /** Checks every field of a response to `GET /rpc/cluster?key=`: whatever answered may not be a node at all. */
@@ -93,7 +93,7 @@ function isUnknownTable({ status, headers, body }: RawAnswer): boolean {
   return status === 404 && headers['bitacora-position'] === undefined && body.includes('"code":"table_unknown"');
 }
 
-/** The positions of all partitions, in their order; undefined for anything else. */
+/** Parses the positions of all partitions, which must be in order. Returns undefined for any other text. */
 function parsePositions(text: string): readonly number[] | undefined {
   const entries = text.split(',', partitionsMax + 1);
   if (entries.length > partitionsMax) return undefined;
@@ -132,7 +132,7 @@ function parseValue(headers: RawAnswer['headers'], bytes: Buffer): StoredValue |
   };
 }
 
-/** The value of a header; empty if it is missing or there twice. */
+/** Returns the value of a header, or an empty string if it is missing or repeated. */
 function field(headers: RawAnswer['headers'], name: string): string {
   const value = headers[name];
   return typeof value === 'string' ? value : '';

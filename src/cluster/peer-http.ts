@@ -10,7 +10,7 @@ import type { RawAnswer } from './peer-answer.ts';
 export type RequestFault =
   /** No complete response in time. */
   | 'timeout'
-  /** No connection, or it ended early, or what came is not HTTP. */
+  /** The connection failed or ended early, or the response is not HTTP. */
   | 'failed'
   /** The body is longer than allowed; the rest was not read. */
   | 'too_large'
@@ -25,7 +25,7 @@ interface PeerRequestFacts {
 
 export class PeerRequestError extends Error {
   readonly fault: RequestFault;
-  /** With `too_large`: what came before the body, which shows whether a node responded. */
+  /** The status and headers of a response that is `too_large`. They show whether a node responded. */
   readonly head: Omit<RawAnswer, 'body'> | undefined;
   /** Whether the peer may have received the request. */
   readonly isSent: boolean;
@@ -42,10 +42,10 @@ export class PeerRequestError extends Error {
 export interface PeerRequest {
   readonly path: string;
   readonly accept: string;
-  /** JSON to send by POST. Absent: a GET. */
+  /** The JSON to send by POST. A request without a body is a GET. */
   readonly body?: Buffer;
   readonly authorization?: string | undefined;
-  /** For everything: queue, connection, headers and body. */
+  /** The time limit for the whole request: queue, connection, headers and body. */
   readonly timeoutMs: number;
   readonly bodyBytesMax: number;
   /** Extra time for the response. A request that still waits for a connection at `timeoutMs` does not get it. */
@@ -57,12 +57,12 @@ export interface PeerRequest {
 }
 
 const waitingMax = 2_048;
-/** A node names its position in each partition. */
+/** The headers need this much room, because a node lists its position in each partition there. */
 const headerBytesMax = 128 * 1024;
-/** Shorter than a node keeps idle connections, so that the client closes first. */
+/** This is shorter than the time for which a node keeps idle connections, so that the client closes first. */
 const idleTimeoutMs = 30_000;
 
-/** Where a node serves HTTP; `id` is its `host:port`. */
+/** Returns the URL at which a node serves HTTP. `id` is its `host:port`. */
 export function urlOf(id: string, tls = false): string {
   return `${tls ? 'https' : 'http'}://${id}`;
 }

@@ -24,14 +24,14 @@ import { signatureOf, signatureScheme } from './signature.ts';
 /** The peer's clock, in milliseconds since the epoch; NaN if the response has no date. */
 type TimedHealth = Health & { readonly dateMs: number };
 
-/** Whether a peer responds; `misaddressed` means that another node responds at its address, `unknown` that nobody has yet. */
+/** Whether a peer responds. It is `misaddressed` if another node responds at its address, and `unknown` until the first check has ended. */
 export type Reach = 'unknown' | 'reachable' | 'unreachable' | 'misaddressed';
 
-/** What became of a question for a key; `breaker_open`: it was not sent. */
+/** The outcome of a request for a key. `breaker_open` means that the request was not sent. */
 export type RequestOutcome = 'answered' | Refusal | RequestFault | 'breaker_open';
 
 export interface PeerOptions {
-  /** For each question for a key, from the queue to the last byte. A health check gets as long, and at least a second. */
+  /** The time limit of each request for a key, from the queue to the last byte. A health check gets as long, and at least a second. */
   readonly timeoutMs: number;
   readonly valueBytesMax: number;
   /** Whether nodes speak TLS. */
@@ -40,9 +40,9 @@ export interface PeerOptions {
   readonly secret: string | undefined;
   readonly clock: Clock;
   readonly onOutcome: (outcome: RequestOutcome) => void;
-  /** The peer has said how it is. */
+  /** Called when the peer has reported its health. */
   readonly onHealth?: () => void;
-  /** The peer no longer responds (`trouble` says why), or does again. */
+  /** Called when the peer stops responding, with the reason in `trouble`, and when it responds again. */
   readonly onReachChange: (trouble: string | undefined) => void;
 }
 
@@ -53,23 +53,23 @@ type Lane = 'health' | 'lookups' | 'batches' | 'writes' | 'scans' | 'queries';
 const lookupKeysMax = 8;
 export const healthEveryMs = 2_000;
 const healthTimeoutMsMin = 1_000;
-/** However many requests wait for a peer, it is not asked more often how it is. */
+/** The shortest pause between two health checks of a peer, however many requests wait for it. */
 const healthPauseMsMin = 100;
 /** Extra time for a response that the peer sends at the deadline: the outcome of a write is unknown, or a query is too slow. */
 const answerGraceMs = 1_000;
 /** Room for the problem document of a "not found". */
 const problemBytesMax = 16 * 1024;
-/** Values that a node sends at once, and the rest of a response for a thousand keys. */
+/** Room for the values that a node sends at once, and for the rest of a response about a thousand keys. */
 const heldBytesMax = 16 * 1024 * 1024;
 const groupsBytesMax = 64 * 1024 * 1024;
-/** Only while the node has not said what it keeps. */
+/** An empty shard, which stands in until the peer has reported which partitions it keeps. */
 const nothing = new Shard(0, 1, 0);
 
-/** Another node: its connections, how it is, and whether it is worth asking. */
+/** Another node, with its connections, its health and its circuit breaker. */
 export class Peer implements AskedPeer, Holder {
   readonly id: string;
   reach: Reach = 'unknown';
-  /** What the peer said of itself last, and when, in milliseconds since the epoch. */
+  /** The peer's last health report. `seenAtMs` is when it arrived, in milliseconds since the epoch. */
   health: Health | undefined;
   seenAtMs: number | undefined;
   /** How far this node's clock is ahead of the peer's; NaN if unknown. */
@@ -78,7 +78,7 @@ export class Peer implements AskedPeer, Holder {
   readonly #lanes: Readonly<Record<Lane, PeerHttp>>;
   readonly #healthTimeoutMs: number;
   readonly #breaker = new Breaker();
-  /** The forwarded requests in progress, by the function that gives each up. */
+  /** The forwarded requests in progress. The key of each is the function that abandons it. */
   readonly #writes = new Map<() => void, Promise<unknown>>();
   #cancelCheck: () => void = () => {};
   /** When the last check ended; undefined while one is in progress, and before the first. */
@@ -96,7 +96,7 @@ export class Peer implements AskedPeer, Holder {
   }
 
   /**
-   * Whether the peer is not asked for keys, because it has failed again and again or does not say how it is. Two hundred dead peers would cost a
+   * Whether the peer is not asked for keys, because it has failed again and again or fails its health checks. Two hundred dead peers would cost a
    * fifth of a second for each missing key.
    */
   get isLeftAlone(): boolean {
@@ -104,7 +104,7 @@ export class Peer implements AskedPeer, Holder {
     return !this.#breaker.allows(this.#options.clock.monotonicMs());
   }
 
-  /** How likely the peer knows a key, compared with others: it is ready, it responds, or nobody knows yet. */
+  /** Ranks how likely the peer is to know a key: 3 if it is ready, 2 if it responds, 1 if it has not been checked yet, and otherwise 0. */
   get chance(): number {
     if (this.reach === 'reachable') return this.health?.ready ? 3 : 2;
     return this.reach === 'unknown' ? 1 : 0;
@@ -153,17 +153,17 @@ export class Peer implements AskedPeer, Holder {
       const answer = parseAnswer(raw, { topic });
       const isRefusal = typeof answer === 'string';
       onOutcome(isRefusal ? answer : 'answered');
-      // A node that says that it does not know is well.
+      // A peer that answers "unavailable" still works, so the breaker counts no failure.
       if (isRefusal && answer !== 'unavailable') breaker.failed(clock.monotonicMs(), sentAtMs);
       else breaker.succeeded();
       return isRefusal ? undefined : answer;
     } catch (error) {
       const { fault = 'failed', head } = error instanceof PeerRequestError ? error : {};
       onOutcome(fault);
-      // So is a node that has a larger value than this one takes.
+      // A peer also works if its value is only too large for this node.
       const isNode = head !== undefined && typeof parseAnswer({ ...head, body: empty }, { topic }) === 'object';
       if (isNode) breaker.succeeded();
-      // That this node asks too much says nothing about the peer.
+      // A full queue at this node is no failure of the peer.
       else if (fault !== 'overloaded' || breaker.isOpen) breaker.failed(clock.monotonicMs(), sentAtMs);
       return undefined;
     }
@@ -187,7 +187,7 @@ export class Peer implements AskedPeer, Holder {
       const isLeaving =
         outcomes !== 'unsent' &&
         outcomes.some((each) => each instanceof BitacoraError && each.code === 'shutting_down');
-      // It would take up to two seconds to hear that from its health.
+      // The next health check would show the shutdown only up to two seconds later.
       if (isLeaving && this.health !== undefined) this.health = { ...this.health, state: 'draining', ready: false };
       return outcomes;
     } catch (error) {
@@ -237,12 +237,12 @@ export class Peer implements AskedPeer, Holder {
     return { path, accept: 'application/json', authorization, body, bodyBytesMax };
   }
 
-  /** From now on asks the peer every two seconds how it is. */
+  /** Starts to check the peer's health every two seconds. */
   watch(): void {
     void this.#check();
   }
 
-  /** Asks the peer now how it is, unless it has just been asked. */
+  /** Checks the peer's health now, unless it has just been checked. */
   checkEarly(): void {
     if (this.#isClosed || this.#checkedAtMs === undefined) return;
     if (this.#options.clock.monotonicMs() - this.#checkedAtMs < healthPauseMsMin) return;
@@ -327,7 +327,7 @@ function laneOf({ query, range, keys, meant }: HolderQuestion): Lane {
 
 const empty = Buffer.alloc(0);
 
-/** Bytes for a query: unreserved characters (RFC 3986, 2.3) as they are, everything else percent-encoded. */
+/** Encodes bytes for the query of a URL. Only unreserved characters (RFC 3986, 2.3) stay as they are. */
 export function percentEncode(bytes: Buffer): string {
   const text = bytes.toString('latin1');
   if (/^[\w.~-]*$/.test(text)) return text;
@@ -337,7 +337,7 @@ export function percentEncode(bytes: Buffer): string {
 /** The response has the position of each partition of all tables. This is enough for some forty thousand. */
 const healthBytesMax = 4 * 1024 * 1024;
 
-/** Rejects with a `PeerRequestError`, also if what responds is not a node. */
+/** Fetches a node's health. Rejects with a `PeerRequestError`, also if the server is not a node. */
 export async function askHealth(http: Pick<PeerHttp, 'send'>, timeoutMs = healthTimeoutMsMin): Promise<TimedHealth> {
   const { body, status, headers } = await http.send({
     path: '/health/ready',

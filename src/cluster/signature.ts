@@ -6,7 +6,7 @@ const ageMsMax = 5 * 60_000;
 /** The scheme of the header `Authorization` in which one node sends its signature to another. */
 export const signatureScheme = 'Bitacora-Node';
 
-/** Includes the node that is asked, so that it cannot ask others in the name of the one that signed. */
+/** The signed parts of a request. They include the recipient, so that it cannot replay the signature to other nodes. */
 export interface SignedRequest {
   /** The `host:port` of the node that is asked. */
   readonly to: string;
@@ -28,7 +28,7 @@ export function isSigned(signature: string, secret: string, request: SignedReque
   return isSame(signature, signatureOf(request, secret, atMs)) && Math.abs(nowMs - atMs) <= ageMsMax;
 }
 
-/** Takes the same time wherever the two differ, so that nobody can guess a signature byte by byte. */
+/** Compares two signatures in constant time, so that nobody can guess one byte by byte. */
 export function isSame(signature: string, expected: string): boolean {
   const [a, b] = [Buffer.from(signature), Buffer.from(expected)];
   return a.length === b.length && timingSafeEqual(a, b);

@@ -2,7 +2,7 @@ import type { Listener } from '../store/listeners.ts';
 
 /** The value of a key. `partition` and `offset` identify its version. */
 export interface Entry<V> {
-  /** Do not change it: later reads return the same object. */
+  /** Do not change the value, because later reads return the same object. */
   readonly value: V;
   readonly partition: number;
   readonly offset: number;
@@ -10,12 +10,12 @@ export interface Entry<V> {
   readonly expiresAtMs: number | undefined;
 }
 
-/** A JavaScript `Map` takes up to 16.7 million. */
+/** The cache stays well below the 16.7 million entries that a JavaScript `Map` can hold. */
 const entriesMax = 4_000_000;
 
-/** Values that were read before, so that each version is decoded once. A record of a key removes its value. */
+/** Caches decoded values, so that each version is decoded once. A new record of a key evicts its value. */
 export class DecodedValues<V> implements Listener {
-  /** By key if keys are text, else by the key's bytes: equal keys may be different objects. */
+  /** The entries by key if keys are text, and otherwise by the key's bytes, because equal keys may be different objects. */
   readonly #entries = new Map<string, Entry<V>>();
   readonly areKeysText: boolean;
 

@@ -11,7 +11,7 @@ import { systemClock } from '../runtime/clock.ts';
 import { BitacoraError } from '../runtime/errors.ts';
 import { type Logger, loggerTo } from '../runtime/logger.ts';
 
-/** Gets what happens, one line for each event. `console` is one. */
+/** A logger that gets one line for each event, such as `console`. */
 export interface LogLines {
   error(line: string): void;
   warn(line: string): void;
@@ -22,7 +22,7 @@ export interface LogLines {
 export interface KafkaOptions {
   /** `host:port` of one or more brokers. They name the others. */
   readonly brokers: readonly string[];
-  /** `true`, or certificates in PEM format. */
+  /** Turns TLS on. Pass `true`, or certificates in PEM format. */
   readonly tls?: TlsSettings | boolean | undefined;
   /** How to log in: with a password, an OAuth token, or AWS's IAM. */
   readonly sasl?: SaslSettings | undefined;
@@ -77,7 +77,7 @@ export class Kafka {
     this.client = new KafkaClient({ connection, writeTimeoutMs, clock: systemClock, logger: this.logger });
   }
 
-  /** Close the tables first. */
+  /** Closes the connections. Close the tables first. */
   close(): Promise<void> {
     return this.client.stop();
   }
@@ -87,10 +87,10 @@ export class Kafka {
   }
 }
 
-/** A topic that cannot even be described by then is an error; reading it may take longer. */
+/** Opening fails if Kafka has not described the topic within this time. Reading the topic may take longer. */
 const connectWithinMs = 30_000;
 
-/** Keeps the process alive, which connections do not while Kafka is away. `check` is called once, when Kafka should have answered. */
+/** Keeps the process alive, even while Kafka is down, until the returned function is called. Calls `check` once, when Kafka should have answered. */
 export function whileOpen(check: () => void): () => void {
   const keeper = setInterval(() => {}, 2 ** 30);
   const cancel = systemClock.after(connectWithinMs, check);

@@ -39,7 +39,7 @@ export type LiveOptions = LiveFindOptions | LiveCountOptions | LiveGroupOptions;
 
 export interface LiveEntries<Entry> {
   readonly entries: readonly Entry[];
-  /** More entries match than `limit`, or than fit into about 1 MiB. */
+  /** Whether more entries match than `limit` allows, or than fit into about 1 MiB. */
   readonly hasMore: boolean;
 }
 
@@ -55,12 +55,12 @@ export interface LiveParts<Entry> {
   readonly closing: AbortSignal;
   /** Repeats the attempt while the table is being read. */
   whenReady(attempt: () => Promise<void>): Promise<void>;
-  /** undefined: the table does not show the entry. */
+  /** Returns undefined if the table does not show the entry. */
   entryOf(match: QueryPage['entries'][number]): Entry | undefined;
 }
 
 const pageOptions = { lengthMax: Number.POSITIVE_INFINITY, showsKeys: false };
-/** All tables of a thread share its time for live results. It logs nothing, because errors go to the program. */
+/** All tables of a thread share this object, and so its time budget. It logs nothing, because errors go to the program. */
 let results: LiveResults | undefined;
 
 /** Returns each result that differs from the one before. A loop that is slow gets only the latest. */

@@ -1,6 +1,6 @@
 /** Something that takes time to open, and is closed once, by `close` or `await using`. */
 export abstract class Openable {
-  /** Resolves when it can be used. */
+  /** Resolves when the object is ready for use. */
   abstract readonly opened: Promise<void>;
   #closed: Promise<void> | undefined;
 
@@ -10,7 +10,7 @@ export abstract class Openable {
     return this.#closed !== undefined;
   }
 
-  /** Finishes the writes in progress. */
+  /** Finishes the writes in progress, and closes the object. */
   close(): Promise<void> {
     this.#closed ??= this.end();
     return this.#closed;
@@ -21,7 +21,7 @@ export abstract class Openable {
   }
 }
 
-/** Closes it if it cannot be opened. */
+/** Returns the object once it is open. If opening fails, it closes the object and rejects. */
 export async function whenOpen<T extends Openable>(it: T): Promise<T> {
   try {
     await it.opened;

@@ -19,14 +19,14 @@ const standsAlone =
   'a table of the library knows no other tables. Open the other table and call its get or find, or ask a node';
 
 export interface CountOptions {
-  /** By default, every value that is JSON matches. */
+  /** The filter. By default, every value that is JSON matches. */
   readonly where?: Where;
-  /** Only keys whose bytes begin with this. */
+  /** Restricts the query to keys whose bytes begin with this prefix. */
   readonly prefix?: string | Uint8Array;
 }
 
 export interface FindOptions extends CountOptions {
-  /** Fields, of which `-price` is descending. The bytes of keys decide last. */
+  /** The fields to sort by. A minus, as in `-price`, sorts in descending order. The bytes of the keys break ties. */
   readonly sort?: readonly string[];
   /** The most entries to return. Unlimited by default. */
   readonly limit?: number;
@@ -35,21 +35,21 @@ export interface FindOptions extends CountOptions {
 export interface GroupOptions<By extends string = string, Values extends Aggregates = Aggregates>
   extends CountOptions,
     GroupBy<By, Values> {
-  /** Fields of `by` and names of `values`, of which `-worth` is descending. The fields of `by` decide last. */
+  /** The fields of `by` and names of `values` to sort by. A minus, as in `-worth`, sorts in descending order. The fields of `by` break ties. */
   readonly sort?: readonly string[];
   /** The most groups to return. Unlimited by default. */
   readonly limit?: number;
 }
 
 export interface ChangesOptions extends CountOptions {
-  /** Begin with the entries that exist; true by default. */
+  /** Whether to begin with the entries that exist. The default is true. */
   readonly initial?: boolean;
 }
 
-/** For each index, its field or fields. */
+/** A list of indexes, each given by its field or fields. */
 export type Indexes = readonly (string | readonly string[])[];
 
-/** Throws `parameter_invalid`. The limit is that of all pages together. */
+/** Throws `parameter_invalid` if an option is invalid. The returned limit applies to all pages together. */
 export function findTexts(options: FindOptions): QueryTexts & { readonly limit: number } {
   refuseIncludes(options);
   return checked(() => {
@@ -58,7 +58,7 @@ export function findTexts(options: FindOptions): QueryTexts & { readonly limit: 
   });
 }
 
-/** Throws `parameter_invalid`. The limit is that of all pages together. */
+/** Throws `parameter_invalid` if an option is invalid. The returned limit applies to all pages together. */
 export function groupTexts(options: GroupOptions): QueryTexts & { readonly limit: number } {
   refuseIncludes(options);
   return checked(() => {
@@ -67,7 +67,7 @@ export function groupTexts(options: GroupOptions): QueryTexts & { readonly limit
   });
 }
 
-/** Throws `parameter_invalid`. */
+/** Throws `parameter_invalid` if the argument is invalid. */
 export function countTexts(options: CountOptions): QueryTexts {
   refuseIncludes(options);
   return checked(() => {
@@ -76,13 +76,13 @@ export function countTexts(options: CountOptions): QueryTexts {
   });
 }
 
-/** Throws `parameter_invalid`. */
+/** Throws `parameter_invalid` if the argument is invalid. */
 export function changesTexts(options: ChangesOptions): QueryTexts {
   warnOfOptions('changes', options, ['where', 'prefix', 'initial']);
   return checked(() => filterTexts(options));
 }
 
-/** Throws `parameter_invalid`. */
+/** Throws `parameter_invalid` if the argument is invalid. */
 export function indexListOf(indexes: Indexes): IndexList {
   return checked(() => {
     if (!Array.isArray(indexes))
@@ -94,7 +94,7 @@ export function indexListOf(indexes: Indexes): IndexList {
   });
 }
 
-/** Throws `parameter_invalid`. */
+/** Throws `parameter_invalid` if the argument is invalid. */
 export function columnListOf(columns: readonly string[]): readonly string[] {
   return checked(() => {
     const list = fieldNames('columns', columns);
@@ -104,7 +104,7 @@ export function columnListOf(columns: readonly string[]): readonly string[] {
   });
 }
 
-/** Throws `parameter_invalid`. */
+/** Throws `parameter_invalid` if the argument is invalid. */
 export function checkedTypes(types: TypeList): TypeList {
   return checked(() => {
     if (typeof types !== 'object' || Symbol.iterator in types)
@@ -115,13 +115,13 @@ export function checkedTypes(types: TypeList): TypeList {
   });
 }
 
-/** Throws `parameter_invalid` for `include`, which programs know from nodes. */
+/** Throws `parameter_invalid` if the options have `include`, which only nodes support. */
 export function refuseIncludes(options: object): void {
   if ((options as { include?: unknown } | null)?.include === undefined) return;
   throw new BitacoraError('parameter_invalid', `Leave out include: ${standsAlone}.`);
 }
 
-/** For methods that have always taken any option. */
+/** Warns of the option `include`, for methods that have always ignored unknown options and so must not throw. */
 export function warnOfInclude(method: string, options: unknown): void {
   warnOfOption(method, options, 'include', standsAlone);
 }

@@ -15,7 +15,7 @@ import { asBuffer, type Format, json } from './value-formats.ts';
 export interface StateMachine<C, R> {
   /** Returns what `propose` resolves with. If it throws, `propose` rejects with that, and the command must have changed nothing. */
   apply(command: C, record: { readonly offset: number; readonly timestampMs: number }): R;
-  /** The whole state, for `restore`. Only needed with `snapshotPath`. */
+  /** Returns the whole state, for `restore`. It is needed only with `snapshotPath`. */
   snapshot?(): Uint8Array;
   restore?(snapshot: Buffer): void;
 }
@@ -28,9 +28,9 @@ type ResultOf<M extends Machine> = ReturnType<M['apply']>;
 interface ReplicateSettings<M extends Machine> {
   /** The journal: a topic with one partition, whose records are never removed. It is created if it does not exist. */
   readonly topic: string;
-  /** Makes the state at the very beginning. */
+  /** Creates the state machine in its initial state. */
   readonly machine: () => M;
-  /** How commands are written. JSON by default. */
+  /** The format of commands. The default is JSON. */
   readonly command?: Format<CommandOf<M>>;
   /** Keeps a snapshot in this file, so that the next start need not apply all commands again. */
   readonly snapshotPath?: string;
@@ -45,7 +45,7 @@ interface Proposal {
 
 interface SnapshotHeader {
   readonly topicId: string | undefined;
-  /** Only without `topicId`. */
+  /** The landmarks that identify the topic. They are set only if there is no `topicId`. */
   readonly landmarks?: string | undefined;
   readonly position: number;
   readonly leaderEpoch: number;
@@ -56,14 +56,14 @@ const snapshotEveryMs = 60_000;
 const [memberIdBytes, idBytes] = [12, 16];
 
 /**
- * Keeps the state machine equal on all members: each applies every command of the topic in the same order. Resolves when this member has applied
- * all that there were.
+ * Keeps the state machine equal on all members: each applies every command of the topic in the same order. Resolves when this member has applied all
+ * existing commands.
  */
 export async function replicate<M extends Machine>(options: ReplicateOptions<M>): Promise<Replicated<M>> {
   return whenOpen(new Replicated(options));
 }
 
-/** One member. All errors but those of the machine are of the class `BitacoraError`. */
+/** One member of a replicated state machine. All errors except those that the machine throws are of the class `BitacoraError`. */
 export class Replicated<M extends Machine> extends Openable {
   readonly #options: ReplicateOptions<M>;
   readonly #kafka: Kafka;
@@ -71,7 +71,7 @@ export class Replicated<M extends Machine> extends Openable {
   readonly #log: Log;
   readonly #follower: Follower;
   readonly #memberId = randomBytes(memberIdBytes);
-  /** Those of this member that were not applied yet, by id. */
+  /** This member's proposals that have not been applied yet, by id. */
   readonly #proposals = new Map<string, Proposal>();
   readonly #closing = new AbortController();
   #proposed = 0;
@@ -124,7 +124,7 @@ export class Replicated<M extends Machine> extends Openable {
     return this.#machine;
   }
 
-  /** Why the state may be old, as text for people; undefined: it is not. */
+  /** Why the state may be out of date, as text for people. It is undefined if the state is current. */
   get reason(): string | undefined {
     return this.#follower.status().reason;
   }
@@ -144,7 +144,7 @@ export class Replicated<M extends Machine> extends Openable {
     const applied = new Promise<ResultOf<M>>((resolve, reject) => {
       this.#proposals.set(name, { resolve: resolve as Proposal['resolve'], reject });
     });
-    // It may be settled before anybody waits for it.
+    // The promise may reject before anybody awaits it.
     applied.catch(() => {});
     try {
       await this.#log.append({ partition: 0, key, value, timestampMs: Date.now() });
@@ -189,7 +189,7 @@ export class Replicated<M extends Machine> extends Openable {
       const name = buffer.toString('latin1', keyStarts[i], keyStarts[i]! + Math.max(0, keyLengths[i]!));
       const proposal = this.#proposals.get(name);
       try {
-        // The buffer is used again.
+        // Copy the value, because the reader reuses the buffer.
         const value = Buffer.from(buffer.subarray(valueStarts[i], valueStarts[i]! + valueLengths[i]!));
         const result = this.#machine.apply(this.#command.decode(value) as never, {
           offset,
@@ -197,7 +197,7 @@ export class Replicated<M extends Machine> extends Openable {
         });
         proposal?.resolve(result);
       } catch (error) {
-        // All members leave it out.
+        // A command that fails is skipped by all members alike.
         if (proposal === undefined)
           this.#kafka.logger.debug(`the command at offset ${offset} failed: ${rootMessage(error)}`);
         proposal?.reject(error);
@@ -258,7 +258,7 @@ export class Replicated<M extends Machine> extends Openable {
   }
 }
 
-/** Without the first commands, the state would be wrong. */
+/** Throws unless the topic has one partition and all its commands. Without the first commands, the state would be wrong. */
 function checkComplete({ topic, ends }: Opening): void {
   if (ends.length !== 1)
     throw new FatalError(`topic "${topic.topic}" has ${ends.length} partitions, but commands need one order`);

@@ -74,15 +74,15 @@ interface TableOptions<V, K> {
   readonly value?: Format<V> | FormatOf<V>;
   /** By default, keys are text. */
   readonly key?: Format<K> | FormatOf<K>;
-  /** Called for a value that is not in the format: returns what to use in its place; undefined: the key has no value. By default, reads throw. */
+  /** Returns a substitute for a value that is not in the format, or undefined to treat the key as missing. Without this function, reads throw. */
   readonly onUndecodable?: (error: UndecodableError) => V | undefined;
-  /** Create the topic if it does not exist, with so many partitions. */
+  /** Creates the topic with this many partitions if it does not exist. */
   readonly createWithPartitions?: number;
   /** Open the topic although Kafka deletes its old records. A value vanishes when Kafka deletes its record. */
   readonly allowRetention?: boolean;
   /** Makes queries compare fields as times or numbers, such as `{ ts: 'time', created: 'epoch_ms', price: 'number' }`. Values stay as they are. */
   readonly types?: TypeList;
-  /** Fields by which `find` and `count` are fast, such as `['ean', ['category', 'price']]`. They never change results. */
+  /** The fields to index, such as `['ean', ['category', 'price']]`. Indexes make `find` and `count` fast, and never change results. */
   readonly indexes?: Indexes;
   /** Fields whose columns are built before the table opens. Others are built by the first query that scans them. */
   readonly columns?: readonly string[];
@@ -92,10 +92,10 @@ interface TableOptions<V, K> {
   readonly onProgress?: (progress: Progress) => void;
 }
 
-/** A topic, and its Kafka: either a `Kafka` that several tables share, or how to connect. */
+/** The options of a table, with either a shared `Kafka` or the options to connect to Kafka. */
 export type OpenTableOptions<V, K> = TableOptions<V, K> & ({ readonly kafka: Kafka } | KafkaOptions);
 
-/** As from the client's `watch`. */
+/** An event of `changes`. It has the same form as an event of the client's `watch`. */
 export type TableChange<V, K, Reason = 'deleted' | 'expired'> =
   | ({ readonly type: 'put'; readonly key: K } & Entry<V>)
   | {
@@ -160,7 +160,7 @@ export class TopicTable<V, K = string> extends Openable {
   readonly #decoded: DecodedValues<V>;
   readonly #closing = new AbortController();
   readonly #stopWaiting: () => void;
-  /** Resolves when everything has been read. */
+  /** Resolves when the table has read all records that the topic held. */
   readonly opened: Promise<void>;
 
   constructor(options: OpenTableOptions<V, K>) {
@@ -214,7 +214,7 @@ export class TopicTable<V, K = string> extends Openable {
       onFatal: (error: FatalError) => fail(new BitacoraError('topic_unusable', error.message, { cause: error })),
     });
     this.#table.store.listeners.add(this.#decoded);
-    // Each `changes` that waits listens to it.
+    // Each waiting call of `changes` adds a listener to this signal.
     setMaxListeners(0, this.#closing.signal);
     this.#api = new TableApi(this.#table);
     this.#stopWaiting = whileOpen(() => {
@@ -222,7 +222,7 @@ export class TopicTable<V, K = string> extends Openable {
       if (state === 'connecting' || state === 'degraded') fail(noAnswer(reason));
     });
     this.opened = Promise.race([failed, this.#open()]);
-    // `openTable` reports it. Later, reads do.
+    // `openTable` reports a failure to open, and reads report later failures.
     this.opened.catch(() => {});
     failed.catch(() => {});
   }
@@ -236,13 +236,13 @@ export class TopicTable<V, K = string> extends Openable {
     return this.#table.rowCount;
   }
 
-  /** Whether reads may return old values, and why, as text for people. While Kafka is away, they continue from memory. */
+  /** Tells whether the table is current, and if not, why, as text for people. While Kafka is down, reads continue from memory. */
   get status(): { readonly isReady: boolean; readonly lagMs: number; readonly reason: string | undefined } {
     const { ready, lagMs, reason } = this.#table.status();
     return { isReady: ready && !this.isClosed, lagMs, reason };
   }
 
-  /** From memory, at once. Throws `not_caught_up` while the topic has to be read again, because somebody recreated it. */
+  /** Returns the key's entry from memory, without waiting. Throws `not_caught_up` while the topic has to be read again, because somebody recreated it. */
   get(key: K): Entry<V> | undefined;
   get(key: K, options?: unknown): Entry<V> | undefined {
     if (options !== undefined) warnOfInclude('get', options);
@@ -258,7 +258,7 @@ export class TopicTable<V, K = string> extends Openable {
     return this.get(key) !== undefined;
   }
 
-  /** All entries whose keys begin with the prefix, in the order of the keys' bytes. What is written meanwhile may be among them. */
+  /** All entries whose keys begin with the prefix, in the order of the keys' bytes. Entries that are written during the loop may be included. */
   async *entries(options: Pick<ChangesOptions, 'prefix'> = {}): AsyncGenerator<[K, Entry<V>], void> {
     warnOfInclude('entries', options);
     const { prefix = noBytes } = options;
@@ -320,7 +320,10 @@ export class TopicTable<V, K = string> extends Openable {
     } while (after !== undefined && left > 0);
   }
 
-  /** The result of a query, and each later one that differs. A slow loop gets only the latest. Ends with `break`, `signal`, or when the table is closed. */
+  /**
+   * Yields the result of a query, and each later one that differs. A slow loop gets only the latest. Ends with `break`, `signal`, or when the table
+   * is closed.
+   */
   live(options: LiveCountOptions): AsyncGenerator<{ readonly count: number }, void>;
   live<By extends string = never, Values extends Aggregates = Record<never, never>>(
     options: LiveGroupOptions<By, Values>,
@@ -340,7 +343,7 @@ export class TopicTable<V, K = string> extends Openable {
     return this.#whenReady(() => this.#api.queries.result(query, local));
   }
 
-  /** The entries that exist, then `synced`, then every change. Ends with `break`, or when the table is closed. */
+  /** Yields the entries that exist, then `synced`, then every change. Ends with `break`, or when the table is closed. */
   changes(options: ChangesOptions & { readonly where: Where }): AsyncGenerator<MatchChange<V, K>, void>;
   changes(options?: ChangesOptions): AsyncGenerator<TableChange<V, K>, void>;
   async *changes(options: ChangesOptions = {}): AsyncGenerator<MatchChange<V, K>, void> {
@@ -477,7 +480,7 @@ export class TopicTable<V, K = string> extends Openable {
     if (this.isClosed) throw new BitacoraError('shutting_down', 'The table was closed.');
   }
 
-  /** Not part of the public interface. Like `get`, with a value of its own for each caller. */
+  /** Not part of the public interface. Works like `get`, but decodes a new copy of the value for each call. */
   fresh(key: K): Entry<V> | undefined {
     const bytes = this.#bytesOf(key);
     if (bytes === undefined) return undefined;
@@ -486,7 +489,7 @@ export class TopicTable<V, K = string> extends Openable {
     return found && this.#entryOf(bytes, found);
   }
 
-  /** undefined: the key has no value. */
+  /** Returns the bytes of the key. Returns undefined if the table finds keys by value and this key has no value. */
   #bytesOf(key: K): Buffer | undefined {
     this.#checkOpen();
     if (this.#byValue !== undefined) return this.#api.reads.keyAtOnce(this.#byValue.textOf(key));
@@ -495,7 +498,7 @@ export class TopicTable<V, K = string> extends Openable {
     throw new BitacoraError('parameter_invalid', 'The format of the keys takes time to encode them. Use `entries`.');
   }
 
-  /** Gets what the formats need for these records. */
+  /** Lets the formats fetch what they need to decode these records, such as schemas. */
   #prepare({ count, buffer, headers, ...at }: RecordSlices): Promise<unknown> | undefined {
     const [key, value] = [this.#key, this.#value];
     if (key.prepare === undefined && value.prepare === undefined) return undefined;
@@ -511,7 +514,7 @@ export class TopicTable<V, K = string> extends Openable {
     return waits.length === 0 ? undefined : Promise.all(waits);
   }
 
-  /** undefined: the key is not in the format, so this table does not have it. */
+  /** Decodes a key. Returns undefined if it is not in the key format, and the table then leaves it out. */
   #nameOf(key: Buffer): { readonly key: K } | undefined {
     try {
       return { key: this.#key.decode(key) };
@@ -526,7 +529,7 @@ export class TopicTable<V, K = string> extends Openable {
     try {
       value = this.#value.decode(stored.value, contentType);
     } catch (cause) {
-      // What the format needs may not have been available when the record came.
+      // Fetch the schema again, because it may have been unavailable when the record arrived.
       void this.#value.prepare?.(stored.value, contentType)?.catch(() => {});
       const error = new UndecodableError(this.topic, key, stored, cause);
       if (this.#options.onUndecodable === undefined) throw error;

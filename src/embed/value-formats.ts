@@ -22,9 +22,9 @@ import { decodedJson } from './decoded-json.ts';
 
 /** How values, or keys, of the type `T` are written as bytes. */
 export interface Format<T> {
-  /** Throws or rejects if there are no bytes for the value. */
+  /** Throws or rejects if the value cannot be encoded. */
   encode(value: T): Uint8Array | Promise<Uint8Array>;
-  /** Throws if the bytes are not in this format. `contentType` is that of the record. */
+  /** Throws if the bytes are not in this format. `contentType` is the record's content type. */
   decode(bytes: Buffer, contentType?: string): T;
   /** Gets what `decode` needs for these bytes, if that takes time. Called once for each record, before `decode`. */
   prepare?(bytes: Buffer, contentType?: string): Promise<unknown> | undefined;
@@ -38,14 +38,14 @@ export interface KeysByValue<T> {
 
 const byValue = new WeakMap<object, () => KeysByValue<never>>();
 
-/** undefined: a key in this format is its bytes. */
+/** Returns how to find keys of this format by value, or undefined if they are compared by their bytes. */
 export function keysByValue<T>(format: Format<T>): KeysByValue<T> | undefined {
   return byValue.get(format)?.() as KeysByValue<T> | undefined;
 }
 
 const encodedByTable = new WeakSet<object>();
 
-/** The value as a table takes it. A table that has schemas chooses the type and the headers of the record by those of other values. */
+/** Converts a value for a write. A table with schemas gets JSON, because it chooses the record's type and headers from its other values. */
 export async function givenValue<T>(format: Format<T>, value: T): Promise<Write['value']> {
   return encodedByTable.has(format)
     ? { text: Buffer.from(jsonOf(value)), form: 'json' }
@@ -54,7 +54,7 @@ export async function givenValue<T>(format: Format<T>, value: T): Promise<Write[
 
 const queried = new WeakMap<object, StoredFormat>();
 
-/** How queries see the values of a format. Throws `parameter_invalid` if it cannot have indexes or `columns`. */
+/** Returns the format by which queries read the values. Throws `parameter_invalid` if a format with `prepare` is to have indexes or `columns`. */
 export function queriedAs<T>(format: Format<T>, buildsAtStart: boolean): StoredFormat {
   const known = queried.get(format);
   if (known !== undefined) return known;
@@ -68,7 +68,7 @@ export function queriedAs<T>(format: Format<T>, buildsAtStart: boolean): StoredF
   return decodedBy((buffer, view, contentType) => decodedJson(format.decode(buffer, contentType), view));
 }
 
-/** `read` returns the JSON of a view, as a `Codec` does, or throws. */
+/** Builds a stored format from `read`, which returns a value's JSON as it is shown or queried, like a `Codec`, or throws. */
 function decodedBy(
   read: (buffer: Buffer, view: 'shown' | 'queried', contentType: string | undefined) => string | undefined,
 ): StoredFormat {
@@ -80,7 +80,7 @@ function decodedBy(
   };
 }
 
-/** How `$search` sees keys that the table finds by their bytes: as the format decodes them. */
+/** Returns the format by which `$search` reads keys that the table finds by their bytes. It sees them as `format` decodes them. */
 export function searchedAs<T>(format: Format<T>): StoredFormat {
   if (format === bytes || format === string) return plain.key;
   const members = (latin1: string): string => {
@@ -231,7 +231,7 @@ function keyText(key: unknown): Buffer {
   return asBuffer(string.encode(typeof key === 'string' ? key : jsonOf(key)) as Buffer);
 }
 
-/** `bytes` is the result of a format's `encode`, which the caller may have written. */
+/** Turns the result of a format's `encode` into a `Buffer`. It checks the type, because users write formats of their own. */
 export function asBuffer(bytes: Uint8Array): Buffer {
   if (Buffer.isBuffer(bytes)) return bytes;
   if (!ArrayBuffer.isView(bytes)) {
@@ -240,7 +240,7 @@ export function asBuffer(bytes: Uint8Array): Buffer {
   return Buffer.from(bytes.buffer, bytes.byteOffset, bytes.byteLength);
 }
 
-/** Throws where `JSON.stringify` would write null in place of a number. */
+/** Works like `JSON.stringify`, but throws for undefined, NaN and infinite numbers. */
 function jsonOf(value: unknown): string {
   const text = JSON.stringify(value);
   if (text === undefined) throw new TypeError(`there is no JSON for ${String(value)}`);

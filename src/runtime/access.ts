@@ -12,9 +12,9 @@ export type Right = 'read' | 'write' | 'history' | 'sql' | 'status' | 'admin';
 
 export interface Grant {
   readonly right: Right;
-  /** undefined: every table. */
+  /** The table to which the right applies, or undefined for every table. */
   readonly table: string | undefined;
-  /** What keys must begin with, one character for each byte. */
+  /** The prefix that keys must have, with one character for each byte. */
   readonly prefix: string;
   /** In a `JwtLine`, the prefix goes on with these claims, each followed by the bytes `after`. */
   readonly claims?: readonly { readonly name: string; readonly after: string }[];
@@ -23,11 +23,11 @@ export interface Grant {
 /** One line of the access file. A name may have several, to replace its token without an interruption. */
 export interface Entry {
   readonly name: string;
-  /** What the client shows: `hashOf` its token, or `certificateKey` of its certificate. */
+  /** Identifies the client: the `hashOf` its token, or the `certificateKey` of its certificate. */
   readonly key: string;
   readonly grants: readonly Grant[];
   readonly limits?: Limits;
-  /** It is set if the client has shown a JWT. The entry then has the rights of all lines that its claims match. */
+  /** The login is set if the client has shown a JWT. The entry then has the rights of all lines that its claims match. */
   readonly login?: Login;
   /** Says why a JWT has fewer rights than its user may expect. Refusals end with this sentence. */
   readonly lack?: string | undefined;
@@ -59,36 +59,36 @@ export const membersSuffix = '-members';
 export const grantForm =
   'RIGHT, RIGHT:TABLE or RIGHT:TABLE/PREFIX, where RIGHT is read, write, history or admin; or sql, sql:TABLE or status';
 
-/** No colon, which ends the user name in HTTP's Basic authentication. */
+/** The valid names of entries. They have no colon, because a colon ends the user name in HTTP's Basic authentication. */
 const names = /^[\w.@-]{1,64}$/;
 
 /**
- * `sha256:` and the hash in hex. A slow hash as for passwords would gain nothing: nobody can guess 256 random bits. For the same reason entries
- * may be looked up by their hash, in a time that depends on it: whoever learns a part of the hash knows nothing about the token.
+ * Returns `sha256:` and the token's hash in hex. A slow hash as for passwords would gain nothing, because nobody can guess 256 random bits. The
+ * look-up by hash need not take constant time either: a part of the hash reveals nothing about the token.
  */
 export function hashOf(token: string | Buffer): string {
   // `hash` takes almost twice as long if it has to encode a JWT itself.
   return `sha256:${hash('sha256', typeof token === 'string' ? Buffer.from(token) : token)}`;
 }
 
-/** For a TLS certificate with this common name. */
+/** Returns the key of the entry for a TLS certificate with this common name. */
 export function certificateKey(name: string): string {
   return `certificate:${name}`;
 }
 
-/** The beginning lets programs that search for leaked secrets find it. */
+/** Returns a random token. Its prefix lets scanners for leaked secrets find it. */
 export function newToken(): string {
   return `bitacora_${randomBytes(32).toString('base64url')}`;
 }
 
-/** A line of the file. Throws a `FatalError` if the name or a right is not valid. */
+/** Returns a line for the access file. Throws a `FatalError` if the name or a right is not valid. */
 export function entryLine(name: string, token: string, grants: readonly string[]): string {
   const line = [name, hashOf(token), ...grants].join(' ');
   entryOf(line);
   return `${line}\n`;
 }
 
-/** The entries by their key. Throws a `FatalError` that names the first wrong line. */
+/** Returns the entries by their keys. Throws a `FatalError` that names the first wrong line. */
 export function parseAccessFile(text: string): ReadonlyMap<string, Entry> {
   const entries = new Map<string, Entry>();
   for (const [index, line] of text.split(/\r\n?|\n/).entries()) {
@@ -117,7 +117,7 @@ function entryOf(line: string, index = 0): Entry | JwtLine {
     return { ...common, key: `jwt:${index}`, condition: conditionOf(written), grants: grants.map(jwtGrantOf) };
   }
   if (key !== 'certificate' && !/^sha256:[0-9a-f]{64}$/.test(key)) {
-    // It may be the token itself, so it is not shown.
+    // The word may be the token itself, so the error does not show it.
     throw new FatalError(
       `after "${name}", expected sha256: and the 64 digits of the hash, certificate, or jwt:ISSUER/CLAIM`,
     );
@@ -173,7 +173,7 @@ function grantOf(
   return { right: right.toLowerCase() as Right, table: table === '*' ? undefined : table, ...prefixOf(prefix) };
 }
 
-/** Percent-encoding carries any byte, as in a URL. */
+/** Decodes percent-encoding as in a URL, and returns one character for each byte. */
 function bytesOf(text: string): string {
   const bytes = Buffer.from(text).toString('latin1');
   return bytes.replace(/%(..)/g, (_, hex: string) => String.fromCharCode(Number.parseInt(hex, 16)));
@@ -184,7 +184,7 @@ export function allows(entry: Pick<Entry, 'grants'>, right: Right, topic: string
   return prefixesOf(entry, right, topic).some((prefix) => keys.toString('latin1', 0, prefix.length) === prefix);
 }
 
-/** The prefixes of keys in the table to which the entry has the right. Empty list: no right to any key. */
+/** Returns the prefixes of the table's keys to which the entry has the right. The list is empty if it has the right to no key. */
 export function prefixesOf({ grants }: Pick<Entry, 'grants'>, right: Right, topic: string): readonly string[] {
   return grants
     .filter((grant) => includes(grant, right) && (grant.table === undefined || grant.table === topic))
@@ -196,7 +196,7 @@ function includes(grant: Grant, right: Right): boolean {
   return grant.right === right || (grant.right === 'admin' && (right !== 'sql' || grant.prefix === ''));
 }
 
-/** Returns whether the client may see how the node is. A JWT needs a right for that, because it may belong to an end user. */
+/** Returns whether the client may see the node's status. A JWT needs a right for that, because it may belong to an end user. */
 export function seesStatus(entry: Entry | undefined): boolean {
   if (entry?.login === undefined) return true;
   return entry.grants.some(
@@ -204,7 +204,7 @@ export function seesStatus(entry: Entry | undefined): boolean {
   );
 }
 
-/** Returns whether lists of tables and views have this name for the client. */
+/** Returns whether the client sees this name in lists of tables and views. */
 export function knowsOf(entry: Entry | undefined, name: string): boolean {
   return seesStatus(entry) || entry!.grants.some(({ table = name }) => table === name);
 }
@@ -236,7 +236,7 @@ export class AccessList implements Service {
   readonly #options: AccessListOptions;
   readonly #file: WatchedFiles;
   #entries: ReadonlyMap<string, Entry> = new Map();
-  /** This is another array after each change of the file. */
+  /** The lines for JWTs. Each change of the file replaces the array, so callers can compare it by identity. */
   jwtLines: readonly JwtLine[] = [];
 
   /** Throws a `FatalError` if the file cannot be used. */

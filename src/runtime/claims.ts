@@ -18,7 +18,7 @@ export function claimOf(claims: unknown, name: string): unknown {
   return undefined;
 }
 
-/** A number beyond 2^53 has been rounded when the token was parsed, and could now be the id of somebody else. */
+/** Whether rights and views can use the value. A number beyond 2^53 was rounded when the token was parsed, and could be somebody else's id. */
 export function isClaimValue(value: unknown): value is ClaimValue {
   if (typeof value === 'number') return Math.abs(value) <= Number.MAX_SAFE_INTEGER;
   return typeof value === 'string' || typeof value === 'boolean';

@@ -9,7 +9,7 @@ export interface ClientCredentials {
   readonly username: string;
   /** The client's secret. */
   readonly password: string;
-  /** Several are separated by spaces. */
+  /** The scopes to ask for, separated by spaces. */
   readonly scope?: string | undefined;
   /** Certificates in PEM format to trust at `tokenUrl` instead of those that Node.js trusts. */
   readonly tokenCa?: string | undefined;
@@ -23,7 +23,7 @@ interface Answer {
 /** A response may have other tokens beside the one that is used. */
 const responseBytesMax = 4 * tokenBytesMax;
 const unstatedLifetimeMs = 5 * 60_000;
-/** RFC 6749, section 5.2. No other text of a response is shown, because it may quote the request. */
+/** The error codes of RFC 6749, section 5.2. No other text of a response is shown, because it may quote the request. */
 const errorCodes: readonly unknown[] = [
   'invalid_request',
   'invalid_client',
@@ -34,9 +34,9 @@ const errorCodes: readonly unknown[] = [
   'access_denied',
 ];
 
-/** Tokens by OAuth's client credentials grant (RFC 6749, section 4.4). */
+/** Returns a source of tokens that uses OAuth's client credentials grant (RFC 6749, section 4.4). */
 export function clientCredentialsTokens(client: ClientCredentials, clock: Clock): TokenSource {
-  // The query may have a secret.
+  // Messages name the URL without its query, which may contain a secret.
   const { origin, pathname } = new URL(client.tokenUrl);
   return new TokenSource(`${origin}${pathname}`, (signal) => requestToken(client, clock, signal), clock);
 }

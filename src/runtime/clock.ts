@@ -1,4 +1,4 @@
-/** The time. Tests pass in a clock of their own. */
+/** The source of time and timers. Tests pass in a clock of their own. */
 export interface Clock {
   /** Milliseconds since the epoch. May jump when the system clock is set. */
   nowMs(): number;
@@ -10,13 +10,13 @@ export interface Clock {
    */
   after(delayMs: number, callback: () => void): () => void;
   /**
-   * Adds `units` to the work done so far, and returns all work as milliseconds. A unit is the work on one byte of a row. Tests count work,
-   * so that a busy machine changes no query's path. Absent: work is measured by `monotonicMs`.
+   * Adds `units` to the work done so far, and returns all work as milliseconds. A unit is the work on one byte of a row. Tests count work, so that a
+   * busy machine changes no query's path. Without this method, work is measured by `monotonicMs`.
    */
   workMs?(units: number): number;
 }
 
-/** Reads the clock by which slices and pages end, after `units` more work. */
+/** Adds `units` of work, and returns the time by which slices of work and pages of results are limited. */
 export function workMs(clock: Clock, units = 0): number {
   return clock.workMs === undefined ? clock.monotonicMs() : clock.workMs(units);
 }
@@ -31,14 +31,14 @@ export const systemClock: Clock = {
   },
 };
 
-/** One timer for many deadlines that are nearly always met: one for each write would be set only to be canceled. */
+/** One timer for many deadlines that are nearly always met. A timer for each write would be set only to be canceled. */
 export class DeadlineTimer {
   readonly #clock: Clock;
   readonly #expire: (nowMs: number) => number;
   #setForMs = Number.POSITIVE_INFINITY;
   #cancel: () => void = () => {};
 
-  /** `expire` ends what is due by `nowMs`, and returns the next deadline; Infinity: there is none. Times are monotonic. */
+  /** `expire` ends what is due by `nowMs`, and returns the next deadline, or Infinity if there is none. Times are monotonic. */
   constructor(clock: Clock, expire: (nowMs: number) => number) {
     this.#clock = clock;
     this.#expire = expire;
@@ -55,7 +55,7 @@ export class DeadlineTimer {
     });
   }
 
-  /** For when nothing is left to expire. */
+  /** Cancels the timer. Call it when nothing is left to expire. */
   stop(): void {
     this.#cancel();
     this.#setForMs = Number.POSITIVE_INFINITY;
@@ -124,8 +124,8 @@ export class Backoff {
 }
 
 /**
- * How far another machine's clock is ahead of this one's, at least: compares the time that it showed with the time in which it was asked. 0 if they
- * may agree, negative if it is behind.
+ * Returns the least amount by which another machine's clock is ahead of this one's. It compares the time that the machine showed with the period of
+ * the request. The result is 0 if the clocks may agree, and negative if the other clock is behind.
  */
 export function clockAhead(
   [shownFromMs, shownToMs]: readonly [number, number],

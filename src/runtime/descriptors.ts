@@ -3,7 +3,7 @@ import type { Server, Socket } from 'node:net';
 
 /** One in four descriptors is reserved for files. */
 const filesShare = 4;
-/** Node.js opens about 20 by itself, and an idle broker as many again. */
+/** The fewest descriptors that are reserved for files. Node.js opens about 20 by itself, and an idle broker as many again. */
 const filesLeast = 64;
 
 /**
@@ -16,18 +16,18 @@ export function connectionsWithin(limit: number | undefined, connectionsMax: num
 }
 
 /**
- * How a node and its embedded broker share what the process may open. The rest is for files, or clients that connect would keep the
- * broker from writing.
+ * The shares of the process's descriptors that the connections of a node and of its embedded broker get. The rest is for files, so that clients
+ * cannot keep the broker from writing.
  */
 const shares = { node: 5 / 8, broker: 1 / 8 } as const;
-/** Of all servers of this thread; the embedded broker has a thread of its own. */
+/** The open connections of all servers of this thread. The embedded broker has a thread of its own. */
 const connections = new Set<Socket>();
 
 function shareOf(part: keyof typeof shares): number {
   return Math.max(1, Math.floor((descriptorLimit() ?? Number.POSITIVE_INFINITY) * shares[part]));
 }
 
-/** Connections that the embedded broker of a node accepts. */
+/** Returns how many connections the embedded broker of a node accepts. */
 export function brokerConnectionsMax(): number {
   return shareOf('broker');
 }
@@ -40,7 +40,7 @@ export function peerConnectionsMax(): number {
   return Math.min(32, Math.max(6, Math.floor((descriptorLimit() ?? Number.POSITIVE_INFINITY) / 256)));
 }
 
-/** Ends new connections to the server while all servers of this thread together have `part` of what the node may have. */
+/** Makes the server drop new connections while all servers of this thread together use the fraction `part` of the node's share. */
 export function limitConnections(server: Server, part = 1): void {
   const connectionsMax = Math.floor(shareOf('node') * part);
   server.prependListener('connection', (socket: Socket) => {
@@ -50,7 +50,7 @@ export function limitConnections(server: Server, part = 1): void {
   });
 }
 
-/** Descriptors for files. */
+/** Returns how many of `limit` descriptors are reserved for files. */
 export function filesWithin(limit: number | undefined): number {
   return limit === undefined ? filesLeast : Math.max(Math.ceil(limit / filesShare), filesLeast);
 }

@@ -365,9 +365,9 @@ interface ErrorFacts {
 export class BitacoraError extends Error {
   readonly code: ErrorCode;
   readonly detail: string;
-  /** Only with `position_unknown`: where the partitions end now that the session has seen more of. */
+  /** With `position_unknown`, the current ends of the partitions in which the session's position lies beyond the end. */
   readonly ends: ReadonlyMap<number, number> | undefined;
-  /** Only with `condition_failed`: the version that the key has; undefined: it has no value. */
+  /** With `condition_failed`, the key's current version, or undefined if the key has no value. */
   readonly current: { readonly partition: number; readonly offset: number } | undefined;
 
   constructor(code: ErrorCode, detail: string, options: ErrorFacts = {}) {

@@ -4,9 +4,9 @@ import { optionText, readOptionBytes } from './options/option-files.ts';
 import { decodeLoosely } from './text-file.ts';
 
 export interface FileWatcher {
-  /** The files have changed. */
+  /** Called when the files have changed. */
   changed(): void;
-  /** The files have changed and cannot be read. Called once until they change again. */
+  /** Called when the files cannot be read. It is not called again until they change. */
   failed(error: Error): void;
 }
 
@@ -24,14 +24,14 @@ export class WatchedFiles {
   #cancel: () => void = () => {};
   #isStopped = false;
 
-  /** Paths by the environment variables that name them. Throws a `FatalError` if one cannot be read, or is empty. */
+  /** `paths` has the files by the environment variables that name them. Throws a `FatalError` if one cannot be read, or is empty. */
   constructor(paths: Readonly<Record<string, string>>, { mayBeEmpty = false } = {}) {
     this.#paths = Object.entries(paths);
     this.#decode = mayBeEmpty ? (_env, _path, bytes) => decodeLoosely(bytes) : optionText;
     this.#texts = this.#paths.map(([env, path]) => this.#decode(env, path, readOptionBytes(env, path)));
   }
 
-  /** What is in the files, in their order. */
+  /** The contents of the files, in the order of their paths. */
   get texts(): readonly string[] {
     return this.#texts;
   }

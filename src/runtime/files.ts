@@ -40,8 +40,8 @@ export function moveSync(from: string, to: string, rename = renameSync): void {
 }
 
 /**
- * Throws the error unless another attempt may succeed. Windows refuses to replace an open file, and to rename a folder with one. Virus
- * scanners open each new file for a moment.
+ * Returns the pause before the next attempt, or throws the error unless another attempt may succeed. Windows refuses to replace an open file, and to
+ * rename a folder with one. Virus scanners open each new file for a moment.
  */
 function pauseMsAfter(error: unknown, attempt: number): number {
   const isInUse = process.platform === 'win32' && hasCode(error, 'EPERM', 'EACCES', 'EBUSY');

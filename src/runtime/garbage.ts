@@ -2,13 +2,13 @@ import { setFlagsFromString } from 'node:v8';
 import { runInNewContext } from 'node:vm';
 import type { Clock } from './clock.ts';
 
-/** Requests that are under way still hold the memory, and more may be given up soon. */
+/** The collection waits, because requests in progress still hold the memory, and more may be freed soon. */
 const delayMs = 1_000;
 
 let collect: (() => void) | undefined;
 let isDue = false;
 
-/** Has this thread return unused buffers to the system soon. V8 alone would keep them for as long as its own heap has room. */
+/** Makes this thread return unused buffers to the system soon. V8 alone would keep them for as long as its own heap has room. */
 export function collectGarbageSoon(clock: Clock): void {
   if (isDue) return;
   isDue = true;

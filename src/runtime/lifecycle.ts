@@ -20,9 +20,9 @@ export interface Service {
 /** How long `Services.stop` waits, counted from its call. It then goes on, and leaves the rest to the end of the process. */
 export interface StopLimits {
   readonly clock: Clock;
-  /** For a service that is still starting. */
+  /** The limit for a service that is still starting. */
   readonly startMs: number;
-  /** For the services of these names. */
+  /** The limits for single services, by name. */
   readonly byNameMs: Readonly<Record<string, number>>;
   readonly othersMs: number;
 }
@@ -42,13 +42,13 @@ export class Services {
     this.#logger = logger;
   }
 
-  /** Resolves early if `stop` is called; services that have not started by then never do. */
+  /** Starts the services. Resolves early if `stop` is called; services that have not started by then never do. */
   run(): Promise<void> {
     this.#running = this.#start();
     return this.#running;
   }
 
-  /** Logs a service that fails to stop and goes on with the next. */
+  /** Drains and stops the services. If one fails to stop, that is logged and the next one follows. */
   stop(): Promise<void> {
     this.#stopped ??= this.#end();
     return this.#stopped;

@@ -2,7 +2,7 @@ import { constants, fstatSync, openSync, writeSync } from 'node:fs';
 import { isatty } from 'node:tty';
 import { type Clock, systemClock } from './clock.ts';
 
-/** Lines wait for a slow reader up to this size. */
+/** Up to this many bytes of lines are buffered for a slow reader. */
 export const waitingBytesMax = 1024 * 1024;
 const retryEveryMs = 20;
 /** A process that ends waits this long for a slow reader. */
@@ -19,7 +19,7 @@ export class LogOutput {
   #waitingBytes = 0;
   /** How much of the first waiting line has been written. */
   #writtenBytes = 0;
-  /** The output ends with a part of a dropped line. */
+  /** Whether the output ends with a part of a dropped line. */
   #isTorn = false;
   #isRetryDue = false;
   #dropped = 0;

@@ -12,7 +12,7 @@ const require = createRequire(import.meta.url);
 export const logLevels = ['fatal', 'error', 'warn', 'info', 'debug', 'trace', 'silent'] as const;
 export type LogLevel = (typeof logLevels)[number];
 
-/** Passes each line on, without its time and its fields. Without `lines`, nothing is logged. */
+/** Returns a logger that passes each message to `lines`, without its time and its fields. Without `lines`, nothing is logged. */
 export function loggerTo(
   lines?: Readonly<Record<'error' | 'warn' | 'info' | 'debug', (line: string) => void>>,
 ): Logger {
@@ -52,7 +52,7 @@ export function logWriter(options: { terminal: boolean }): (json: string) => voi
 /** Both formats escape control characters, since messages and fields may quote users' keys, values and names. */
 export function logFormat({ terminal }: { terminal: boolean }): (json: string) => string {
   if (!terminal) return (json) => `${printable(json.trimEnd())}\n`;
-  // Only people at a terminal wait until it has been loaded.
+  // The library is loaded on demand, so that only a start at a terminal waits for it.
   const { prettyFactory } = require('pino-pretty') as typeof import('pino-pretty');
   const pretty = prettyFactory({ colorize: true, translateTime: 'SYS:HH:MM:ss', singleLine: true });
   return (json) => pretty(JSON.parse(json, printableField));

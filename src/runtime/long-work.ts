@@ -1,29 +1,29 @@
 import { setTimeout as sleep } from 'node:timers/promises';
 import { nextTurn } from './turns.ts';
 
-// Scripts and transactions cannot be cut into steps. Once they have filled a turn of the event loop, all of them rest, and the process
-// serves others. One turn would not be enough for that: a new connection or a write takes several.
+// Scripts and transactions cannot be cut into steps. Once they have filled a turn of the event loop, they all pause for a "rest", and the process
+// serves other requests. One turn would be too short a rest, because a new connection or a write takes several.
 
 const busyMsMax = 40;
 /** The length of a rest, as a part of the work before it. */
 const restPart = 0.1;
-/** Work seems to take very long if the process was frozen meanwhile. */
+/** Rests have a limit, because work seems to take very long if the process was frozen meanwhile. */
 const restMsMax = 100;
 /** A write takes several round trips to Kafka, which do not fit into a rest. So after a script of this length, writes get as much time as it has taken. */
 const slowScriptMs = 200;
 const writesTurnMsMax = 1_000;
 
-/** The work in this turn of the event loop; undefined: there was none. */
+/** The time spent on long work in this turn of the event loop, or undefined if there was none. */
 let busyMs: number | undefined;
 let rest: Promise<void> | undefined;
 let lastInLine = Promise.resolve();
 /** Until this time, by `performance.now()`, a write may be under way. */
 let writesEndMs = 0;
 let writesTurn: Promise<void> | undefined;
-/** Scripts have a line of their own, so that writes do not wait behind them. */
+/** Scripts have a queue of their own, so that writes do not wait behind them. */
 let lastScript = Promise.resolve();
 
-/** A write begins, and may take this long. */
+/** Records that a write begins, which may take up to `timeoutMs`. */
 export function expectWrite(timeoutMs: number): void {
   writesEndMs = Math.max(writesEndMs, performance.now() + timeoutMs);
 }
@@ -32,7 +32,7 @@ export function isResting(): boolean {
   return rest !== undefined;
 }
 
-/** Resolves when the caller may begin its work, in the order of the calls. undefined: it may now. */
+/** Resolves when the caller may begin its work, in the order of the calls. Returns undefined if it may begin now. */
 export function afterRest(): Promise<void> | undefined {
   if (rest === undefined) return undefined;
   // The turn lets the caller before this one do its work, which may begin another rest.

@@ -18,7 +18,7 @@ export interface HistogramOptions {
   readonly help: string;
   /** The upper bound of each bucket, in ascending order. */
   readonly bounds: readonly number[];
-  /** For each set of labels: how many were observed, how many of them in each bucket, and their sum. */
+  /** Returns a sample for each set of labels, with the number of observations, the number in each bucket, and their sum. */
   read: () => readonly (Sample & { readonly buckets: readonly number[]; readonly seconds: number })[];
 }
 
@@ -27,17 +27,17 @@ export interface HistogramOptions {
  * when Prometheus scrapes.
  */
 export class Metrics {
-  /** While it is set, what was registered here has no samples. */
+  /** While this is true, the gauges and counters that were registered through this object have no samples. */
   isHidden = false;
-  /** It is made and filled at a scrape. */
+  /** Returns the registry, which is created at the first scrape. */
   readonly #registry: () => Registry;
   readonly #unregistered: ((registry: Registry) => unknown)[];
-  /** How to read each metric, which several owners may have registered. */
+  /** The functions that read each metric, by its name. Several owners may register the same metric. */
   readonly #reads: Map<string, Map<() => readonly Sample[], Metrics>>;
   readonly #labels: Readonly<Record<string, string>>;
   readonly #included: (() => Promise<string>)[] = [];
 
-  /** `process`: include metrics of the Node.js process. */
+  /** With `process`, the metrics of the Node.js process are included. */
   constructor({ process }: { process: boolean } = { process: true }, shared?: Metrics, labels = {}) {
     this.#registry = shared === undefined ? onDemand(() => newRegistry(process)) : shared.#registry;
     this.#unregistered = shared === undefined ? [] : shared.#unregistered;
@@ -53,7 +53,7 @@ export class Metrics {
     );
   }
 
-  /** The same registry for one of several owners of the same metrics, whose samples get these labels. */
+  /** Returns a `Metrics` that shares this registry and adds `labels` to its samples, so that several owners can register the same metric. */
   labelled(labels: Readonly<Record<string, string>>): Metrics {
     return new Metrics({ process: false }, this, labels);
   }
@@ -79,7 +79,7 @@ export class Metrics {
         const sum = { metricName: `${name}_sum`, labels, value: seconds };
         return [...counts, all, sum, { metricName: `${name}_count`, labels, value }];
       });
-    // The class of prom-client counts by itself, which costs a microsecond for each request.
+    // prom-client's own histogram is not used, because its counting costs a microsecond for each request.
     const metric = {
       name,
       help,
@@ -136,7 +136,7 @@ function listOf(samples: Samples, labelName: string): readonly Sample[] {
   return Object.entries(samples).map(([label, value]) => ({ labels: { [labelName]: label }, value }));
 }
 
-/** Those of prom-client would count only from the first scrape. */
+/** The metrics of processor time. prom-client's own would count only from the first scrape. */
 const processorTimes: readonly Definition[] = [
   processorTime('process_cpu_user_seconds_total', 'user'),
   processorTime('process_cpu_system_seconds_total', 'system'),
@@ -153,14 +153,14 @@ function newRegistry(hasProcess: boolean): Registry {
   if (!hasProcess) return registry;
   prometheus().collectDefaultMetrics({ register: registry });
   for (const [name] of processorTimes) registry.removeSingleMetric(name);
-  // These include the timer's own 10 ms, which hides short stalls; `eventLoopDelay` measures the same without it.
+  // prom-client's lag metrics include their timer's 10 ms, which hides short stalls. `eventLoopDelay` measures the lag without that time.
   for (const what of ['min', 'max', 'mean', 'stddev', 'p50', 'p90', 'p99']) {
     registry.removeSingleMetric(`nodejs_eventloop_lag_${what}_seconds`);
   }
   return registry;
 }
 
-/** Shorter stalls may go unnoticed. */
+/** The interval of the timer that measures the event loop's delay. Shorter stalls may go unnoticed. */
 const delayResolutionMs = 5;
 const nanosecondsPerSecond = 1e9;
 

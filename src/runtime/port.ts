@@ -4,13 +4,13 @@ import type { Logger } from './logger.ts';
 
 export interface ListenOptions {
   readonly host: string;
-  /** 0: any free port. */
+  /** The port to open, or 0 for any free port. */
   readonly port: number;
-  /** Other threads listen on it too, and the system gives each some of the connections. Needs Node.js 22.12. */
+  /** Whether other threads listen on the port too. The system then gives each some of the connections. This needs Node.js 22.12. */
   readonly reusePort?: boolean;
   /** The option that sets the port, named in the error when it is in use. */
   readonly portOption: string;
-  /** For log lines, such as `HTTP server`. */
+  /** The server's name in log lines, such as `HTTP server`. */
   readonly name: string;
   readonly logger: Logger;
 }

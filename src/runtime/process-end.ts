@@ -28,7 +28,7 @@ function exitNow(code: number): void {
   process.exit(code);
 }
 
-/** `process.exit` waits for calls in Node.js' thread pool, also if a disk or a name server does not answer. */
+/** Whether a call is in Node.js' thread pool. `process.exit` would wait for it, even if a disk or a name server never answers. */
 function waitsForSystem(): boolean {
   return process.getActiveResourcesInfo().some((name) => /^(FSReq|GetAddrInfoReq|CloseReq)/.test(name));
 }

@@ -11,9 +11,9 @@ interface Line {
 interface Kind {
   readonly line: Line;
   readonly text: string;
-  /** The names whose lines were written at once. */
+  /** The tables or topics whose lines were written at once. */
   readonly passed: Set<string>;
-  /** The lines that wait, by name. */
+  /** The lines that wait, by table or topic. */
   readonly held: Map<string, string>;
 }
 
@@ -36,7 +36,7 @@ export class RepeatedLines {
   readonly #write: (json: string) => void;
   readonly #clock: Clock;
   readonly #kinds = new Map<string, Kind>();
-  /** The names that have lines waiting. */
+  /** The tables or topics that have lines waiting. */
   readonly #waiting = new Set<string>();
   #sinceMs: number | undefined;
   #cancel = (): void => {};
@@ -98,7 +98,7 @@ export class RepeatedLines {
   }
 }
 
-/** Replaces the name only where it is one: a topic may be called "a" or "copy". */
+/** Replaces the topic's name only where the text uses it as a name, because a topic may be called "a" or "copy". */
 function withoutTopic(text: string, topic: string): string {
   return text.replaceAll(`"${topic}"`, '"TOPIC"').replaceAll(`topics alter ${topic} `, 'topics alter TOPIC ');
 }

@@ -1,4 +1,4 @@
-/** C0, DEL and C1, the controls of the direction of text, and Unicode's separators of lines and paragraphs. */
+/** Matches the control characters (C0, DEL and C1), the controls of text direction, and Unicode's line and paragraph separators. */
 const controls = /[\p{Cc}\p{Bidi_Control}\p{Zl}\p{Zp}]/gu;
 const shortEscapes: Readonly<Record<string, string>> = { '\n': '\\n', '\r': '\\r', '\t': '\\t' };
 

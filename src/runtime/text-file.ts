@@ -26,12 +26,12 @@ export function encodingOf(start: Buffer): { readonly encoding: Encoding; readon
   return { encoding: !isWide ? 'utf-8' : start[0] === 0 ? 'utf-16be' : 'utf-16le', markBytes: 0 };
 }
 
-/** The text without its BOM. Line ends stay as they are. Throws a `TextError`. */
+/** Decodes the bytes, and removes the BOM. Line ends stay as they are. Throws a `TextError`. */
 export function decodeText(bytes: Buffer): string {
   return toUtf8(bytes).toString('utf8');
 }
 
-/** Like `decodeText`, but a byte that is not text becomes U+FFFD. For files whose comments may be in any encoding. */
+/** Like `decodeText`, but a byte that is not text becomes U+FFFD. Use it for files whose comments may be in any encoding. */
 export function decodeLoosely(bytes: Buffer): string {
   return new TextDecoder(encodingOf(bytes).encoding).decode(bytes);
 }
@@ -84,7 +84,7 @@ function lineFeedsIn(bytes: Buffer): number {
 export class Utf8Converter {
   readonly #mayBeBinary: boolean;
   #encoding: Encoding | undefined;
-  /** The start of the stream until it tells the encoding, and then the start of a character. */
+  /** The bytes that are held back: the start of the stream until the encoding is known, and later an incomplete character. */
   #held: Buffer = Buffer.alloc(0);
   #line = 1;
 
@@ -93,7 +93,7 @@ export class Utf8Converter {
     this.#mayBeBinary = mayBeBinary;
   }
 
-  /** Throws a `TextError`. */
+  /** Converts the next chunk. Throws a `TextError` if it is invalid UTF-16. */
   push(chunk: Buffer, isLast = false): Buffer {
     if (this.#encoding === 'utf-8') return chunk;
     let bytes = Buffer.concat([this.#held, chunk]);
@@ -112,7 +112,7 @@ export class Utf8Converter {
     return converted;
   }
 
-  /** A line that somebody types must not wait for the next one, so this asks for as few bytes as it can. */
+  /** Whether more bytes are needed to tell the encoding. It asks for as few as it can, so that a typed line does not wait for the next one. */
   #isTooShort(start: Buffer): boolean {
     if (!this.#mayBeBinary && start.length < 2) return true;
     return marks.some(([, mark]) => start.length < mark.length && start.equals(mark.subarray(0, start.length)));

@@ -12,9 +12,9 @@ export interface Token {
 /** Gets a new token. `signal` aborts when nobody waits for it any longer. */
 export type TokenFunction = (signal: AbortSignal) => Promise<Token | string> | Token | string;
 
-/** There is no token. The message has no secret, and there is no `cause`, which might. */
+/** Reports that no token could be obtained. The message contains no secret, and there is no `cause`, because a cause might contain one. */
 export class TokenError extends Error {
-  /** True: the settings are wrong, so a retry does not help. */
+  /** Whether the settings are wrong, so that a retry does not help. */
   readonly isRefusal: boolean;
 
   constructor(message: string, { isRefusal = false } = {}) {
@@ -24,22 +24,22 @@ export class TokenError extends Error {
   }
 }
 
-/** Times are those of the system clock, which goes on while a machine sleeps. */
+/** The current token. Its times are by the system clock, which goes on while a machine sleeps. */
 interface Held {
   readonly value: string;
   readonly renewAtMs: number;
-  /** Infinity: unknown. */
+  /** When the token expires, or Infinity if that is unknown. */
   readonly expiresAtMs: number;
 }
 
-/** Shorter than the time for a login at Kafka, so that the error names the cause. */
+/** The time limit for getting a token. It is shorter than that of a login at Kafka, so that the error names the cause. */
 const timeoutMs = 7_000;
 /** A caller waits this long for a renewal if there is a valid token, or if the last renewal has failed. */
 const patienceMs = 500;
 const renewalGapMs = 1_000;
 const retryFirstMs = 250;
 const retryCapMs = 5_000;
-/** A longer timer would fire at once. */
+/** The longest delay of a timer. Node.js fires a longer one at once. */
 const timerMaxMs = 2 ** 31 - 1;
 export const tokenBytesMax = 64 * 1024;
 
@@ -49,12 +49,12 @@ export class TokenSource {
   readonly #fetch: TokenFunction;
   readonly #clock: Clock;
   readonly #backoff = new Backoff(retryFirstMs, retryCapMs);
-  /** One for each call of `keepFresh`. The first gets the log lines. */
+  /** Has an item for each call of `keepFresh`. Only the first item's logger gets the log lines. */
   readonly #keepers: { readonly logger: Logger }[] = [];
   #held: Held | undefined;
   #failure: TokenError | undefined;
   #renewal: Promise<void> | undefined;
-  /** By the monotonic clock. */
+  /** The earliest time of the next renewal, by the monotonic clock. */
   #notBeforeMs = Number.NEGATIVE_INFINITY;
   #cancelTimer: () => void = () => {};
 
@@ -65,7 +65,7 @@ export class TokenSource {
     this.#clock = clock;
   }
 
-  /** A token that has not expired. Callers at the same time share one request. Rejects with a `TokenError`. */
+  /** Returns a token that has not expired. Concurrent callers share one request. Rejects with a `TokenError`. */
   async get(): Promise<string> {
     const clock = this.#clock;
     const isDue = this.#held === undefined || clock.nowMs() >= this.#held.renewAtMs;
@@ -171,7 +171,7 @@ function checked(token: Token | string, nowMs: number): Held {
   return { value, expiresAtMs, renewAtMs: Number.isFinite(expiresAtMs) ? (nowMs + expiresAtMs) / 2 : nowMs };
 }
 
-/** Infinity if the token is no JSON Web Token, or has no expiry. */
+/** Returns when a JSON Web Token expires. Returns Infinity for any other token, and for one without an expiry. */
 export function jwtExpiryMs(value: string): number {
   try {
     const { exp } = JSON.parse(Buffer.from(value.split('.')[1] ?? '', 'base64url').toString('utf8'));

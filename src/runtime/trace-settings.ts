@@ -1,23 +1,23 @@
 import { tidied } from './options/as-typed.ts';
 import { nameIn, prefixed, variablePrefix } from './options/variable-names.ts';
 
-/** What OpenTelemetry's variables ask for (https://opentelemetry.io/docs/specs/otel/configuration/sdk-environment-variables/). */
+/** The settings from OpenTelemetry's variables (https://opentelemetry.io/docs/specs/otel/configuration/sdk-environment-variables/). */
 export interface TraceSettings {
-  /** Where spans are posted; undefined: nowhere. */
+  /** The URL to which spans are posted, or undefined if they are not posted. */
   readonly url: string | undefined;
   readonly printsSpans: boolean;
   /** The HTTP header fields that carry a trace from one server to the next. */
   readonly fields: readonly string[];
   /** 'none', or the lowest level of OpenTelemetry's own messages that is logged. */
   readonly logLevel: (typeof logLevels)[number];
-  /** The variables that OpenTelemetry's library reads itself, in the form that it understands. undefined: unset. */
+  /** The variables that OpenTelemetry's library reads itself, in the form that it understands. An undefined one must be unset. */
   readonly variables: Readonly<Record<string, string | undefined>>;
 }
 
 export interface TraceEndpoints {
-  /** Traces go to the path `v1/traces` below it. */
+  /** A base URL. Traces go to the path `v1/traces` below it. */
   readonly otelExporterOtlpEndpoint: string | undefined;
-  /** Used as it is. */
+  /** The full URL for traces, which is used as it is. */
   readonly otelExporterOtlpTracesEndpoint: string | undefined;
 }
 
@@ -29,7 +29,7 @@ const samplers = ['always_on', 'always_off', 'traceidratio'].flatMap((name) => [
 const fieldsOf = { tracecontext: ['traceparent', 'tracestate'], baggage: ['baggage'], none: [] } as const;
 const integerMax = 2 ** 31 - 1;
 const timeouts = [`${otlp}_TIMEOUT`, `${otlp}_TRACES_TIMEOUT`, 'OTEL_BSP_EXPORT_TIMEOUT'];
-/** With the lowest valid value of each. */
+/** The variables that take an integer, each with its lowest valid value. */
 const integers = {
   OTEL_BSP_SCHEDULE_DELAY: 0,
   OTEL_BSP_MAX_QUEUE_SIZE: 1,
@@ -41,8 +41,8 @@ const integers = {
 };
 
 /**
- * undefined: tracing is off. As the specification demands, an empty variable is unset, and a value that cannot be used is
- * ignored with a warning: these variables are often set for all programs of a cluster at once.
+ * Returns undefined if tracing is off. As the specification demands, an empty variable is unset, and a value that cannot be used is ignored with a
+ * warning: these variables are often set for all programs of a cluster at once.
  */
 export function traceSettings(
   endpoints: TraceEndpoints,
@@ -95,7 +95,7 @@ function urlOf(endpoints: TraceEndpoints, fallback: string | undefined, warn: (l
   return base?.href;
 }
 
-/** The library takes negative numbers, knows only lower case, and does not take a timeout of 0 for none. */
+/** Normalizes the variables for the library, which accepts negative numbers, knows only lower case, and does not read a timeout of 0 as "no limit". */
 function libraryVariables(given: Variables): TraceSettings['variables'] {
   const sampler = given.choice('OTEL_TRACES_SAMPLER', samplers);
   const ratio = sampler?.endsWith('ratio') ? (given.ratio('OTEL_TRACES_SAMPLER_ARG') ?? 1) : undefined;
@@ -107,7 +107,7 @@ function libraryVariables(given: Variables): TraceSettings['variables'] {
   return {
     [`${otlp}_ENDPOINT`]: undefined,
     [`${otlp}_TRACES_ENDPOINT`]: undefined,
-    // The library would send both, and the general headers may have the token of another receiver.
+    // The library would send both sets of headers, and the general headers may have the token of another receiver.
     ...(given.text(`${otlp}_TRACES_HEADERS`) !== undefined && { [`${otlp}_HEADERS`]: undefined }),
     OTEL_TRACES_SAMPLER: sampler,
     OTEL_TRACES_SAMPLER_ARG: ratio?.toString(),
@@ -138,7 +138,7 @@ class Variables {
     return text === undefined ? undefined : this.#known(name, text, known, advice);
   }
 
-  /** A list with commas, without its unknown and repeated items. */
+  /** Reads a comma-separated list, and drops its unknown and repeated items. */
   choices<const T extends string>(name: string, known: readonly T[]): readonly T[] | undefined {
     const items = (this.text(name) ?? '').split(',').map((item) => item.trim());
     const found = items.flatMap((item) => (item === '' ? [] : (this.#known(name, item, known) ?? [])));

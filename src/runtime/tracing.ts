@@ -8,14 +8,14 @@ type Api = typeof import('@opentelemetry/api');
 /** HTTP header fields. */
 type Fields = Readonly<Record<string, unknown>>;
 
-/** undefined while tracing is off. All that it then costs is to look here. */
+/** The tracer, or undefined while tracing is off. Checking this variable is then the only cost of tracing. */
 let tracing: { readonly api: Api; readonly tracer: Tracer; readonly fields: readonly string[] } | undefined;
 
 const errorsMax = 20;
-/** A collector that hangs does not keep the node from stopping. */
+/** The longest wait for the last spans, so that a collector that hangs does not keep the node from stopping. */
 const endWithinMs = 3_000;
 
-/** Makes spans from now on. Returns a function that sends what is left, and ends that. */
+/** Starts tracing. Returns a function that sends the remaining spans and stops tracing. */
 export async function startTracing(
   settings: TraceSettings,
   version: string,
@@ -46,12 +46,12 @@ export async function startTracing(
   tracing = { api, tracer: provider.getTracer('bitacora', version), fields };
   return async () => {
     tracing = undefined;
-    // Errors are logged like all others.
+    // OpenTelemetry's logger already reports the errors of the shutdown.
     await Promise.race([provider.shutdown().catch(() => {}), pause(systemClock, endWithinMs)]);
   };
 }
 
-/** OpenTelemetry reports the same error every few seconds while the collector is away. Each is logged once. */
+/** Returns a logger for OpenTelemetry that logs each error once. The library repeats its error every few seconds while the collector is down. */
 function diagnosis(logger: Logger): DiagLogger {
   const said = new Set<string>();
   const error = (text: string): void => {
@@ -64,7 +64,7 @@ function diagnosis(logger: Logger): DiagLogger {
   return { error, warn: error, info, debug: info, verbose: info };
 }
 
-/** Only the header fields of the propagators in OTEL_PROPAGATORS. */
+/** Returns only the header fields that the propagators in OTEL_PROPAGATORS use. */
 function carried<T>(headers: Readonly<Record<string, T>>, fields: readonly string[]): Record<string, T> {
   return Object.fromEntries(fields.flatMap((name) => (headers[name] === undefined ? [] : [[name, headers[name]]])));
 }
@@ -73,7 +73,7 @@ export function isTracing(): boolean {
   return tracing !== undefined;
 }
 
-/** The span of a request from outside; undefined while tracing is off. */
+/** Starts the span of an incoming request. Returns undefined while tracing is off. */
 export function startRequest(name: string, attributes: Attributes, headers: Fields = {}): RequestSpan | undefined {
   if (tracing === undefined) return undefined;
   const { api, tracer, fields } = tracing;
@@ -93,7 +93,7 @@ export class RequestSpan {
     this.#context = context;
   }
 
-  /** What `call` starts belongs to this request. */
+  /** Runs `call`, and makes the spans that it starts children of this request's span. */
   run<T>(call: () => T): T {
     return this.#api.context.with(this.#context, call);
   }
@@ -105,14 +105,14 @@ export class RequestSpan {
   }
 }
 
-/** Adds to the span of the current request. */
+/** Adds attributes to the span of the current request. */
 export function describeRequest(attributes: Attributes): void {
   tracing?.api.trace.getActiveSpan()?.setAttributes(attributes);
 }
 
 /**
- * A part of the current request that waits for another server. `call` gets the header fields by which that server can go on with the trace. Outside of a
- * request, there is no span.
+ * Traces a call to another server as a part of the current request. `call` gets the header fields by which that server can continue the trace.
+ * Outside of a request, there is no span.
  */
 export function traced<T>(
   kind: 'CLIENT' | 'PRODUCER',
@@ -131,7 +131,7 @@ export function traced<T>(
   result.then(
     () => span.end(),
     (error: { readonly code?: unknown }) => {
-      // A message may have keys.
+      // The span gets only the error's code, because its message may quote users' keys.
       span.setStatus({ code: api.SpanStatusCode.ERROR, message: String(error.code ?? '') });
       span.end();
     },
@@ -139,7 +139,7 @@ export function traced<T>(
   return result;
 }
 
-/** A call of a protocol other than HTTP, done when it returns, or when what `pendingOf` returns has settled. */
+/** Traces a request of a protocol other than HTTP. The span ends when `call` returns, or when the promise from `pendingOf` settles. */
 export function tracedCall<T>(name: string, call: () => T, pendingOf: (result: T) => unknown = (result) => result): T {
   const span = startRequest(name, {});
   if (span === undefined) return call();

@@ -1,6 +1,6 @@
 import { executionAsyncResource } from 'node:async_hooks';
 
-/** undefined: this thread is not tuned. */
+/** Keeps the object of one tick alive for V8. It is undefined until this thread is tuned. */
 let keptTicks: object[] | undefined;
 
 /** Removes two costs of Node.js that each request would pay. Only the program calls it, because a library must leave its host alone. */

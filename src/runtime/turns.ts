@@ -12,7 +12,7 @@ export function nextTurn(): Promise<void> {
   return new Promise(enqueue);
 }
 
-/** Works like `nextTurn`, but all callers together take one place in the line. So no other task waits for a slice of each running query. */
+/** Works like `nextTurn`, but all callers together take one place in the queue. So no other task waits for a slice of each running query. */
 export function nextQueryTurn(): Promise<void> {
   return new Promise((resolve) => {
     if (waitingQueries.push(resolve) === 1) enqueue(giveQueryTurn);
@@ -65,8 +65,8 @@ export class WorkBudget {
 }
 
 /**
- * For a loop over what others have sent: await the function in each round, and long work gives others a turn in between. Pass the node's
- * clock if a turn changes more than the order of work.
+ * Returns a function to await in each round of a loop over a client's input, so that long work yields to other tasks. Pass the node's clock if
+ * yielding changes more than the order of work.
  */
 export function paced(clock = systemClock): () => Promise<void> | undefined {
   let budget = new WorkBudget(clock);

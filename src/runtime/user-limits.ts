@@ -3,7 +3,7 @@ import { BitacoraError, FatalError } from './errors.ts';
 import type { Logger } from './logger.ts';
 import { getOrAdd } from './maps.ts';
 
-/** A user holds a place among the running queries, or among the live results and watches. */
+/** The kinds of places that a user can occupy: running queries, or live results and watches. */
 export type Place = 'queries' | 'live';
 type Kind = 'requests' | Place;
 
@@ -22,7 +22,7 @@ const limitForm = 'limit:requests=N, limit:queries=N or limit:live=N, where N is
 /** These limits leave room for ten tabs with 32 live results each. */
 const loginLimits: Limits = { requests: 200, queries: 32, live: 400 };
 const secondMs = 1_000;
-/** The log names a user once in this time, and the node looks for idle users this often. */
+/** The log reports a user's refusals at most once in this time, and the node looks for idle users this often. */
 const periodMs = 60_000;
 
 const texts: Readonly<Record<Kind, { readonly unit: string; readonly cure: string }>> = {
@@ -63,7 +63,7 @@ export function limitOf({ limits, login }: User, kind: Kind): number | undefined
 }
 
 interface Usage extends Record<Place, number> {
-  /** Each request adds its share of a second to this time, which runs down with the clock. */
+  /** The level of a leaky bucket. Each request adds 1,000 ms divided by the limit, and the level falls as time passes. */
   owedMs: number;
   /** `owedMs` was computed at this time. */
   atMs: number;
@@ -154,7 +154,7 @@ export class UserLimits {
   }
 }
 
-/** The requests of a whole second may come at once. The small addend allows for the rounding of their shares. */
+/** Whether one more request is within the limit. The requests of a whole second may come at once. The small addend allows for the rounding of their shares. */
 function fits({ owedMs }: Usage, limit: number): boolean {
   return owedMs + secondMs / limit <= secondMs + 1e-6;
 }

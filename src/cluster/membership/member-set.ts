@@ -1,9 +1,9 @@
 import { canonicalHostPort } from '../../runtime/host-port.ts';
 
-/** More nodes than one cluster has. Whoever can write to a registry must not be able to make a node dial the whole network. */
+/** The limit is above the size of any cluster. It keeps whoever can write to a registry from making a node dial the whole network. */
 export const membersMax = 256;
 
-/** What became of one other node, by its id. */
+/** Reports that another node has joined or left. */
 export type MembershipEvent = { readonly kind: 'joined' | 'left'; readonly id: string };
 
 /** The other nodes as a registry names them: checks its entries, and tells listeners what has changed. */
@@ -18,7 +18,7 @@ export class MemberSet {
     return this.#ids;
   }
 
-  /** Entries of the registry, as last seen, that are not a `host:port` or too many. */
+  /** How many entries of the registry's last list are not a `host:port`, or exceed `membersMax`. */
   get ignored(): number {
     return this.#ignored;
   }
@@ -28,10 +28,7 @@ export class MemberSet {
     this.#listeners.push(listener);
   }
 
-  /**
-   * From now on `entries` are the members, except `ownId`. `senseless` more entries were there that name no node. If there are too
-   * many, those that were members before stay.
-   */
+  /** Makes `entries` the members, except `ownId`. `senseless` counts further entries that name no node. If there are too many members, the known ones stay. */
   replace(entries: Iterable<string>, ownId: string, senseless = 0): void {
     const before = this.#ids;
     this.isListed = true;

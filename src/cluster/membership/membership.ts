@@ -11,8 +11,8 @@ export interface Self {
 }
 
 /**
- * Who else is in the cluster. Each implementation has its own kind of registry. All of them know nodes by `host:port` only, check
- * every entry, and keep the last known members while the registry is not available.
+ * Tracks the other nodes of the cluster. Each implementation has its own kind of registry. All of them know nodes by `host:port` only, check every
+ * entry, and keep the last known members while the registry is not available.
  */
 export interface Membership {
   readonly registry: 'topic' | 'zookeeper' | 'list';
@@ -23,13 +23,13 @@ export interface Membership {
   /** Whether this node is in the registry, as far as it knows, so that others find it. */
   readonly isRegistered: boolean;
 
-  /** What the registry has refused, as text for users; undefined if nothing, or if that is not known. */
+  /** The registry's refusal of this node, as text for users. It is undefined if no refusal is known. */
   readonly refusal?: string | undefined;
 
-  /** Whether a quota may delay this node's announcements. Absent: the registry has no quotas. */
+  /** Whether a quota may delay this node's announcements. A registry without quotas leaves this out. */
   readonly isThrottled?: boolean;
 
-  /** A member has told this node that it `isThrottled`, so its silence in the registry does not mean that it is gone. */
+  /** Keeps a member listed although it is silent in the registry. Call it when the member reports that it `isThrottled`. */
   excuse?(id: string): void;
 
   /**
@@ -45,7 +45,7 @@ export interface Membership {
   leave(): Promise<void>;
 }
 
-/** Why a node cannot start under an id. */
+/** Returns the error message for an id that another node uses. */
 export function takenMessage(id: string): string {
   return `another node is alive under the id ${id}: give each node a NODENAME or API_PORT of its own`;
 }

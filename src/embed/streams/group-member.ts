@@ -9,18 +9,18 @@ export interface GroupMemberOptions {
   readonly connection: KafkaConnection;
   readonly groupId: string;
   readonly topics: readonly string[];
-  /** The partitions of this member, by topic. Called again after each change in the group. */
+  /** Called with this member's partitions, by topic, after each change in the group. */
   readonly onAssigned: (partitions: Readonly<Record<string, readonly number[]>>) => void;
-  /** Kafka refuses this member, after it had joined. */
+  /** Called if Kafka refuses this member after it has joined. */
   readonly onRefused: (error: unknown) => void;
   readonly logger: Logger;
 }
 
-/** After so long without a heartbeat, others take over. */
+/** Other members take over after this time without a heartbeat. */
 const sessionTimeoutMs = 10_000;
 const heartbeatEveryMs = 1_000;
 const leaveWithinMs = 5_000;
-/** After these, kafkajs joins again, and asks for the group's coordinator: another broker may have that role by now. */
+/** After this many retries, kafkajs joins again and looks up the group's coordinator, which may be another broker by now. */
 const retries = 5;
 
 /** Shares the partitions of some topics with the other members of a consumer group. It reads nothing itself. */
@@ -36,7 +36,7 @@ export class GroupMember {
       sessionTimeout: sessionTimeoutMs,
       rebalanceTimeout: sessionTimeoutMs,
       heartbeatInterval: heartbeatEveryMs,
-      // Between heartbeats, since there is nothing to fetch.
+      // There is nothing to fetch, so this only sets the wait between chances to send a heartbeat.
       maxWaitTimeInMs: heartbeatEveryMs / 2,
       metadataMaxAge: 30_000,
       allowAutoTopicCreation: false,

@@ -1,6 +1,6 @@
 import type { Format, FormatOf } from '../value-formats.ts';
 
-/** Where a value comes from. After `groupBy`, the key is the group's. */
+/** The record that a value comes from. After `groupBy`, the key is the group's key. */
 export interface StreamRecord {
   /** The key is null if the record has none. */
   readonly key: string | null;

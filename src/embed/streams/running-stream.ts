@@ -13,16 +13,16 @@ import { type Counts, type OnError, Task } from './task.ts';
 import { Fold, Route, type RouteOptions, type Work } from './work.ts';
 
 interface StreamOptions {
-  /** Decides about records for which a function throws; `stop` by default. */
+  /** What to do with a record for which a function throws. The default is `stop`. */
   readonly onError?: OnError;
 }
 
-/** How to connect, or a `Kafka` that is there already. */
+/** The options of a stream, with either an existing `Kafka` or the options to connect to Kafka. */
 export type RunStreamOptions = StreamOptions & ({ readonly kafka: Kafka } | KafkaOptions);
 
-/** The state of this process's part. */
+/** The state of a stream in this process. */
 export interface StreamStatus {
-  /** false: some partition waits for something; `reasons` says for what. */
+  /** Whether all partitions make progress. If they do not, `reasons` says why. */
   readonly isReady: boolean;
   readonly reasons: readonly string[];
   readonly partitions: readonly PartitionStatus[];
@@ -35,7 +35,7 @@ export interface StreamStatus {
 interface PartitionStatus {
   readonly topic: string;
   readonly partition: number;
-  /** Records still to read; undefined: not known yet, or Kafka does not respond. */
+  /** The number of records still to read. It is undefined if it is not known yet, or if Kafka does not respond. */
   readonly lag: number | undefined;
 }
 
@@ -53,7 +53,7 @@ interface Stage {
 const tidyEveryMs = 30_000;
 const statusWithinMs = 2_000;
 
-/** This process's part in a stream. The partitions are shared with all other processes that run the same. */
+/** This process's part in a stream. The partitions are shared with all other processes that run the same stream. */
 export class RunningStream extends Openable {
   readonly name: string;
   readonly opened: Promise<void>;
@@ -138,7 +138,7 @@ export class RunningStream extends Openable {
       const results = bound(target, table.format);
       const found = await client.topic(target).describe();
       const isNew = found === undefined;
-      // A result that vanishes would be computed again from nothing, so no option allows it.
+      // A result that vanishes would be computed again from nothing, so no option allows retention here.
       const whyUnfit = found && unfit(found, { retention: { isAllowed: false } });
       if (whyUnfit !== undefined) throw new BitacoraError('topic_unusable', whyUnfit);
       this.#table = await openTable({ kafka, topic: target, value: results, createWithPartitions: partitions });
@@ -182,7 +182,7 @@ export class RunningStream extends Openable {
     });
   }
 
-  /** Deletes records between the stages that both are done with. */
+  /** Deletes the records of the repartition topic whose results are committed. */
   async #tidy(topic: string): Promise<void> {
     const done = [...this.#running.values()].flatMap(({ task }) =>
       task.topic === topic && task.committed !== undefined ? [[task.partition, task.committed] as const] : [],
@@ -211,7 +211,7 @@ export class RunningStream extends Openable {
     return this.#partitionsOf(topic);
   }
 
-  /** Results and positions are committed together. One without the other would count records twice, or not at all. */
+  /** Throws if the table has results but the group has no position, or the reverse for a new table. Records would then count twice, or not at all. */
   async #checkPosition(route: RouteOptions['target'], isTableNew: boolean): Promise<void> {
     const { target } = this.#plan;
     const hasResults = this.#table!.size > 0;
@@ -237,7 +237,7 @@ export class RunningStream extends Openable {
   }
 
   async #stopFor(error: unknown): Promise<void> {
-    // Before that, the caller could not handle it.
+    // The caller cannot handle a rejection of `ended` before the stream has opened.
     await this.opened.catch(() => {});
     this.#break(error);
     await this.close();

@@ -12,7 +12,7 @@ export function stream<V = Buffer>(topic: string, value?: Format<V> | FormatOf<V
   return new Stream({ topic, format: (value ?? bytes) as AnyFormat, steps: [] });
 }
 
-/** Values of a topic, on their way. */
+/** The values of a topic, after the steps that have been added so far. */
 export class Stream<V> {
   readonly #source: Source;
 
@@ -20,12 +20,12 @@ export class Stream<V> {
     this.#source = source;
   }
 
-  /** Goes on with the values for which `keep` returns something true. */
+  /** Keeps the values for which `keep` returns a truthy value. */
   filter(keep: (value: V, record: StreamRecord) => unknown): Stream<V> {
     return this.#then<V>('filter', keep);
   }
 
-  /** The new values are written as JSON, unless you name a format. */
+  /** Replaces each value with the result of `change`. The new values are written as JSON, unless you name a format. */
   map<W>(change: (value: V, record: StreamRecord) => W, format?: Format<W> | FormatOf<W>): Stream<W> {
     return this.#then<W>('map', change, format ?? json<W>());
   }
@@ -51,7 +51,7 @@ export class Stream<V> {
   }
 }
 
-/** Values that are together by key. */
+/** The values of a stream, grouped by key. */
 export class Groups<V> {
   readonly #source: Source;
   readonly #keyOf: Fn;
@@ -61,7 +61,7 @@ export class Groups<V> {
     this.#keyOf = keyOf;
   }
 
-  /** One result for each key: `fold` gets the last one, at first `initial`, and returns the next. undefined deletes the key. */
+  /** Computes one result for each key. `fold` gets the previous result, or `initial`, and returns the next. Returning undefined deletes the key. */
   reduce<R>(fold: (result: R, value: V, record: StreamRecord) => R | undefined, initial: R): Reduced<R> {
     const table = { keyOf: this.#keyOf, fold: fold as TablePlan['fold'], initial };
     return new Reduced<R>(
@@ -69,7 +69,7 @@ export class Groups<V> {
     );
   }
 
-  /** How many values each key has had. */
+  /** Counts the values of each key. */
   count(): Reduced<number> {
     return this.reduce((count) => count + 1, 0);
   }
@@ -89,7 +89,7 @@ export class Reduced<R> {
   }
 }
 
-/** From one topic to another. Any number of processes can run it together. */
+/** A complete stream from one topic to another. Any number of processes can run it together. */
 export class Topology {
   readonly #plan: Plan;
 

@@ -16,11 +16,11 @@ import { Outbox, type SourceRecord, type Work } from './work.ts';
  */
 export type OnError = 'stop' | 'retry' | 'dead-letter';
 
-/** Since the start of this process, for all partitions together. */
+/** Counters for all partitions together, since the start of this process. */
 export interface Counts {
-  /** Read, and the results are committed. */
+  /** The number of records whose results are committed. */
   records: number;
-  /** Interruptions by errors. */
+  /** How often an error has interrupted a task. */
   failures: number;
   deadLetters: number;
 }
@@ -38,7 +38,7 @@ export interface TaskOptions {
   readonly logger: Logger;
 }
 
-/** They end by themselves. A table in which a function looks something up may throw them, too. */
+/** The codes of transient errors. A table that a user's function reads may throw them too. */
 const passing = new Set<ErrorCode>([
   'log_unavailable',
   'quota_exceeded',
@@ -55,12 +55,12 @@ interface ReadRecord extends SourceRecord {
 /** A function of the user has thrown, or a value cannot be decoded. */
 class RecordError extends Error {}
 
-/** Read, but not committed yet. */
+/** Reading pauses while more records than this are uncommitted. */
 const uncommittedMax = 20_000;
 const uncommittedBytesMax = 32 * 1024 * 1024;
-/** In the headers of dead letters. */
+/** The longest error message in the headers of a dead letter. */
 const errorLengthMax = 1_000;
-/** Another process has the partition. The group tells soon which one; if it does not, this one tries again. */
+/** The pause after another process has fenced this one. The group usually reassigns the partition sooner. If it does not, this process tries again. */
 const fencedPauseMs = 15_000;
 /** Offsets without a record, such as markers of transactions, are committed after this time, unless a record follows first. */
 const gapCommitMs = 1_000;
@@ -72,7 +72,7 @@ export class Task {
   readonly #options: TaskOptions;
   readonly #deadLetters: Outbox;
   #wake = new AbortController();
-  /** Since the last `begin` of the writer. */
+  /** Whether the group has confirmed this task's partition since the writer's last `begin` or commit. */
   #isConfirmed = false;
   #fail: (error: unknown) => void = () => {};
   #hasFailed = false;
@@ -80,14 +80,14 @@ export class Task {
   #isStuck = false;
   readonly #backoff = new Backoff(100, 10_000);
   #committing: Promise<void> | undefined;
-  /** The next offset to read; undefined: not known yet. */
+  /** The next offset to read, or undefined if it is not known yet. */
   position: number | undefined;
-  /** The next offset to read after a restart; undefined: not known yet. */
+  /** The next offset to read after a restart, or undefined if it is not known yet. */
   committed: number | undefined;
   #uncommitted = 0;
   #uncommittedBytes = 0;
   #cancelGapCommit: () => void = () => {};
-  /** Why nothing is done at the moment, as text for people. */
+  /** Why the task makes no progress at the moment, as text for people. */
   reason: string | undefined = 'starting';
 
   constructor(options: TaskOptions) {
@@ -97,7 +97,7 @@ export class Task {
     this.#deadLetters = new Outbox(options.deadLetterTopic);
   }
 
-  /** The group has confirmed that this process has the partition. */
+  /** Ends the pause before a retry, because the group has confirmed that this process has the partition. */
   wake(): void {
     this.#isConfirmed = true;
     this.#wake.abort('woken');
@@ -198,7 +198,7 @@ export class Task {
     },
     onGap: (_partition, nextOffset) => {
       this.position = nextOffset;
-      // Otherwise the group would show a lag for as long as no record follows.
+      // Commit the gap soon, or the group would show a lag until the next record arrives.
       this.#cancelGapCommit();
       this.#cancelGapCommit = this.#options.clock.after(gapCommitMs, () => this.#commitGap());
     },
@@ -210,12 +210,12 @@ export class Task {
     const records = recordsOf(batch, this.#options.topic);
     const { format } = this.#options.work;
     if (format.prepare !== undefined) {
-      // If that fails, decoding does too, and tells why.
+      // Errors are ignored here, because decoding then fails too and reports the reason.
       await Promise.all(
         records.map(({ valueBytes, contentType }) => format.prepare!(valueBytes, contentType)?.catch(() => {})),
       );
     }
-    // From here on, nothing waits: a commit holds all of a batch or nothing.
+    // Nothing below awaits, so a commit holds either all of a batch or none of it.
     for (const source of records) this.#takeOne(source);
     this.#uncommitted += batch.count;
     this.position = batch.nextOffset;
@@ -239,7 +239,7 @@ export class Task {
     }
   }
 
-  /** Resolves when everything read is committed, also what is read meanwhile, or that has failed. */
+  /** Resolves when all records are committed, including those that are read meanwhile, or when a commit has failed. */
   #committed(): Promise<void> {
     if (this.#committing === undefined && this.#uncommitted > 0 && !this.#hasFailed) this.#committing = this.#commit();
     return this.#committing ?? Promise.resolve();
@@ -257,7 +257,7 @@ export class Task {
       do {
         const [count, deadLetters, readUpTo] = [this.#uncommitted, this.#deadLetters.size, this.position!];
         [this.#uncommitted, this.#uncommittedBytes] = [0, 0];
-        // Both take what there is at once.
+        // Both calls take their records synchronously, so the records match `readUpTo`.
         const written = await Promise.all([work.written(), this.#deadLetters.take()]).catch((error: unknown) => {
           throw recordError(error, `what follows from partition ${partition} of "${topic}" cannot be written`);
         });
@@ -277,7 +277,7 @@ export class Task {
   }
 }
 
-/** Records with a value. The batch's buffer is used again, so they have copies. */
+/** Returns the records that have a value. Their bytes are copied, because the reader reuses the batch's buffer. */
 function recordsOf(
   { count, buffer, offsets, timestampsMs, headers, ...at }: RecordSlices,
   topic: string,
@@ -298,7 +298,7 @@ function recordsOf(
   return records;
 }
 
-/** Errors that end by themselves are returned as they are. */
+/** Wraps the error in a `RecordError`. A transient error is returned as it is. */
 function recordError(error: unknown, where: string): Error {
   const causes = [error, (error as Error | undefined)?.cause];
   const isPassing = (each: unknown): each is BitacoraError => each instanceof BitacoraError && passing.has(each.code);

@@ -8,13 +8,13 @@ import type { Step, StreamRecord, TablePlan } from './plan.ts';
 
 /** Processes the records of one partition. */
 export interface Work {
-  /** How their values are written. */
+  /** The format of the input values. */
   readonly format: Format<unknown>;
-  /** Whether `begin` should be called once all is written. */
+  /** Whether so much is buffered that the caller should commit it and call `begin`. */
   readonly isFull: boolean;
-  /** Forgets what was not written. */
+  /** Discards the results that were not written. */
   begin(): Promise<void>;
-  /** Throws what a function of the user has thrown; nothing has changed then. */
+  /** Processes one value. If a user's function throws, the error passes through and nothing has changed. */
   take(value: unknown, source: SourceRecord): void;
   /** Returns the results of the records since the last call. */
   written(): Promise<readonly PartitionRecords[]>;
@@ -44,7 +44,7 @@ export class Outbox {
     else records.push(record);
   }
 
-  /** Empties the box. */
+  /** Removes and returns all records, by partition. */
   async take(): Promise<readonly PartitionRecords[]> {
     const partitions = [...this.#partitions];
     this.clear();
@@ -63,15 +63,15 @@ export class Outbox {
   }
 }
 
-/** `flatMap` may make many records out of one. */
+/** The limit on buffered results. It is needed because `flatMap` may make many records out of one. */
 const waitingMax = 50_000;
 
 export interface RouteOptions {
   readonly format: Format<unknown>;
   readonly steps: readonly Step[];
-  /** undefined: values are written as they were read. */
+  /** The format of the results, or undefined if values are written as they were read. */
   readonly changedFormat: Format<unknown> | undefined;
-  /** undefined: records keep their keys. */
+  /** Computes the new key. If it is undefined, records keep their keys. */
   readonly keyOf: TablePlan['keyOf'] | undefined;
   readonly target: { readonly topic: string; readonly partitions: number };
 }
@@ -100,14 +100,14 @@ export class Route implements Work {
     const { steps, changedFormat, keyOf, target } = this.#options;
     const { record, keyBytes, valueBytes } = source;
     const { timestampMs } = record;
-    // They may say how the value is written, and are wrong for another one.
+    // Headers may describe the value's format, so a changed value does not keep them.
     const headers = changedFormat === undefined ? source.headers : undefined;
     const results: unknown[] = [];
     advance(steps, 0, value, record, results);
     const records = results.map((result) => {
       const key = keyOf === undefined ? keyBytes : groupKey(keyOf(result, record));
       const bytes = changedFormat === undefined ? valueBytes : changedFormat.encode(result);
-      // Without keys, records stay together as they were.
+      // Records without keys stay together by their source partition.
       const partition = key === null ? record.partition : partitioners.murmur2(key, target.partitions);
       return {
         partition: partition % target.partitions,
@@ -128,21 +128,21 @@ export interface FoldOptions {
   readonly plan: TablePlan;
   readonly table: TopicTable<unknown>;
   readonly partition: number;
-  /** A function that throws may have changed a part of its result by then. */
+  /** Whether the fold gets a copy of the result. A function that throws may already have changed a part of it. */
   readonly keepsFailedResults: boolean;
 }
 
-/** More results than these are not kept as objects: the table has them too. */
+/** Beyond these limits, the cached results are dropped. The table has them too. */
 const [resultsMax, resultBytesMax] = [500_000, 128 * 1024 * 1024];
 
 /** Folds the values of each key into its result in the table. The partitions of both topics correspond. */
 export class Fold implements Work {
   readonly format: Format<unknown>;
   readonly #options: FoldOptions;
-  /** Results that the table may not have yet, by key. undefined: deleted. */
+  /** The results that the table may not have yet, by key. A deleted key has undefined. */
   readonly #results = new Map<string, unknown>();
   #changed = new Set<string>();
-  /** Written since `begin`. */
+  /** The bytes of the results that were written since `begin`. */
   #bytes = 0;
 
   constructor(options: FoldOptions) {
@@ -167,7 +167,7 @@ export class Fold implements Work {
     const key = record.key!;
     let result = this.#results.get(key);
     if (result === undefined && !this.#results.has(key)) result = table.fresh(key)?.value;
-    // The function may change what it gets.
+    // Pass a copy, because the user's function may change its argument.
     if (result === undefined) {
       const { initial } = plan;
       result = Buffer.isBuffer(initial) ? Buffer.from(initial) : structuredClone(initial);
@@ -200,7 +200,7 @@ export class Fold implements Work {
     if (typeof result !== 'object') return result;
     const { resultFormat } = this.#options;
     const encoded = resultFormat.encode(result);
-    // Formats that take time are those of a schema registry, whose values are plain.
+    // Only the formats of a schema registry are asynchronous, and their values are plain data that can be cloned.
     if (!(encoded instanceof Promise)) return resultFormat.decode(Buffer.from(encoded));
     encoded.catch(() => {});
     return structuredClone(result);
@@ -241,7 +241,7 @@ function withValue(
 ): EncodableRecord | Promise<EncodableRecord> {
   if (value instanceof Promise) {
     const record = value.then((bytes) => ({ ...rest, value: asBuffer(bytes) }));
-    // `Outbox.take` reports it.
+    // `Outbox.take` reports a failure to encode.
     record.catch(() => {});
     return record;
   }

@@ -23,7 +23,7 @@ export function entryOfLogin(key: string, login: Login, lines: readonly JwtLine[
   );
   // Nodes of all releases write an author with one byte for each character, so only ASCII keeps users apart.
   const user = String(claims.sub).replace(/[^ -$&-~]+/g, encodeURIComponent);
-  // The name of a line has no slash, so a user cannot pass for one.
+  // The name of a line in the access file has no slash, so the name of a JWT's user never equals one.
   return { name: `${issuer}/${user}`, key, grants, limits: highestLimits(matching), login, lack };
 }
 
@@ -54,7 +54,7 @@ function matches(claims: Claims, { claim, value }: Condition): boolean {
     .some((item) => (value === undefined ? item !== false && item !== '' : String(item) === value));
 }
 
-/** Returns the bytes of the value and of what follows it. Returns undefined if they could begin the keys of another value. */
+/** Returns a claim's value and `after` as a part of a key prefix. Returns undefined if the value is unusable, or could match another value's keys. */
 function prefixPartOf(value: unknown, after: string): string | undefined {
   const text = Number.isSafeInteger(value) ? String(value) : value;
   // All lone surrogates have the same bytes in UTF-8.

@@ -20,7 +20,7 @@ const responseBytesMax = 256 * 1024;
 export class IssuerKeys {
   /** Holds the keys by their JSON, which stays the same when they are read again. */
   all: ReadonlyMap<string, PublicKey> = new Map();
-  /** The last fetch has failed, so the issuer may have keys that `all` lacks. */
+  /** Whether the last fetch has failed. The issuer may then have keys that `all` lacks. */
   hasFailed = false;
   /** The console fetches its tokens here, which some providers have on another host than the issuer. */
   tokenUrl = '';
@@ -76,8 +76,8 @@ export class IssuerKeys {
   }
 
   /**
-   * Fetches the keys because of a token that none of them fits. If another such token has just done so, only one whose key `mayBeNew` waits
-   * for the next fetch, and only while the issuer answers. Never rejects.
+   * Fetches the keys because no known key fits a token. During the cooldown after such a fetch, it waits for the next fetch only if the token's key
+   * `mayBeNew` and the issuer answers. It never rejects.
    */
   async lookForNew(mayBeNew: boolean): Promise<void> {
     const cooling = this.#cooling.running;

@@ -10,13 +10,13 @@ import { expiredToken, type Issuer, invalidToken, jwtBytesMax, type Signed, veri
 
 /** A token or a certificate that a client has shown. A connection keeps this object, and with it the outcome of `verify`. */
 export interface Token {
-  /** The key of its entry in the access file, if it has one. */
+  /** The key of the token's entry in the access file, if it has one. */
   readonly key: string;
   /** If it is set, the entry must have this name. A JWT works under any name. */
   readonly name?: string | undefined;
   /** Holds the token itself, if it may be a JWT. */
   readonly jwt?: string;
-  /** Only `Logins` uses this. A connection or a stream keeps its login here when the cache drops it. */
+  /** The result of the verification, for `Logins` only. It keeps the login of a connection or a stream when the cache drops it. */
   outcome?: Verified | BitacoraError | undefined;
 }
 
@@ -191,7 +191,7 @@ export class Logins {
     return verified;
   }
 
-  /** The two files change one after the other, so a line without its issuer or its table cannot be refused. */
+  /** Warns of access lines whose issuer or table is missing. They are not refused, because ACCESS_FILE and CONFIG_FILE change one after the other. */
   #warnOfIdleLines(): void {
     const { list, names, logger } = this.#options;
     for (const warning of warningsOf(list.jwtLines, this.#issuers, names?.())) logger.warn(warning);

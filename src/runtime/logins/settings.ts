@@ -39,7 +39,7 @@ export const issuersSchema: object = {
   additionalProperties: { type: 'object', required: ['url', 'audience'], additionalProperties: false, properties },
 };
 
-/** Throws a `FatalError` that names the line. A relative path starts at `folder`. */
+/** Parses `issuers` of CONFIG_FILE. A relative path starts at `folder`. Throws a `FatalError` that names the line. */
 export function readIssuers(listed: YamlValue | undefined, folder: string): IssuerSettings[] {
   const issuers: IssuerSettings[] = [];
   for (const entry of listed === undefined || listed.kind === 'nothing' ? [] : listed.entries()) {
@@ -90,7 +90,7 @@ function parametersIn(listed: YamlValue | undefined, client: string | undefined)
   return Object.fromEntries(listed.entries().map((each) => [each.name, each.text()]));
 }
 
-/** Without TLS, whoever is on the network could supply keys of their own. */
+/** Whether keys may be fetched from the address. Without TLS, anybody on the network could supply keys of their own. */
 export function maySupplyKeys(address: string, { url, allowHttp }: Pick<IssuerSettings, 'url' | 'allowHttp'>): boolean {
   if (!URL.canParse(address)) return false;
   const { protocol, hostname } = new URL(address);

@@ -11,7 +11,7 @@ import type { IssuerSettings } from './settings.ts';
 export const jwtBytesMax = 16 * 1024;
 /** The issuer's clock may be ahead by this much. */
 const skewMs = 60_000;
-/** With a symmetric algorithm, everybody who knows a public key could sign. */
+/** Only asymmetric algorithms are allowed. With a symmetric one, everybody who knows a public key could sign. */
 const algorithms = [
   ...['RS', 'PS', 'ES'].flatMap((kind) => [256, 384, 512].map((bits) => kind + bits)),
   'EdDSA',
@@ -31,7 +31,7 @@ export interface Signed {
   readonly signer: string;
 }
 
-/** Rejects with `login_required` or `issuer_unavailable`. No error quotes the token. Without `mayWait`, it awaits no fetch of keys. */
+/** Verifies a JWT. Rejects with `login_required` or `issuer_unavailable`. No error quotes the token. Without `mayWait`, it awaits no fetch of keys. */
 export async function verifyJwt(
   jwt: string,
   issuers: readonly Issuer[],

@@ -2,11 +2,11 @@ import { existsSync } from 'node:fs';
 import { homedir } from 'node:os';
 
 /*
- * Settings arrive with what no shell has removed: `docker --env-file` leaves quotes, and files from Windows leave a BOM and a
+ * Settings may arrive with characters that a shell would have removed. `docker --env-file` leaves quotes, and files from Windows leave a BOM and a
  * carriage return. A value is tidied only if it cannot be used as it is.
  */
 
-/** Without surrounding white space, BOM and quotes. */
+/** Returns the text without surrounding white space, BOM and quotes. */
 export function tidied(text: string): string {
   const trimmed = text.trim();
   return isQuoted(trimmed) ? trimmed.slice(1, -1).trim() : trimmed;
@@ -16,7 +16,7 @@ function isQuoted(text: string): boolean {
   return /^("[^"]*"|'[^']*')$/.test(text);
 }
 
-/** The path itself if it exists. Otherwise the tidied path, with the home folder for `~`, if that exists. */
+/** Returns the path as it is, unless it is missing and its tidied form exists. In that form, `~` stands for the home folder. */
 export function existingPath(path: string): string {
   const meant = tidied(path).replace(/^~(?=$|[\\/])/, homedir);
   return meant !== path && !existsSync(path) && existsSync(meant) ? meant : path;
@@ -37,7 +37,7 @@ export function mayHaveSecret(text: string): boolean {
   return isInAddress || namesSecret || text.includes('-----BEGIN');
 }
 
-/** A value for an error, unless it may have a secret. */
+/** Quotes a value for an error message, or returns "(hidden)" if it may contain a secret. */
 export function shownValue(text: string): string {
   return mayHaveSecret(text) ? '(hidden)' : JSON.stringify(text);
 }

@@ -21,7 +21,7 @@ export function fileNameOf(env: string): string {
   return plain.toLowerCase().replace(/_(.)/g, (_, letter: string) => letter.toUpperCase());
 }
 
-/** `; did you mean apiPort?`, also for `api-port` and `API_PORT`. */
+/** Returns a hint such as `; did you mean apiPort?` for a misspelled name, including `api-port` and `API_PORT`. */
 export function nameSuggestion(name: string, known: readonly string[]): string {
   const bare = (text: string): string => text.toLowerCase().replace(/[^a-z0-9]/g, '');
   const names = new Map(known.map((each) => [bare(each), each]));
@@ -49,7 +49,7 @@ export function variableOf(option: Option, entry: YamlValue, folder: string): Fi
   return { source, text };
 }
 
-/** Throws a `FatalError`. */
+/** Parses an entry of a file as `type`. Throws a `FatalError` if it is invalid. */
 export function valueIn<T>(entry: YamlValue, type: OptionType<T>): T {
   const setting = { source: `${entry.place}: ${entry.name}`, texts: [textOf(type, entry)] } as const;
   return parseValue({ type, help: '' }, setting, []) as T;

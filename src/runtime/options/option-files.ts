@@ -3,12 +3,12 @@ import { FatalError } from '../errors.ts';
 import { decodeLoosely } from '../text-file.ts';
 import { mayHaveSecret, shownValue } from './as-typed.ts';
 
-/** By path. undefined: the file cannot be read. */
+/** The contents of files, by path. A file that cannot be read has undefined. */
 export type FileContents = Map<string, Buffer | undefined>;
 
 export const pemStart = '-----BEGIN ';
 
-/** A pipe, such as the shell's `<(command)`, can be read only once. */
+/** Caches the contents of pipes. A pipe, such as the shell's `<(command)`, can be read only once. */
 const pipes = new Map<string, Buffer>();
 let recording: FileContents | undefined;
 
@@ -27,7 +27,7 @@ export function readOptionFile(env: string, path: string): string {
   return path.includes(pemStart) ? path : optionText(env, path, readOptionBytes(env, path));
 }
 
-/** Throws a `FatalError`. */
+/** Reads the file that an option names. Throws a `FatalError` if it cannot be read. */
 export function readOptionBytes(env: string, path: string): Buffer {
   try {
     if (!pipes.has(path) && !statSync(path).isFile()) pipes.set(path, readFileSync(path));

@@ -8,9 +8,9 @@ export interface OptionType<T> {
   readonly label: string;
   /** Stands for the value in help texts: `N`. */
   readonly placeholder: string;
-  /** undefined: the text is not valid. */
+  /** Returns undefined if the text is not valid. */
   parse(text: string): T | undefined;
-  /** Why a text that is not valid is ambiguous, and what to write instead. undefined: the label says enough. */
+  /** Says why an invalid text is ambiguous, and what to write instead. Returns undefined if the label says enough. */
   explain?(text: string): string | undefined;
   readonly isPath?: true;
   /** The words from which a value is chosen. */
@@ -27,8 +27,8 @@ export interface Option<T = unknown> {
    */
   readonly env?: string;
   /**
-   * Other programs use a variable of this name, and an earlier release ignored it. Without the prefix, a value that is not ours gets a
-   * warning, and counts as unset. Not for an option that guards access or data, unless its type has `choices`, by which a typo is known.
+   * Set if other programs use a variable of this name, and an earlier release ignored it. Without the prefix, an invalid value gets a warning and
+   * counts as unset. Do not set this for an option that guards access or data, unless its type has `choices`, which reveal a typo.
    */
   readonly hasCommonName?: true;
   /** The flag without its dashes, if it is not the option's name in kebab case. */
@@ -37,7 +37,7 @@ export interface Option<T = unknown> {
   readonly alias?: string;
   /** A letter that stands for the flag. */
   readonly short?: string;
-  /** As a user would write it. */
+  /** The default value, as a user would write it. */
   readonly default?: string;
   /** Shown instead of `default` when the default depends on other options. */
   readonly defaultNote?: string;
@@ -45,25 +45,25 @@ export interface Option<T = unknown> {
   readonly many?: true;
   /** The word after the flag is its value even if it begins with one dash, as in `--sort -price`. */
   readonly mayBeginWithDash?: true;
-  /** Taken from the variable, or from the file that NAME_FILE names, but not from a flag, which everybody on the machine can see. */
+  /** The value comes from the variable, or from the file that NAME_FILE names. A flag is refused, because everybody on the machine can see it. */
   readonly secret?: true;
-  /** Not shown in errors, because it may have a password by mistake. Secrets never are. */
+  /** Errors do not show the value, because it may contain a password by mistake. They never show a `secret` either. */
   readonly hidden?: true;
   /** The option names a file with settings for other options. Flags and variables win over those. Throws a `FatalError`. */
   readonly readSettings?: (path: string) => SettingsFile;
 }
 
 export interface SettingsFile {
-  /** By the variables of the options. */
+  /** The file's settings, by the variables of their options. */
   readonly settings: ReadonlyMap<string, FileSetting>;
   /** Names the settings that no option stands for. */
   readonly ignored: readonly string[];
 }
 
 export interface FileSetting {
-  /** The name that it has in the file. */
+  /** The name that the setting has in the file. */
   readonly name: string;
-  /** May read another file, and throw a `FatalError`. */
+  /** The setting's value. Reading it may read another file, and throw a `FatalError`. */
   readonly text: string;
 }
 
@@ -84,13 +84,13 @@ export const filePath: OptionType<string> = {
   parse: (value) => (isEmptyAsTyped(value) ? undefined : existingPath(value)),
 };
 
-/** The folder need not exist, so nothing tells that another one was meant. */
+/** The path is taken as typed. The folder need not exist, so a missing one does not show that a tidied path was meant. */
 export const folderPath: OptionType<string> = { ...text(/^.+$/s, 'path of a folder', 'FOLDER'), isPath: true };
 
 /** No server accepts a NUL in a password. A file with one is UTF-16. */
 export const password: OptionType<string> = text(/^[^\0]+$/, 'non-empty text');
 
-/** What is left of `NAME=""`, or of `NAME=` in a file from Windows. */
+/** Whether the value is empty, or is only the quotes of `NAME=""` or the carriage return of a file from Windows. */
 export function isEmptyAsTyped(value: string): boolean {
   return /^(""|'')?\r?$/.test(value);
 }
@@ -153,7 +153,7 @@ export const nodeOfSeveral: OptionType<{ readonly index: number; readonly total:
   },
 };
 
-/** What browsers send in `Origin`. */
+/** A list of origins, in the form that browsers send in the header `Origin`. */
 export const originList: OptionType<readonly string[]> = {
   label: 'origin such as https://app.example.com, several separated by commas',
   placeholder: 'ORIGIN,...',
@@ -164,13 +164,13 @@ export const originList: OptionType<readonly string[]> = {
     }),
 };
 
-/** Entries separated by commas; undefined unless all are valid. */
+/** Parses entries that are separated by commas. Returns undefined unless all are valid. */
 export function listOf<T>(value: string, parse: (entry: string) => T | undefined): readonly T[] | undefined {
   const entries = value.split(',').map((entry) => parse(tidied(entry)));
   return entries.includes(undefined) ? undefined : (entries as T[]);
 }
 
-/** Has no look-ahead, which Helm cannot read in a JSON Schema, and so it allows "." and "..". */
+/** The pattern of a topic's name. It allows "." and "..", because Helm cannot read a look-ahead in a JSON Schema. */
 export const topicPattern = '^[A-Za-z0-9._-]{1,241}$';
 
 export const topicName: OptionType<string> = text(
@@ -189,7 +189,7 @@ export const topicList: OptionType<readonly [string, ...string[]]> = {
   },
 };
 
-/** `VALUE`, or `TABLE:VALUE,TABLE:VALUE`, or both: the value without a table is under the empty name, and is for all others. */
+/** Parses `VALUE`, `TABLE:VALUE,TABLE:VALUE`, or both. A value without a table applies to all other tables, and is stored under the empty name. */
 export function eachTopic<T>(type: OptionType<T>): OptionType<ReadonlyMap<string, T>> {
   return {
     label: `${type.label}; for single tables TABLE:VALUE, several separated by commas`,
@@ -217,7 +217,7 @@ export const hostPortList: OptionType<readonly string[]> = {
 const kafkaPort = 9092;
 const zookeeperPort = 2181;
 
-/** `host:port`, with `port` if the address has none. */
+/** Returns the address as `host:port`, and adds `port` if it has none. Returns undefined if it is invalid. */
 function withPort(address: string, port: number): string | undefined {
   return [address, `${address}:${port}`].find(isHostPort);
 }
@@ -296,7 +296,7 @@ export const listenerList: OptionType<readonly ListenerAddress[]> = {
 
 export interface Advertised {
   readonly host: string;
-  /** undefined: the port of the listener. */
+  /** If the port is undefined, the listener's own port is advertised. */
   readonly port: number | undefined;
 }
 

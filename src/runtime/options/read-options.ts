@@ -19,7 +19,7 @@ type ValueOf<O> = O extends { readonly type: OptionType<infer T> }
 /** The values of options; undefined for those that have no default and are not set. */
 export type ValuesOf<O> = { readonly [Name in keyof O]: ValueOf<O[Name]> };
 
-/** The arguments are wrong. */
+/** An error in the arguments of the command line. */
 export class UsageError extends FatalError {}
 
 export function takesValue(option: Option | Switch): option is Option {
@@ -41,9 +41,9 @@ export function flagsOf(name: string, option: Option | Switch): string[] {
 export interface ReadOptions<O> {
   readonly values: ValuesOf<O>;
   readonly positionals: readonly string[];
-  /** Name values that are used as they are, although they look like mistakes, and the settings of a file that are ignored. */
+  /** Warnings about values that look like mistakes but are used as they are, and about the ignored settings of a file. */
   readonly warnings: readonly string[];
-  /** The environment with each value that counts under its option's `env`, from which the same options can be read again. */
+  /** A copy of the environment with each effective value under its option's `env`. The same options can be read from it again. */
   readonly variables: NodeJS.ProcessEnv;
   /** Where each value comes from, by the name of its option. Defaults are absent. */
   readonly sources: ReadonlyMap<string, string>;
@@ -51,9 +51,9 @@ export interface ReadOptions<O> {
   readonly given: ReadonlySet<string>;
 }
 
-/** What a configuration file has in place of a variable. */
+/** A setting of a configuration file that stands in for a variable. */
 export interface FileVariable {
-  /** `bitacora.yaml, line 3: apiPort` */
+  /** Where the setting stands, such as `bitacora.yaml, line 3: apiPort`. */
   readonly source: string;
   readonly text: string;
 }
@@ -106,7 +106,7 @@ export function readOptions<const O extends Options>(
       throw new UsageError(`${flag} would show the secret to everybody on this machine: set ${secretPlaces(option)}`);
     }
     const flagged = texts.map((text) => parseValue(option, { source: flag, texts: [text] }, warnings));
-    // Scripts append a flag to override a setting, so there the last one wins.
+    // Scripts append a flag to override a setting, so the last flag wins if the option also has a variable.
     if (flagged.length > 1 && !option.many && !option.env)
       throw new UsageError(`${flag} is given ${flagged.length} times`);
     if (option.env) dropPrefix(option.env, option, environment, variables);
@@ -173,16 +173,16 @@ function inSettingsFile(
   return values;
 }
 
-/** Where a secret may stand, for a person. */
+/** Names the two variables that can hold a secret, for an error message. */
 export function secretPlaces({ env }: Option): string {
   return `${env}, or ${env}_FILE to the path of a file with it`;
 }
 
-/** What the user has set an option to. */
+/** The text that the user has given for an option. */
 interface Setting {
-  /** The flag or the variable. */
+  /** The flag or variable that has set the option. */
   readonly source: string;
-  /** Ways to read it, the most literal one first. */
+  /** The possible readings of the text, the most literal one first. */
   readonly texts: readonly [string, ...string[]];
 }
 
@@ -205,7 +205,7 @@ function inEnvironment(option: Option, environment: NodeJS.ProcessEnv, warnings:
     parseValue(option, setting, []);
     return setting;
   } catch (error) {
-    // A slip in one of our words is no other program's value.
+    // A near miss of one of the option's choices is a typo, and not another program's value.
     if (option.type.choices?.some((choice) => editsBetween(word, choice) < 2)) throw error;
     warnings.push(foreignWarning(env, (error as Error).message));
     return undefined;
@@ -245,7 +245,7 @@ function secretIn(source: string, path: string, warnings: string[]): Setting {
   const bytes = readOptionBytes(source, found);
   warnings.push(...warningsAbout(source, found, true));
   const decoded = optionText(source, found, bytes).replace(/^[\r\n]+|[\r\n]+$/g, '');
-  // Other nodes may sign with the same file, so a secret is all of it but the last line break, if that is valid.
+  // Other nodes may sign with the same file. So the first choice for the secret is the whole file without its last line break.
   return { source: `the text in ${source}`, texts: [bytes.toString('utf8').replace(/\r?\n$/, ''), decoded] };
 }
 
@@ -287,7 +287,7 @@ function looksLikeFlag(value: string, { mayBeginWithDash }: Option): boolean {
   return mayBeginWithDash ? value.startsWith('--') : /^-(?!\d+$)./.test(value);
 }
 
-/** The arguments without values such as the `-v` of `--sort -v`, which are no flags. */
+/** Returns the arguments without the values that only look like flags, such as the `-v` of `--sort -v`. */
 export function withoutDashedValues(options: Options, argv: readonly string[]): string[] {
   const flags = Object.entries(options).flatMap(([name, option]) =>
     takesValue(option) && option.mayBeginWithDash ? flagsOf(name, option) : [],
@@ -295,7 +295,7 @@ export function withoutDashedValues(options: Options, argv: readonly string[]): 
   return argv.filter((word, at) => word.startsWith('--') || !flags.includes(argv[at - 1] ?? ''));
 }
 
-/** The first reading that is valid counts, so tidying never changes a value that can be used as it is. */
+/** Parses a setting. The first valid reading counts, so tidying never changes a value that can be used as it is. */
 export function parseValue(
   { type, env, secret, hidden }: Option,
   { source, texts }: Setting,
@@ -326,7 +326,7 @@ function warningsAbout(source: string, text: string, isPath: boolean): string[] 
   ];
 }
 
-/** `; did you mean --api-port?` if a known word looks like `word`, or ends in it. */
+/** Returns a hint such as `; did you mean --api-port?` if a known word looks like `word`, or ends in it. */
 export function suggestion(word: string, known: readonly string[]): string {
   const written = word.toLowerCase().replaceAll('_', '-');
   const ending = written.replace(/^-+/, '-');
@@ -338,7 +338,7 @@ export function suggestion(word: string, known: readonly string[]): string {
   return best.length === 0 ? '' : `; did you mean ${best.join(' or ')}?`;
 }
 
-/** Letters to insert, remove, replace or swap with the next (optimal string alignment). */
+/** Returns the edit distance: how many letters must be inserted, removed, replaced or swapped with the next (optimal string alignment). */
 export function editsBetween(from: string, to: string): number {
   let before: number[] = [];
   let row = Array.from({ length: to.length + 1 }, (_, column) => column);

@@ -20,7 +20,7 @@ export class Renewed<T> {
   #isChecked = false;
   #fault: string | undefined;
 
-  /** `name` is a plural, such as "credentials for Kafka". `make` reads through option-files.ts. Throws what it throws at first. */
+  /** `name` is a plural, such as "credentials for Kafka". `make` reads through option-files.ts. Throws if the first call of `make` does. */
   constructor(name: string, make: (previous: T | undefined) => T, log: RenewalLog) {
     this.#name = name;
     this.#make = make;
@@ -83,7 +83,7 @@ function sameBytes(a: Buffer | undefined, b: Buffer | undefined): boolean {
   return a === undefined || b === undefined ? a === b : a.equals(b);
 }
 
-/** An object whose properties `names` are always those of what `current` returns. */
+/** Returns an object whose properties `names` are getters, which read the latest result of `current`. */
 export function following<T extends object>(current: () => T, names: readonly string[]): T {
   const getters = names.map((name) => [name, { enumerable: true, get: () => current()[name as keyof T] }]);
   return Object.defineProperties({}, Object.fromEntries(getters)) as T;

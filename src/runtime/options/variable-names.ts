@@ -7,7 +7,7 @@ export function prefixed(env: string): string {
   return env.startsWith(variablePrefix) ? env : variablePrefix + env;
 }
 
-/** The variables by which an option can be set: for a secret also the one that names its file. */
+/** Returns the variables that can set an option. A secret also has `NAME_FILE`, which names its file. */
 export function variablesOf(env: string, { secret }: Pick<Option, 'secret'>): string[] {
   return secret ? [env, `${env}_FILE`] : [env];
 }

@@ -34,7 +34,7 @@ interface Parsed {
 /** Parses YAML, of which JSON is a part. Throws a `FatalError` that names the line. */
 export function parseYaml(path: string, text: string): YamlValue {
   if (text.length > fileCharactersMax) throw new FatalError(`${path} is larger than 1 MiB: is it the right file?`);
-  // Only those who have a file wait until it has been loaded.
+  // The library is loaded on demand, so that a start without a file does not wait for it.
   const yaml = require('yaml') as typeof Yaml;
   const lineCounter = new yaml.LineCounter();
   // With the schema "failsafe", 007, on and 1e3 stay text.
@@ -51,7 +51,7 @@ export function parseYaml(path: string, text: string): YamlValue {
   return new YamlValue(parsed, 'the file', document.contents, document.contents?.range[0] ?? 0);
 }
 
-/** Takes one pass. The library's `resolve` takes one for each alias. */
+/** Finds the targets of all aliases in one pass. The library's `resolve` would take a pass for each alias. */
 function aliasTargets(yaml: typeof Yaml, document: Yaml.Document): Parsed['targets'] {
   const anchors = new Map<string, Yaml.Node>();
   const targets = new Map<Yaml.Alias, Yaml.Node | undefined>();
@@ -67,7 +67,7 @@ function aliasTargets(yaml: typeof Yaml, document: Yaml.Document): Parsed['targe
 /** A value in a file. Its methods throw a `FatalError` that names the line if the value is of another kind. */
 export class YamlValue {
   readonly name: string;
-  /** `bitacora.yaml, line 3` */
+  /** Where the value stands, such as `bitacora.yaml, line 3`. */
   readonly place: string;
   readonly #parsed: Parsed;
   readonly #node: unknown;
@@ -108,7 +108,10 @@ export class YamlValue {
     return items.map((item) => new YamlValue(this.#parsed, this.name, item, item.range[0]));
   }
 
-  /** In the order of the file. `apart`: the limit on what aliases repeat holds for each entry by itself, so any number may share an anchor. */
+  /**
+   * Returns the entries of a map in the order of the file. With `apart`, the limit on what aliases repeat applies to each entry separately, so any
+   * number of entries may share an anchor.
+   */
   entries({ apart = false } = {}): YamlValue[] {
     this.#expect('map', 'entries of the form "name: value"');
     const entries = new Map<string, YamlValue>();
@@ -116,7 +119,7 @@ export class YamlValue {
       if (!this.#parsed.yaml.isScalar(key)) throw this.fault(`${this.name} has an entry whose name is not text`);
       const parsed = apart ? { ...this.#parsed, repeatedCharacters: 0 } : this.#parsed;
       const entry = new YamlValue(parsed, String(key.value ?? ''), value, key.range[0]);
-      // The rest of such a name may be a secret.
+      // If a name has run into its value, the error shows only its start, because the rest may be a secret.
       const [, joined] = (mayHaveSecret(entry.name) ? /^([\w.-]*)/ : /^(\w*)[:=]/).exec(entry.name) ?? [];
       if (joined !== undefined) throw entry.fault(`write a colon and a space after "${joined}"`);
       if (entry.name === '<<') throw entry.fault('merging with << is not supported: write the settings out');

@@ -7,11 +7,11 @@ import type { Heartbeat } from './heartbeat.ts';
 export type ClaimState = 'waiting' | 'claimed' | 'taken';
 
 /**
- * Decides whether a node may use its id. The last heartbeat under the id may be from this node's own former process, which was killed;
- * then no more arrive. After two more, it is another node: one may have been on its way when its process ended.
+ * Decides whether a node may use its id. The last heartbeat under the id may be from this node's own former process, which was killed; then no more
+ * arrive. It takes two more heartbeats to prove that another node is alive, because one may have been on its way when the former process ended.
  *
- * Two nodes that start at the same moment both claim the id. The one with the older first heartbeat keeps it, once it is heard twice:
- * a single record, late or forged, must not end a node that is alive.
+ * Two nodes that start at the same moment both claim the id. The one with the older first heartbeat keeps it, once it is heard twice: a single
+ * record, late or forged, must not end a node that is alive.
  */
 export class Claim {
   state: ClaimState = 'waiting';
@@ -37,7 +37,7 @@ export class Claim {
     else if (this.state === 'claimed' && foreign !== undefined) this.#compare(foreign);
   }
 
-  /** The topic is another one: older offsets mean nothing there, and the next heartbeat is the first. */
+  /** Forgets all offsets, because the topic was recreated. The next heartbeat counts as the first. */
   restart(): void {
     this.since = undefined;
     this.#rival = undefined;

@@ -14,7 +14,7 @@ export interface ClusterSearch {
   readonly names: readonly string[];
   /** This node's id. */
   readonly id: string;
-  /** CLUSTER_SECRET: only heartbeats that are signed with it count. */
+  /** CLUSTER_SECRET. If it is set, only heartbeats that are signed with it count. */
   readonly secret: string | undefined;
   readonly clock: Clock;
   readonly logger: Logger;
@@ -25,16 +25,16 @@ interface Sighting {
   readonly name: string;
   /** The offset of the latest heartbeat. */
   readonly offset: number;
-  /** When this node last wrote a heartbeat or a tombstone there, by its own clock; 0: never. */
+  /** When this node last wrote a heartbeat or a tombstone to the topic, by its own clock, or 0 if it never did. */
   readonly ownMs: number;
 }
 
-/** So that a Kafka that is just starting causes no warning. */
+/** The first failures cause no warning, because Kafka may be just starting. */
 const failuresBeforeWarning = 5;
 
 /**
- * Returns the names whose members' topics have heartbeats, the best first. It asks until Kafka answers, since a guess could split a
- * cluster. undefined: `signal` has aborted.
+ * Returns the names whose members' topics have heartbeats, the best first. It asks until Kafka answers, since a guess could split a cluster. Returns
+ * undefined if `signal` aborts.
  */
 export async function findClusters(search: ClusterSearch, signal: AbortSignal): Promise<string[] | undefined> {
   const { clock, logger } = search;

@@ -6,7 +6,7 @@ import type { Self } from '../membership.ts';
 export interface Heartbeat {
   readonly id: string;
   readonly instance: string;
-  /** The offset of this instance's first heartbeat; undefined in that one itself. */
+  /** The offset of this instance's first heartbeat. The first heartbeat itself has undefined here. */
   readonly since: number | undefined;
   readonly offset: number;
 }
@@ -33,8 +33,8 @@ export function formatHeartbeat(
 }
 
 /**
- * undefined for a record that no node has written: anybody who can write to the topic can write anything. With `signing`, also for one
- * that is not signed. `replayed`: a node has signed it, but before any node had read the topic up to `freshFrom`.
+ * Returns undefined if the record is not a heartbeat, since anybody with access to the topic can write anything. With `signing`, it also returns
+ * undefined unless the signature is valid, and `replayed` if the signer had not read the topic up to `freshFrom`.
  */
 export function parseHeartbeat(
   key: string,

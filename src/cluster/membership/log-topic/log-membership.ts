@@ -15,14 +15,14 @@ import { Roster } from './roster.ts';
 export interface LogMembershipOptions {
   /** The members' topic. This class runs and stops it. */
   readonly log: Log;
-  /** CLUSTER_SECRET: only heartbeats that are signed with it count. */
+  /** CLUSTER_SECRET. If it is set, only heartbeats that are signed with it count. */
   readonly secret?: string | undefined;
-  /** The set to keep up to date. Absent: a new one. */
+  /** The set of members to keep up to date. The default is a new set. */
   readonly members?: MemberSet | undefined;
   readonly clock: Clock;
-  /** Names the topic in each line. */
+  /** A logger that names the topic in each line. */
   readonly logger: Logger;
-  /** Another node is alive under this node's id. */
+  /** Called if another node is alive under this node's id. */
   readonly onFatal: (error: FatalError) => void;
 }
 
@@ -33,21 +33,21 @@ const claimWaitMs = 3 * heartbeatEveryMs;
 /** A node that was killed is remembered for this long; every node that starts takes it for alive for a few seconds. */
 const forgetAfterMs = 600_000;
 const nodesMax = 1_000;
-/** Somebody who fills the topic must not fill memory: more entries are not counted, and keys that are too long for a node are cut. */
+/** These two limits keep a flooded topic from filling memory. Further ignored entries are not counted, and overlong keys are cut. */
 const ignoredMax = 10_000;
 const keyLengthMax = 300;
-/** So that the entries of many dead nodes do not hold up a node's own heartbeats. */
+/** Limits the tombstones after each heartbeat, so that the entries of many dead nodes do not delay this node's heartbeats. */
 const removedAtOnceMax = 16;
 const leaveWithinMs = 1_000;
 
 /**
- * Finds members by their heartbeats in a compacted topic: the key is a node's id, the value is JSON, and a node that leaves writes
- * a tombstone. A node is alive while its heartbeats arrive: its clock may be hours off, so their timestamps say nothing.
+ * Finds members by their heartbeats in a compacted topic. The key is a node's id, the value is JSON, and a node that leaves writes a tombstone. A
+ * node is alive while its heartbeats arrive. Their timestamps are ignored, because its clock may be hours off.
  *
- * With CLUSTER_SECRET, heartbeats are signed, and each says how far its node had read the topic. This node ignores those that say less
- * than it had read itself up to ten seconds ago, or when it started. So old heartbeats that somebody writes again end no node. What they
- * can still do: a node that is gone stays in the others' lists for ten seconds more, or a node that starts takes it for alive for
- * five. Tombstones cannot be signed; a forged one hides a node until its next heartbeat, a second later.
+ * With CLUSTER_SECRET, heartbeats are signed, and each says how far its node had read the topic. This node ignores a heartbeat whose position is
+ * below its own position of up to ten seconds ago, or of its start. So a replayed heartbeat cannot end a node. It can only keep a departed node
+ * listed for ten more seconds, or make a starting node take it for alive for five. Tombstones cannot be signed. A forged one hides a node until its
+ * next heartbeat, a second later.
  */
 export class LogMembership implements Membership {
   readonly registry = 'topic';
@@ -57,11 +57,11 @@ export class LogMembership implements Membership {
   readonly #follower: Follower;
   /** The last heartbeat under this node's id. */
   #own: Heartbeat | undefined;
-  /** The keys whose last record no node has written, or none that has the secret. */
+  /** The keys whose last record is not a heartbeat, or lacks a valid signature. */
   readonly #ignored = new Set<string>();
   /** Signed heartbeats count if their node had read the topic up to here. */
   #freshFrom = 0;
-  /** The next `#freshFrom`, and since when. */
+  /** The position that becomes the next `#freshFrom`, and when it was noted. */
   #mark: { readonly position: number; readonly atMs: number } | undefined;
   readonly #withdrawing = new AbortController();
   readonly #stopping = new AbortController();
@@ -70,7 +70,7 @@ export class LogMembership implements Membership {
   /** When the last heartbeat of any node, and of this node, arrived, by the monotonic clock. */
   #heardAtMs = Number.NEGATIVE_INFINITY;
   #ownHeardAtMs = Number.NEGATIVE_INFINITY;
-  /** Nodes that are silent for good, whose entries are to be removed. */
+  /** The nodes that have been silent for longer than `forgetAfterMs`. Their entries are to be removed. */
   readonly #dead = new Set<string>();
   /** Why Kafka refuses this node's heartbeats. */
   #whyMute: string | undefined;
@@ -91,7 +91,7 @@ export class LogMembership implements Membership {
       recreates: true,
       memory: {
         apply: (records, lineage) => this.#apply(records, lineage),
-        // A node that starts waits for this.
+        // A starting node waits for the first list of members.
         caughtUp: () => {
           if (!this.members.isListed) this.members.replace(this.#roster.alive(), this.#self!.id, this.#ignored.size);
         },
@@ -189,7 +189,7 @@ export class LogMembership implements Membership {
     if (id !== this.#self?.id) return;
     this.#own = heartbeat;
     if (instance === this.#self.instance) this.#ownHeardAtMs = this.#heardAtMs;
-    // At once: between two looks, one heartbeat may replace another.
+    // Check the claim now, because another heartbeat may replace this one before the next periodic check.
     if (this.#follower.lineage?.hasCaughtUp) this.#observe(this.#self, this.#claim!, 0);
   }
 
@@ -208,7 +208,7 @@ export class LogMembership implements Membership {
       if (signal.aborted || refusal !== undefined || !lineage?.hasCaughtUp) continue;
       this.#complain(undefined);
       this.#remarkOnIgnored();
-      // Anybody's heartbeats count here: a node that may not write must notice too who is gone.
+      // The heartbeats of any node show that Kafka works. A node that may not write must also notice who is gone.
       const isCarrying = nowMs - this.#heardAtMs < 3 * heartbeatEveryMs;
       for (const id of this.#roster.pass(isCarrying ? elapsedMs : 0)) if (id !== self.id) this.#dead.add(id);
       this.members.replace(this.#roster.alive(), self.id, this.#ignored.size);
@@ -285,7 +285,7 @@ export class LogMembership implements Membership {
     await this.#options.log.stop();
   }
 
-  /** Warns somebody who has pointed nodes at a topic that is in use, or has not given all nodes the same secret. */
+  /** Warns once of ignored entries. Either the topic is in use for something else, or the nodes have different secrets. */
   #remarkOnIgnored(): void {
     const { secret, logger } = this.#options;
     const count = this.#ignored.size;

@@ -3,7 +3,7 @@ export interface RosterLimits {
   readonly expireAfterMs: number;
   /** A node that is silent for longer is forgotten. */
   readonly forgetAfterMs: number;
-  /** Alive or not. */
+  /** The most nodes that the roster remembers, alive or not. */
   readonly nodesMax: number;
 }
 
@@ -13,14 +13,14 @@ export interface RosterLimits {
  */
 export class Roster {
   readonly #limits: RosterLimits;
-  /** For how long each node has been silent, the last one heard at the end. */
+  /** How long each node has been silent. The node that was heard last is at the end. */
   readonly #silentMs = new Map<string, number>();
 
   constructor(limits: RosterLimits) {
     this.#limits = limits;
   }
 
-  /** If there are too many nodes, a new one takes the place of a silent one, or none. */
+  /** Records a heartbeat. If the roster is full, a new node replaces one that is no longer alive, or else is left out. */
   heard(id: string): void {
     const isKnown = this.#silentMs.delete(id);
     if (!isKnown && this.#silentMs.size >= this.#limits.nodesMax) {
@@ -39,7 +39,7 @@ export class Roster {
     return this.#silentMs.has(id);
   }
 
-  /** Time has passed in which heartbeats arrived. Returns the nodes that are forgotten now. */
+  /** Adds `elapsedMs`, a time in which heartbeats arrived, to the silence of each node. Returns the nodes that are forgotten now. */
   pass(elapsedMs: number): readonly string[] {
     const forgotten: string[] = [];
     for (const [id, silentMs] of this.#silentMs) {

@@ -6,9 +6,9 @@ import type { Clock } from '../../../runtime/clock.ts';
  * that many bytes; a reply has the number of its request, and replies come in the order of the requests. A watch fires once.
  */
 
-/** Four times ZooKeeper's own limit (jute.maxbuffer), and room for 100,000 members. */
+/** This is four times ZooKeeper's own limit (jute.maxbuffer), and leaves room for 100,000 members. */
 const messageBytesMax = 4 * 1024 * 1024;
-/** Number, transaction and error of a reply: the server sends nothing shorter. */
+/** The size of a reply's header: request number, transaction and error. The server sends no shorter message. */
 const headerBytes = 16;
 const statBytes = 68;
 const ownerAt = 44;
@@ -17,7 +17,7 @@ const passwordBytes = 16;
 const operations = { create: 1, read: 4, ping: 11, children: 12, closeSession: -11 } as const;
 const xids = { notification: -1, ping: -2 } as const;
 const flags = { persistent: 0, ephemeral: 1 } as const;
-/** What happened to a watched node, and which watches that ends. */
+/** Maps each type of event (2 deleted, 3 data changed, 4 children changed) to the watches that it fires. */
 const changes: Readonly<Record<number, readonly ('data' | 'children')[]>> = {
   2: ['data', 'children'],
   3: ['data'],
@@ -25,7 +25,7 @@ const changes: Readonly<Record<number, readonly ('data' | 'children')[]>> = {
 };
 
 export const refusals = { NO_NODE: -101, NO_AUTH: -102, NODE_EXISTS: -110 } as const;
-/** Connection lost, session expired, session moved to another server: nothing more can be asked on this connection. */
+/** The error codes after which a connection is useless: connection lost, session expired, and session moved to another server. */
 const endings: readonly number[] = [-4, -112, -118];
 
 /** The server refused a request. */
@@ -46,11 +46,11 @@ export interface Node {
   readonly owner: Buffer;
 }
 
-/** What a session is resumed with over another connection. */
+/** The credentials with which another connection can resume a session. */
 export interface Session {
   readonly id: Buffer;
   readonly password: Buffer;
-  /** As the server decided. */
+  /** The session timeout that the server has chosen. */
   readonly timeoutMs: number;
 }
 
@@ -68,7 +68,7 @@ export interface ConnectionOptions {
 
 interface Request {
   readonly xid: number;
-  /** Takes the reply apart; throws if it is not what the server should send. */
+  /** Parses the reply. Throws if it is malformed. */
   succeed(fields: Fields): void;
   fail(error: Error): void;
 }
@@ -80,7 +80,7 @@ export class Connection {
   readonly #over = new AbortController();
   readonly #gone: Promise<void>;
   readonly #requests: Request[] = [];
-  /** By kind and path. */
+  /** The callbacks of the watches, by kind and path. */
   readonly #watches = new Map<string, () => void>();
   #session: Session | undefined;
   #nextXid = 0;
@@ -138,7 +138,7 @@ export class Connection {
     return this.#over.signal;
   }
 
-  /** Why it ended, once it has. */
+  /** Why the connection ended, or undefined while it is open. */
   get failure(): Error | undefined {
     return this.#failure;
   }
@@ -156,11 +156,11 @@ export class Connection {
     return this.#create(path, Buffer.alloc(0), flags.persistent);
   }
 
-  /** undefined if there is no such node. Otherwise `onChange` is called once, at the next change or at the end. */
+  /** Reads a node, or returns undefined if there is none. If it exists, `onChange` is called once, at its next change or when the connection ends. */
   read(path: string, onChange: () => void): Promise<Node | undefined> {
     this.#watches.set(`data ${path}`, onChange);
     const asked = this.#ask(operations.read, [text(path), watched], (fields) => ({
-      // A node may have none, which has the length -1.
+      // A node without data has the length -1.
       data: fields.take(Math.max(0, fields.int())).toString(),
       owner: Buffer.from(fields.take(statBytes).subarray(ownerAt, ownerAt + 8)),
     }));
@@ -171,7 +171,7 @@ export class Connection {
     });
   }
 
-  /** The names of the nodes under a node. `onChange` is called once, at the next change or at the end. */
+  /** Returns the names of a node's children. `onChange` is called once, at their next change or when the connection ends. */
   children(path: string, onChange: () => void): Promise<string[]> {
     this.#watches.set(`children ${path}`, onChange);
     return this.#ask(operations.children, [text(path), watched], (fields) => {
@@ -220,7 +220,7 @@ export class Connection {
     this.#socket.write(bytes(Buffer.concat(fields)));
   }
 
-  /** Cuts what arrives into messages. Memory is taken once the length of a message is known to be sensible. */
+  /** Splits the incoming bytes into messages. It allocates a message only after checking its length. */
   #onData(chunk: Buffer): void {
     try {
       for (let at = 0; at < chunk.length && this.#failure === undefined; ) {
@@ -286,7 +286,7 @@ export class Connection {
     onChange?.();
   }
 
-  /** A session lives as long as the server hears something. */
+  /** Pings the server regularly, because a silent session expires. */
   #ping(everyMs: number): void {
     this.#cancelPing = this.#clock.after(everyMs, () => {
       this.#send(int(xids.ping), int(operations.ping));
@@ -294,7 +294,7 @@ export class Connection {
     });
   }
 
-  /** From now on the server has `silenceMs` to say something. */
+  /** Restarts the timer that ends the connection if the server is silent for `#silenceMs`. */
   #awaitServer(): void {
     this.#cancelSilence();
     if (this.#failure !== undefined) return;
@@ -359,7 +359,7 @@ function int(value: number): Buffer {
   return field;
 }
 
-/** With their length before them. */
+/** Returns the bytes with their length before them. */
 function bytes(value: Buffer): Buffer {
   return Buffer.concat([int(value.length), value]);
 }

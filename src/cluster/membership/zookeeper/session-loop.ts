@@ -27,19 +27,19 @@ export class SessionLoop {
     this.#options = options;
   }
 
-  /** Whether this was the node's own session before the present one. */
+  /** Whether `id` is that of this node's previous session. */
   isFormer(id: Buffer): boolean {
     return this.#formerId?.equals(id) ?? false;
   }
 
-  /** The open connection works: an outage is over. */
+  /** Records that the open connection works, which ends an outage. */
   worked(): void {
     this.#hasWorked = true;
     if (this.#isDown) this.#options.logger.info('ZooKeeper is available again');
     this.#isDown = false;
   }
 
-  /** Calls `serve` with each connection, which resolves when that has ended. Resolves after `signal` aborts. */
+  /** Calls `serve` with each connection. `serve` must resolve when its connection has ended. Resolves after `signal` aborts. */
   async run(serve: (connection: Connection) => Promise<void>, signal: AbortSignal): Promise<void> {
     const { hosts, sessionTimeoutMs, clock, logger } = this.#options;
     // Leaves time to try every server before the session expires.

@@ -9,7 +9,7 @@ import { type Connection, isRefusal, type Node, refusals } from './connection.ts
 import { SessionLoop } from './session-loop.ts';
 
 const leaveTimeoutMs = 1_000;
-/** Session timeouts after which a killed process is gone for sure: servers look for the dead once per tick. */
+/** After this many session timeouts, the session of a killed process has surely ended. Servers expire sessions only once per tick. */
 const patience = 1.5;
 
 export interface ZookeeperMembershipOptions {
@@ -19,9 +19,9 @@ export interface ZookeeperMembershipOptions {
     /** The path under which everything lies: empty, or like `/a/b`. */
     readonly chroot: string;
   };
-  /** What is asked for; the servers may decide otherwise. */
+  /** The session timeout to ask for. The servers may choose another. */
   readonly sessionTimeoutMs: number;
-  /** CLUSTER_SECRET: only entries that are signed with it count. */
+  /** CLUSTER_SECRET. If it is set, only entries that are signed with it count. */
   readonly secret?: string | undefined;
   readonly clock: Clock;
   readonly logger: Logger;
@@ -38,11 +38,11 @@ interface Entry {
   readonly name: string;
   /** Another session that holds the entry, and until when it is waited for. */
   other?: { readonly owner: Buffer; readonly connection: Connection; readonly deadlineMs: number };
-  /** Another session held it for too long. Without the secret it is no node, so this node goes on, and waits for its name. */
+  /** Whether another node has held the entry for too long. A session without the secret does not count as a node, and this node keeps waiting for it. */
   isTaken?: boolean;
 }
 
-/** Looks at something and acts on it. Returns for how long to wait for a change before the next look. `changed` is called at the change. */
+/** Checks one thing in ZooKeeper and acts on it. Returns the longest wait, in milliseconds, before the next check. Calls `changed` at a change. */
 type Step = (connection: Connection, changed: () => void) => Promise<number>;
 
 /**
@@ -83,7 +83,7 @@ export class ZookeeperMembership implements Membership {
         if (server.isTaken) this.#options.onFatal(new FatalError(takenMessage(self.id)));
         return waitMs;
       },
-      // A second node of this id must announce nothing.
+      // The socket is announced only after the id is registered, so that a second node with the same id announces nothing.
       async (connection, changed) =>
         socket && this.#registeredOver === connection
           ? this.#register(socket, connection, changed)
@@ -92,7 +92,7 @@ export class ZookeeperMembership implements Membership {
     this.#running = this.#session.run((connection) => this.#serve(connection, steps), this.#leaving.signal);
   }
 
-  /** Ends the session, with which this node's entries vanish. Nothing more is heard of the others. */
+  /** Ends the session, which removes this node's entries. The list of members is no longer updated. */
   withdraw(): Promise<void> {
     this.#withdrawn ??= this.#endSession();
     return this.#withdrawn;
@@ -107,7 +107,7 @@ export class ZookeeperMembership implements Membership {
     return this.#registeredOver !== undefined && !this.#registeredOver.over.aborted;
   }
 
-  /** Takes all steps again at every change, until the connection ends. */
+  /** Runs all steps again after every change, until the connection ends. */
   async #serve(connection: Connection, steps: readonly Step[]): Promise<void> {
     const { clock } = this.#options;
     const backoff = new Backoff(250, 10_000);
@@ -178,20 +178,20 @@ export class ZookeeperMembership implements Membership {
     );
   }
 
-  /** Whether a node has made the entry, as far as this one can know. */
+  /** Whether the entry has a node's signature. Without CLUSTER_SECRET, every entry passes. */
   #isOfNode(path: string, { data, owner }: Node): boolean {
     const { secret } = this.#options;
     return secret === undefined || isSame(data, signatureOf(path, owner, secret));
   }
 
-  /** Keeps an entry in place. Never removes that of another session. */
+  /** Keeps an entry in place. It never removes the entry of another session. */
   async #register(entry: Entry, connection: Connection, changed: () => void): Promise<number> {
     const { secret, clock, logger } = this.#options;
     const { path, name, other } = entry;
     const node = await connection.read(path, changed);
     if (node === undefined) {
       await create(connection, path, secret === undefined ? name : signatureOf(path, connection.session.id, secret));
-      // The next look finds out whose it is, and watches it.
+      // The next check finds out which session owns the entry, and watches it.
       return 0;
     }
     const { owner } = node;
@@ -199,7 +199,7 @@ export class ZookeeperMembership implements Membership {
       this.#registeredOver = connection;
       return Number.POSITIVE_INFINITY;
     }
-    // Removing it is not safe: it may vanish just before, and another node's entry would be removed.
+    // The entry of this node's previous session is left to expire. If it vanished just before a removal, another node's entry could be removed.
     if (this.#session.isFormer(owner)) return Number.POSITIVE_INFINITY;
     const nowMs = clock.monotonicMs();
     // After a restart, a server gives every session its full time again.
@@ -249,7 +249,7 @@ async function create(connection: Connection, path: string, data: string): Promi
   }
 }
 
-/** Creates a node and its missing parents. From below, because this node may not be allowed to create nodes further up. */
+/** Creates a node and its missing parents. It starts at the bottom, because this node may not be allowed to create nodes further up. */
 async function makePath(connection: Connection, path: string): Promise<void> {
   try {
     await connection.createPersistent(path);
@@ -265,7 +265,7 @@ function parentOf(path: string): string {
   return path.slice(0, path.lastIndexOf('/'));
 }
 
-/** Counts for one path and one session. ZooKeeper itself says with which session an entry lives. */
+/** Returns a signature that is valid for one path and one session. ZooKeeper itself reports which session owns an entry. */
 function signatureOf(path: string, session: Buffer, secret: string): string {
   return entrySignature(`${path} ${session.toString('hex')}`, secret);
 }
