@@ -11,7 +11,7 @@ const likeComparableTime = /^[-:.\dTZ]+$/;
 type Meaning = Pick<Constant, 'kind' | 'text' | 'nearest'>;
 
 const noTimes: readonly undefined[] = [];
-/** A double tells all numbers of so many digits apart. */
+/** A double can represent every number with up to this many digits distinctly. */
 const digitsMax = 15;
 const doubleBytesMax = 40;
 export const powersOfTen: readonly number[] = Array.from({ length: digitsMax + 1 }, (_, power) => Number(`1e${power}`));
@@ -19,24 +19,24 @@ export const powersOfTen: readonly number[] = Array.from({ length: digitsMax + 1
 /** A value in a filter. */
 export class Constant {
   readonly kind: Kind;
-  /** Its sort text. */
+  /** The constant's sort text. */
   readonly text: string;
-  /** What it means where a schema has a number or MongoDB's ObjectId. undefined: it looks like neither. */
+  /** The constant to use for a value that a schema types as a number or as MongoDB's ObjectId. It is undefined if the constant looks like neither. */
   readonly typed: Constant | undefined;
-  /** What it means for a time, by `timeMarkAt`. */
+  /** The constant as a time in each form, indexed by the mark that `timeMarkAt` returns. The list is empty if the constant is not a time. */
   readonly times: readonly (Meaning | undefined)[];
   /** The constant's time in ms since 1970, as `momentOf` computes it. It is NaN unless the constant is the text of a time with a date. */
   readonly moment: number;
-  /** The nearest double to a number. */
+  /** The double that is nearest to the constant, or NaN if the constant is not a number. */
   readonly nearest: number;
   readonly #isShort: boolean;
-  /** Made when a value needs them, since a filter may list thousands of times. */
+  /** Caches `times` as constants. Each is made when a value first needs it, since a filter may list thousands of times. */
   #timeConstants: Constant[] | undefined;
   readonly #string: string | undefined;
-  /** The UTF-8 of `#string`. An index needs none. */
+  /** The UTF-8 of `#string`. It is made at the first comparison, because a query that an index answers does not need it. */
   #bytes: Buffer | undefined;
 
-  /** `json` must be valid, and have no space around it. `isBound`: of a range. */
+  /** `json` must be valid, and have no space around it. `isBound` says that the constant is a bound of a range. */
   constructor(json: string, hasTyped = true, isBound = false) {
     const document = passingDocumentOf(json);
     this.kind = kindAt(document, 0);
@@ -55,20 +55,20 @@ export class Constant {
     this.moment = typeof time === 'object' && !isClock(time.form) ? momentOf(time) : Number.NaN;
   }
 
-  /** Whether a value equals it exactly if their sort texts are equal. */
+  /** Whether comparing sort texts is enough to decide if a value equals the constant. */
   get isPlain(): boolean {
     const { kind, text } = this;
     if (kind !== kinds.string) return kind !== kinds.object && kind !== kinds.array;
     return this.typed === undefined && this.times === noTimes && !likeComparableTime.test(text.slice(1, -2));
   }
 
-  /** Itself, and all that it may mean. */
+  /** Lists the constant itself, and each number, id or time that it may stand for. */
   get meanings(): Meaning[] {
     if (this.typed === undefined && this.times === noTimes) return [this];
     return [this, this.typed, ...this.times].filter((meaning) => meaning !== undefined);
   }
 
-  /** Negative if the value at `at` is lower than this one, positive if it is higher, and NaN if it is of another kind. */
+  /** Returns a negative number if the value at `at` is lower than the constant, a positive one if it is higher, 0 if equal, and NaN if the kinds differ. */
   compare(document: Document, at: number): number {
     const kind = kindAt(document, at);
     if (!document.isTyped) return this.#compare(document, at, kind, at + 1);
@@ -101,14 +101,17 @@ export class Constant {
   }
 }
 
-/** A text that ends with the year, the month or the hour means its beginning. A year does so only as a bound, since lists of postal codes look alike. */
+/**
+ * Parses a time. A text that ends with the year, month or hour means the start of that period. A bare year counts only as a bound, because lists of
+ * postal codes look like years.
+ */
 function timeOf(text: string, isBound: boolean): Time | undefined {
   if (/^\d{4}-\d\d-\d\d[T ]\d\d$/.test(text)) return parseTime(`${text}:00`);
   if (/^\d{4}$/.test(text) && !isBound) return undefined;
   return parseTime(/^\d{4}(-\d\d)?$/.test(text) ? `${text}-01-01`.slice(0, 10) : text);
 }
 
-/** A clock compares only with clocks, and a date only with what has one. */
+/** Returns the time in each form, indexed by mark. A time of day compares only with times of day, and a time with a date only with times that have one. */
 function inEachForm({ form: own, nanos }: Time): (Meaning | undefined)[] {
   const meanings = timeForms.map((form) =>
     isClock(form) === isClock(own)
@@ -118,7 +121,7 @@ function inEachForm({ form: own, nanos }: Time): (Meaning | undefined)[] {
   return [undefined, ...meanings];
 }
 
-/** NaN: the number has an exponent, or too many digits. */
+/** Returns the number at `start`, or NaN if it has an exponent or more than `digitsMax` digits. */
 export function shortNumberAt({ bytes, end }: Document, start: number): number {
   const isNegative = bytes[start] === 0x2d;
   let whole = 0;
@@ -138,7 +141,7 @@ export function shortNumberAt({ bytes, end }: Document, start: number): number {
   return isNegative ? -number : number;
 }
 
-/** The double whose shortest text is the same number as the one at `at`. NaN: there is none. */
+/** Returns the number at `at` as a double, or NaN if no double prints as exactly that number. */
 export function doubleAt(document: Document, at: number): number {
   const short = shortNumberAt(document, at);
   if (!Number.isNaN(short)) return short;
@@ -149,7 +152,7 @@ export function doubleAt(document: Document, at: number): number {
   return Number.isFinite(number) && isSameNumber(text, String(number)) ? number : Number.NaN;
 }
 
-/** NaN: an escape comes before the first difference. */
+/** Compares the JSON string whose content begins at `start` with `other`. Returns NaN if an escape comes before the first difference. */
 function compareString(bytes: Buffer, start: number, other: Buffer): number {
   for (let i = 0; ; i += 1) {
     const byte = bytes[start + i] ?? quote;

@@ -4,7 +4,7 @@ import { closeBrace, type Document, documentOf, isValid, openBrace, skipSpace } 
 import { rowParts } from '../records/record-row.ts';
 import type { Projection } from './projection.ts';
 
-/** `lacking`: the value names a schema that is not here. `prepare` of the format gets it. */
+/** Says why a value has no document. `lacking` means that its schema has not been fetched yet, which the format's `prepare` does. */
 export type NoDocument = 'not JSON' | 'lacking';
 
 const noBytes = Buffer.alloc(0);
@@ -26,7 +26,7 @@ export class DocumentReader {
     return this.#format.documents !== undefined;
   }
 
-  /** The result is valid until the next call. Before a match counts, `isJson` has to confirm it. */
+  /** Reads a stored value as a document, which is valid until the next call. The JSON is not fully checked, so `isJson` must confirm a match. */
   read(bytes: Buffer, start: number, end: number, contentType: string | undefined): Document | NoDocument {
     const { documents } = this.#format;
     if (documents !== undefined && !documents.isAsStored(start < end ? bytes[start]! : -1, contentType)) {
@@ -45,7 +45,7 @@ export class DocumentReader {
     return looksRight || isValid(document) ? document : 'not JSON';
   }
 
-  /** For a value that `read` has made a document of before: whether it surely is JSON now. It decodes nothing. */
+  /** Whether a value that `read` has accepted earlier is surely valid JSON now. This method decodes nothing. */
   staysDocument(bytes: Buffer, start: number, end: number, contentType: string | undefined): boolean {
     const { documents, lacksSchema } = this.#format;
     if (documents === undefined || documents.isAsStored(start < end ? bytes[start]! : -1, contentType))
@@ -53,7 +53,7 @@ export class DocumentReader {
     return lacksSchema === undefined;
   }
 
-  /** Like `read`, for a value outside of the store. The result is JSON, and stays valid. */
+  /** Works like `read`, for a value outside of the store. The returned document is checked JSON, and stays valid after further calls. */
   of(value: Bytes): Document | NoDocument {
     const { latin1, contentType } = value;
     const isWhole = this.parts === rowParts.all && isDecoded(this.#format, value);
@@ -71,7 +71,7 @@ export class DocumentReader {
     return document;
   }
 
-  /** Lets go of the last bytes, which may be a large part of a store. */
+  /** Drops the reference to the last buffer, which may be a large part of a store. */
   release(): void {
     this.#document.bytes = noBytes;
   }
@@ -94,7 +94,7 @@ export function isDecoded({ documents }: Format, { latin1, contentType }: Bytes)
 }
 
 export function utf8Of(latin1: string): string {
-  // A byte beyond ASCII counts twice here. That finds one much sooner than a pattern does.
+  // A character beyond ASCII takes two bytes in UTF-8, so comparing lengths detects one much faster than a pattern does.
   return Buffer.byteLength(latin1) > latin1.length ? Buffer.from(latin1, 'latin1').toString('utf8') : latin1;
 }
 

@@ -17,17 +17,20 @@ export interface Test {
   readonly op: 'test';
   readonly path: Path;
   readonly visit: Visitor;
-  /** The nearest doubles to its constants. With one, the verdict on numbers changes only there; with several, no other number passes. */
+  /**
+   * The doubles nearest to the test's constants. With one constant, the verdict on numbers changes only at that double. With several, no other number
+   * passes.
+   */
   readonly numbers: readonly number[];
-  /** Set if a text passes exactly if its folded text has this in it. */
+  /** The folded text of a `$contains`. A text passes the test exactly if it contains this one after folding. */
   readonly sought?: string;
-  /** Set if the test goes by the text that reads show of a time. It then also holds if this returns true. */
+  /** A second check, for tests that judge a time by the text that reads show. The test also holds if this function returns true. */
   readonly onTimes?: (document: Document, row: ShownRow) => boolean;
-  /** Set if a time passes exactly if its moment is in this range. Plain text counts as a time only with `readsText`. */
+  /** If this range is set, a time passes exactly if its moment is in the range. Plain text counts as a time only with `readsText`. */
   readonly times?: (Moments & { readonly readsText?: boolean }) | undefined;
-  /** Set if only the shown row can be judged, because the field's type makes queries see every value in another way. */
+  /** Whether the test must read the row as reads show it, because the field's type converts every value before queries see it. */
   readonly isOfShownRow?: true;
-  /** Set if an index can serve the test. */
+  /** The condition by which an index can serve the test, if there is one. */
   readonly condition?: Condition | undefined;
   /** Whether a document with no array on the path passes if it meets `condition`. */
   readonly isExact?: boolean;
@@ -47,29 +50,29 @@ export function timesBeyond(boundMs: number, isAbove: boolean, includes: boolean
     : { low: Number.NEGATIVE_INFINITY, high: boundMs - gap };
 }
 
-/** Sort texts from `from` on, and before `to`. */
+/** A range of sort texts that includes `from` and excludes `to`. */
 export type TextRange = readonly [from: string, to: string];
 
-/** In every document that matches, the path leads to a value whose sort text is in one of the ranges. Whole arrays are not meant. */
+/** Says that in every matching document, `path` leads to a value whose sort text is in one of the ranges. An array counts by its items, never as a whole. */
 export interface Condition {
   readonly path: Path;
   readonly ranges: readonly TextRange[];
-  /** Set if these narrower ranges are enough for a field that has no times. */
+  /** Narrower ranges that may replace `ranges` if the field has no times. */
   readonly rangesWithoutTimes?: readonly TextRange[];
-  /** Set if each range is one value. */
+  /** The sort texts of the values, if each range covers exactly one value. */
   readonly points?: readonly string[] | undefined;
 }
 
 /** The parts of an expression that indexes can use. */
 export interface Clause {
   readonly conditions: readonly Condition[];
-  /** A document with no array on the paths of `conditions` matches if it meets them all. */
+  /** Whether meeting all `conditions` is enough for a match, provided that the document has no array on their paths. */
   readonly isExact: boolean;
-  /** In each list, one clause holds. */
+  /** Has one list for each `$or`. A matching document meets at least one clause of each list. */
   readonly alternatives: readonly (readonly Clause[])[];
 }
 
-/** Searches come last, because they take the longest. */
+/** Joins expressions with `and` or `or`. It puts searches last, because they take the longest. */
 export function joined(op: 'and' | 'or', args: readonly Expr[]): Expr {
   if (args.length === 1) return args[0]!;
   return { op, args: args.some(hasSearch) ? args.toSorted((a, b) => +hasSearch(a) - +hasSearch(b)) : args };
@@ -109,7 +112,7 @@ export function clauseOf(expr: Expr): Clause {
   };
 }
 
-/** The document need not be valid JSON, but then the result means nothing. See `needsShownRow` for `row`. */
+/** Whether the document matches. Invalid JSON is allowed, but gives a meaningless result. The caller must pass `row` if `needsShownRow` says so. */
 export function holds(expr: Expr, document: Document, row?: ShownRow): boolean {
   if (expr.op === 'search') return row!.has(expr.sought);
   if (expr.op === 'test') {

@@ -34,7 +34,7 @@ export interface FieldFilter {
 
 export const filterLimits = { bytes: 65_536, depth: 16, operators: 200, inValues: 1_000 } as const;
 
-/** Conditions may search so many bytes together before other requests get a turn. That takes a few milliseconds, or tens for tiny items. */
+/** Conditions may search this many bytes in all before other requests get a turn. That takes a few milliseconds, or tens if array items are tiny. */
 export const searchBytesPerTurn = 512 * 1024;
 
 const known =
@@ -46,7 +46,7 @@ const operatorName =
 
 /** A subset of MongoDB's filters. docs/QUERIES.md describes it. */
 export class Filter implements Clause {
-  /** As the client has written it. */
+  /** The filter's JSON as the client has written it. */
   readonly json: string;
   readonly expr: Expr;
   readonly conditions: Clause['conditions'];
@@ -54,13 +54,13 @@ export class Filter implements Clause {
   readonly alternatives: Clause['alternatives'];
   readonly hasSearch: boolean;
   readonly needsShownRow: boolean;
-  /** In the order of the text, from all levels of `$and` and `$or`. */
+  /** Lists the conditions on fields from all levels of `$and` and `$or`, in their written order. */
   readonly fields: FieldFilter[] = [];
   /** The time from which relative constants count. */
   readonly nowMs: number;
-  /** Whether it has a relative constant. Such a filter means nothing until `at` has told it the time. */
+  /** Whether the filter has a `$now` constant. Such a filter cannot be used until `at` has given it the current time. */
   isRelative = false;
-  /** If `both` has made this filter, this is its second part, with the same time and types. */
+  /** In a filter that `Filter.both` has made, the second of its two parts. It has the same time and types as the whole. */
   second: Filter | undefined;
   readonly #parse: (filter: Filter) => Expr;
   readonly #types: FieldTypes | undefined;
@@ -77,7 +77,7 @@ export class Filter implements Clause {
     return new Filter(json, (filter) => filter.#filter(json.trim(), 1), nowMs);
   }
 
-  /** Each field equals its value, which is valid JSON. Throws `parameter_invalid`. */
+  /** Returns a filter in which each path must equal its value in `values`, which must be valid JSON. Throws `parameter_invalid`. */
   static equal(paths: readonly Path[], values: readonly string[]): Filter {
     const members = paths.map(({ name }, i) => `${JSON.stringify(name)}:{"$eq":${values[i]}}`);
     return new Filter(`{${members.join()}}`, (filter) =>
@@ -118,12 +118,12 @@ export class Filter implements Clause {
     ({ conditions: this.conditions, isExact: this.isExact, alternatives: this.alternatives } = clauseOf(this.expr));
   }
 
-  /** Returns the filter as it is meant at this time. */
+  /** Returns the filter with its `$now` constants resolved for the time `nowMs`. */
   at(nowMs: number): Filter {
     return this.isRelative ? new Filter(this.json, this.#parse, Math.floor(nowMs), this.#types) : this;
   }
 
-  /** Returns the filter for a user that cannot follow the clock, such as "A watch". Throws `parameter_invalid` if it is relative. */
+  /** Returns the filter, or throws `parameter_invalid` if it has `$now`. `user` names the feature that cannot follow the clock, such as "A watch". */
   fixedFor(user: string): Filter {
     if (!this.isRelative) return this;
     throw invalid(`${user} cannot follow the clock, so its filter cannot have $now. Write a fixed time.`);
@@ -140,22 +140,22 @@ export class Filter implements Clause {
     return holds(this.expr, document, row);
   }
 
-  /** Whether it has a `$search` or a `$contains`. */
+  /** Whether the filter has a `$search` or a `$contains`. */
   get seeksText(): boolean {
     return this.#searches > 0;
   }
 
-  /** How often `matches` may search a document. */
+  /** Estimates the cost of `matches`, as a number of passes over a document. */
   get passes(): number {
     return Math.max(1, this.#operators + 3 * this.#searches);
   }
 
-  /** Returns what `matches` needs beside the document, which for most filters is nothing. */
+  /** Returns the `row` argument for `matches`, or undefined if the filter needs none, as most do. */
   rowOf(format: RowFormat, key: Buffer, value: Bytes): ShownRow | undefined {
     return this.needsShownRow ? ShownRow.of(format, key.toString('latin1'), value) : undefined;
   }
 
-  /** Like `matches`, for a loop over documents that do not change. After much work, it gives other requests turns. */
+  /** Works like `matches`, but gives other requests a turn after much work. It is meant for a loop over documents that do not change meanwhile. */
   matchesInTurns(document: Document, row?: ShownRow): boolean | Promise<boolean> {
     this.#searchedBytes += this.passes * (document.end - document.start);
     if (this.#searchedBytes <= searchBytesPerTurn) return this.matches(document, row);
@@ -199,9 +199,9 @@ export class Filter implements Clause {
   /** Returns the folded text that an operator looks for. */
   #sought(operator: string, json: string): string {
     if (!json.startsWith('"')) throw invalid(`${operator} takes text.`);
-    // This refuses half of a surrogate pair.
+    // `constantOf` throws if the text has half of a surrogate pair.
     constantOf(json);
-    // Folding takes longer than a comparison.
+    // Searches count extra in `passes`, because folding takes longer than a comparison.
     this.#searches += 1;
     const text = folded(JSON.parse(json) as string);
     if (text.length > soughtLengthMax) throw invalid(`${operator} takes up to ${soughtLengthMax} characters.`);
@@ -281,7 +281,7 @@ export class Filter implements Clause {
   }
 }
 
-/** A name with `$` is a field, such as `$type`, unless it is that of an operator, or has a filter or a list of filters as its value. */
+/** Whether a member of a filter names a field. A name such as `$type` does, unless it is a known operator or its value is a filter or a list of filters. */
 function isFieldName(name: string, json: string): boolean {
   if (!name.startsWith('$') || /^\$record(\.|$)/.test(name)) return true;
   const hasFilters = /^\[\s*\{/.test(json) || (json.startsWith('{') && operatorsIn(json) === undefined);
@@ -296,7 +296,10 @@ function unknown(name: string): Error {
   return invalid(`There is no operator ${shown(name)} at this place. There are ${known}.`);
 }
 
-/** undefined: it is a value. An object with any operator is not one, so that a mistake is refused instead of matching nothing. */
+/**
+ * Returns the operators in `json`, or undefined if it is a plain value. One name with `$` makes all members operators, so that a mistake is refused
+ * instead of matching nothing.
+ */
 export function operatorsIn(json: string): [name: string, json: string][] | undefined {
   const members = json.startsWith('{') ? membersOf(json) : [];
   return members.some(([name]) => name.startsWith('$')) && extendedValue(json) === undefined ? members : undefined;

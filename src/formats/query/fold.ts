@@ -2,7 +2,7 @@ import { backslash, type Document, skipString, unescaped } from '../json/bytes.t
 
 // Search compares *folded* texts: in small letters, without accents, and with one spelling of what keyboards type in several ways.
 
-/** With a longer text, V8's search may take as many steps as the product of both lengths. */
+/** A sought text may have this many characters. With a longer one, V8's search may take as many steps as the product of both texts' lengths. */
 export const soughtLengthMax = 250;
 
 /** Folding drops these characters. The vowel signs of Indic scripts and the voiced marks of Japanese stay, since they make another letter. */
@@ -19,13 +19,16 @@ const optional = new RegExp(
   ].join('|'),
   'gu',
 );
-/** Unicode takes these apart, but Cyrillic й, ї and ў are letters of their own, and a single Korean letter is no part of the syllable before it. */
+/**
+ * Matches letters that folding must not decompose. Cyrillic й, ї and ў are letters of their own, and a single Korean letter must not join the syllable
+ * before it.
+ */
 const whole = /[йїў\u3131-\u318e\uffa1-\uffdc]/i;
 /** Unicode does not relate these characters to the plain ones. Each entry has a plain spelling, and the characters that fold to it. */
 const spellings: Readonly<Record<string, string>> = {
   ...{ ae: 'æ', oe: 'œ', ss: 'ß', o: 'ø', l: 'ł', d: 'đð', h: 'ħ', t: 'ŧ', th: 'þ', σ: 'ς' },
   ...{ "'": '‘’\u02bb\u02bc\u05f3', '"': '“”„\u05f4', '-': '\u2010\u2012\u2013\u2014\u2015\u2212\u05be' },
-  // Arabic alef, kaf, yeh and heh, as Persian and Urdu keyboards and the ends of words have them.
+  // These are the variants of Arabic alef, kaf, yeh and heh that occur on Persian and Urdu keyboards and at the ends of words.
   ...{ '\u0627': '\u0671', '\u0643': '\u06a9', '\u064a': '\u06cc\u0649', '\u0647': '\u0629\u06c1\u06d5' },
   // The final letters of Hebrew.
   ...{ '\u05db': '\u05da', '\u05de': '\u05dd', '\u05e0': '\u05df', '\u05e4': '\u05e3', '\u05e6': '\u05e5' },
@@ -35,17 +38,17 @@ const spellings: Readonly<Record<string, string>> = {
 const plainSpellings: ReadonlyMap<string, string> = new Map(
   Object.entries(spellings).flatMap(([plain, others]) => [...others].map((other) => [other, plain] as const)),
 );
-/** Matches a character beyond ASCII. A letter of `whole` may be written as two. */
+/** Matches a character beyond ASCII, or one of й, ї and ў written as a letter and a combining mark. */
 const foldable = /[иИуУ]\u0306|[іІ]\u0308|[^\0-\x7f]/gu;
 /** Matches an accent, a voiced mark of Japanese, or a vowel or last consonant of a Korean syllable. These belong to the character before them. */
 const continuation = /[\u0300\u3099\u309a\u1160-\u11ff]/y;
 const mark = /\p{M}/uy;
-/** One Arabic ligature stands for 18 characters. */
+/** A character that decomposes into more characters than this stays whole. One Arabic ligature would expand to 18. */
 const expansionMax = 4;
 const knownMax = 65_536;
 const known = new Map<string, string>();
 
-/** Each character is folded by itself, so a part of a text folds to a part of the folded text. */
+/** Folds a text. Each character is folded by itself, so a part of a text folds to a part of the folded text. */
 export function folded(text: string): string {
   return text.replace(foldable, foldedCharacter).toLowerCase();
 }
@@ -61,16 +64,16 @@ function foldedCharacter(given: string): string {
   return result;
 }
 
-/** Whether a match in a folded text may end before this place, which is not so inside a character. */
+/** Whether a match in a folded text may end before `at`. It may not end inside a character. */
 export function isBoundary(text: string, at: number): boolean {
   continuation.lastIndex = at;
   if (continuation.test(text)) return false;
-  // An Indic vowel sign is a letter, with which the ending of a word may begin. But folding takes some signs apart.
+  // A match may end before an Indic vowel sign, since a word's ending may begin with one. It may not end inside a sign that folding has decomposed.
   mark.lastIndex = at;
   return !mark.test(text) || text.slice(at - 1, at + 1).normalize('NFC').length !== 1;
 }
 
-/** Whether one folded text has the other in it. */
+/** Whether the folded `text` contains the folded `sought`. */
 export function hasPart(text: string, sought: string): boolean {
   if (sought === '') return true;
   for (let at = text.indexOf(sought); at >= 0; at = text.indexOf(sought, at + 1))
@@ -85,7 +88,7 @@ export function stringAt({ bytes, end }: Document, at: number): string {
   return bytes.toString('utf8', at + 1, after - 1);
 }
 
-/** The value at `at` must be text. */
+/** Returns the folded text of the value at `at`, which must be a string. */
 export function foldedAt(document: Document, at: number): string {
   const { bytes } = document;
   const end = skipString(bytes, at, document.end);

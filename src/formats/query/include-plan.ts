@@ -8,7 +8,7 @@ import type { FieldTypes } from './types/types.ts';
 
 /** The setting `relations` of a table. */
 export class Relations {
-  /** undefined: the table has none. */
+  /** The setting's JSON, or undefined if the table has no relations. */
   readonly json: string | undefined;
   readonly all: readonly Include[];
 
@@ -21,7 +21,7 @@ export class Relations {
   }
 }
 
-/** What decides whether a table can take part in an include. Both a table and its settings can tell. */
+/** The facts that decide whether a table can take part in an include. They may come from an open table or from its settings alone. */
 export interface Includable {
   readonly name: string;
   readonly relations: Relations;
@@ -29,13 +29,13 @@ export interface Includable {
   readonly types?: FieldTypes | undefined;
   readonly hasRecords: boolean;
   readonly isSharded: boolean;
-  /** The open table, which knows how far its indexes are built. Settings have none. */
+  /** The open table, which knows whether its indexes are built. It is absent if only settings are being checked. */
   readonly table?: { readonly indexes: { readonly all: readonly { name: string; isBuilt: boolean }[] } | undefined };
   /** The fields of each index. */
   indexes(): readonly (readonly string[])[];
 }
 
-/** An include with all that its relation adds, and with its table. */
+/** An include that has been merged with its relation, and whose table has been found. */
 export interface PlannedInclude<T> extends Omit<Include, 'link' | 'include'> {
   readonly link: Link;
   readonly source: T;
@@ -44,7 +44,7 @@ export interface PlannedInclude<T> extends Omit<Include, 'link' | 'include'> {
   readonly include: readonly PlannedInclude<T>[];
 }
 
-/** Throws `parameter_invalid`, `index_missing`, and what `find` throws. */
+/** Resolves the includes against relations, tables and indexes. Throws `parameter_invalid`, `index_missing`, or any error of `find`. */
 export function planIncludes<T extends Includable>(
   includes: readonly Include[],
   parent: T,
@@ -95,7 +95,7 @@ function refined(given: Include, { name: table, relations }: Includable): Includ
   );
 }
 
-/** Both filters must hold, and nested includes add up. Anything else that is given replaces what the relation has. */
+/** Merges a request's include into its relation. Both filters must hold, and nested includes add up. Other given settings replace those of the relation. */
 function merged(relation: Include, given: Include): Include {
   if (given.link !== undefined) return given;
   const inner = new Map(relation.include?.map((each) => [each.name, each]));
@@ -127,7 +127,10 @@ function checkLink(name: string, { by, parentFields, names }: Link, parent: Incl
   if (by === 'on') checkKept(source.keep, names);
 }
 
-/** Prefers an index that is built, and then one that goes on with the first field of the sort, which lets a list end at its limit. */
+/**
+ * Chooses the index for an include with `on`. It prefers a built index, and then one whose next field is the first sort field, so that a list can end at
+ * its limit.
+ */
 function indexFor(name: string, { names }: Link, source: Includable, order: Order | undefined): readonly string[] {
   const fitting = source
     .indexes()

@@ -5,7 +5,7 @@ import { Order } from './order.ts';
 import { invalid, Path, shown } from './path.ts';
 import { Projection } from './projection.ts';
 
-/** docs/INCLUDES.md states them. */
+/** docs/INCLUDES.md states these limits. */
 export const includeLimits = {
   textBytes: 65_536,
   count: 16,
@@ -18,19 +18,19 @@ export const includeLimits = {
 /** How rows of another table belong to a parent. */
 export interface Link {
   readonly table: string;
-  /** `key`: the parent's fields make a key of the table. `on`: they equal fields of its rows. */
+  /** With `key`, the parent's fields form a key of the table. With `on`, they must equal fields of its rows. */
   readonly by: 'key' | 'on';
   readonly parentFields: readonly Path[];
-  /** For each of those, the part of the key or the child's field. Empty if the one field is the whole key. */
+  /** For each parent field, the name of the matching key part or child field. The list is empty if one parent field is the whole key. */
   readonly names: readonly string[];
-  /** The same, only for `on`. */
+  /** The child's join fields. The list is empty unless `by` is `on`. */
   readonly childFields: readonly Path[];
 }
 
 /** One member of `include`, or one relation of a table. */
 export interface Include {
   readonly name: string;
-  /** undefined: it is that of the relation with this name. */
+  /** The link to the included table, or undefined to use the link of the relation with this name. */
   readonly link?: Link | undefined;
   readonly where?: Filter | undefined;
   readonly fields?: Projection | undefined;
@@ -62,7 +62,7 @@ function includesIn(json: string, depth: number): readonly Include[] {
   return [...all].map(([name, member]) => includeOf(checkedName(name), member, depth));
 }
 
-/** `lines.product` is `product` inside `lines`. */
+/** Turns a list of relation names into includes. `lines.product` means the include `product` inside `lines`. */
 function named(names: readonly string[]): readonly Include[] {
   if (names.length > includeLimits.count) throw invalid(tooMany);
   const inner = new Map<string, string[]>();
@@ -136,7 +136,7 @@ export function uniqueMembers(json: string, place: string, known?: readonly stri
   return texts;
 }
 
-/** Such a name needs no escapes in JSON. */
+/** Returns the name, or throws `parameter_invalid`. A valid name needs no escapes in JSON. */
 function checkedName(name: string): string {
   if (name.length <= includeLimits.nameLength && /^[\p{L}\p{M}\p{N}_-]+$/u.test(name)) return name;
   throw invalid(

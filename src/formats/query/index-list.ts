@@ -5,7 +5,7 @@ export const indexesMax = 16;
 export const indexFieldsMax = 8;
 export const columnsMax = 32;
 
-/** Why a table cannot have these indexes; undefined: it can. */
+/** Returns why a table cannot have these indexes, or undefined if it can. */
 export function indexesProblem(list: readonly (readonly string[])[]): string | undefined {
   if (list.length > indexesMax) return `a table may have up to ${indexesMax} indexes`;
   if (new Set(list.map((fields) => JSON.stringify(fields))).size < list.length) return 'an index is there twice';
@@ -18,7 +18,7 @@ export function indexesProblem(list: readonly (readonly string[])[]): string | u
   return fieldsProblem(list.flat());
 }
 
-/** Why a table cannot have these columns; undefined: it can. */
+/** Returns why a table cannot have these columns, or undefined if it can. */
 export function columnsProblem(list: readonly string[]): string | undefined {
   if (list.length > columnsMax) return `a table may have up to ${columnsMax} columns`;
   return new Set(list).size < list.length ? 'a column is there twice' : fieldsProblem(list);

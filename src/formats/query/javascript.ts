@@ -3,7 +3,7 @@ import { depthMax } from '../json/depth.ts';
 import { parseNumbersAsText } from '../json/text.ts';
 import { fitsFloat, isSameNumber } from '../numbers.ts';
 
-// Filters, groups and values as JavaScript programs have them, for the client and the library.
+// This file converts filters, groups and values between JavaScript and JSON, for the client and the library.
 
 /** A `Date` stands for its ISO text in UTC. */
 export type Constant = string | number | bigint | boolean | null | Date;
@@ -15,7 +15,7 @@ export interface Where {
 
 export type WhereValue = Constant | Where | readonly WhereValue[];
 
-/** Throws a `TypeError` for all that `JSON.stringify` would drop or change, since the filter would then match other entries. */
+/** Returns a filter's JSON. Throws a `TypeError` for anything that `JSON.stringify` would drop or change, since the filter would then match other entries. */
 export function whereJson(where: Where | undefined, path = 'where'): string {
   if (where === undefined) return '{}';
   if (!isPlainObject(where))
@@ -46,7 +46,7 @@ function adviceFor(value: unknown): string {
   return 'A filter takes text, finite numbers, bigint, true, false, null, valid dates, arrays and plain objects';
 }
 
-/** What to compute for each group. All but `$count` name a field. */
+/** A value to compute for each group. Every operator except `$count` names a field. */
 export type Aggregate =
   | { readonly $count: Readonly<Record<string, never>> }
   | { readonly $sum: string }
@@ -69,11 +69,11 @@ export interface Every<Field extends string = string> {
 export interface GroupBy<By extends string = string, Values extends Aggregates = Aggregates> {
   /** Rows with equal values in these fields form a group. By default, all rows form one. */
   readonly by?: readonly (By | Every<By>)[];
-  /** What to compute, by the name that it gets in each group, such as `{ worth: { $sum: 'price' } }`. */
+  /** The values to compute, each under the name that it gets in a group, such as `{ worth: { $sum: 'price' } }`. */
   readonly values?: Values;
 }
 
-/** A member for each field of `by` and each value. A number that JavaScript would round is a string with all its digits. */
+/** One group of a result. It has a member for each field of `by` and for each value. A number that JavaScript would round is a string with all its digits. */
 export type Group<By extends string = string, Values extends Aggregates = Aggregates> = {
   readonly [Name in By]: unknown;
 } & { readonly [Name in keyof Values]: Computed<Values[Name]> };
@@ -86,7 +86,7 @@ type Computed<Asked> = Asked extends { readonly $count: unknown }
       ? number | string | null
       : unknown;
 
-/** Throws a `TypeError` for all that JSON would drop or change. `parseQuery` checks the rest. */
+/** Returns a grouping's JSON. Throws a `TypeError` for anything that JSON would drop or change. `parseQuery` checks the rest. */
 export function groupJson({ by, values }: GroupBy): string {
   const example = "such as { rows: { $count: {} }, worth: { $sum: 'price' } }";
   if (values !== undefined && !isPlainObject(values)) throw new TypeError(`values must be an object, ${example}`);
@@ -104,7 +104,7 @@ export function groupJson({ by, values }: GroupBy): string {
   return JSON.stringify({ by, values });
 }
 
-/** Stricter than `parseExactly`: the digits of a sum are exact, so a double that only prints like them is not enough. */
+/** Parses a group, and keeps as a string each number that a double would change. It is stricter than `parseExactly`, because every digit of a sum is exact. */
 export function parseGroup(text: string): unknown {
   return parseNumbersAsText(text, isRounded);
 }
@@ -113,7 +113,7 @@ function isRounded(number: string): boolean {
   return !isSameNumber(number, String(Number(number)));
 }
 
-/** A copy of a list such as `sort` or `fields`. Throws a `TypeError`. */
+/** Returns a copy of an option such as `sort` or `fields`. Throws a `TypeError` unless the option is an array of strings. */
 export function fieldNames(option: string, names: readonly string[]): string[] {
   if (Array.isArray(names) && Array.from(names).every((name) => typeof name === 'string')) return [...names];
   throw new TypeError(`${option} must be an array of names, such as ['${option === 'sort' ? '-' : ''}price']`);
@@ -132,13 +132,13 @@ export function checkOptions(method: string, options: object, known: readonly st
 
 const warned = new Set<string>();
 
-/** For methods that have always taken any option, so that programs which pass one keep working. It warns once of each. */
+/** Warns once of each unknown option. Methods that have always accepted any option use this in place of `checkOptions`, so that programs keep working. */
 export function warnOfOptions(method: string, options: object, known: readonly string[]): void {
   const advice = `it takes ${known.join(', ')}. Conditions belong in where`;
   for (const name of Object.keys(options)) if (!known.includes(name)) warnOfOption(method, options, name, advice);
 }
 
-/** The same for one option, if it has a value. */
+/** Warns once that the method ignores the option `name`, if that option has a value. */
 export function warnOfOption(method: string, options: unknown, name: string, advice: string): void {
   if ((options as Record<string, unknown> | null | undefined)?.[name] === undefined) return;
   const text = `${method} has no option ${JSON.stringify(name)}, and ignores it; ${advice}`;

@@ -137,8 +137,8 @@ export class BoundView {
   }
 
   /**
-   * Returns the filter and the fields with which the table answers a client's query. `inner` lists the query's paths that lead into a
-   * shown field. With any, the filter's `second` is that of the client. Throws `parameter_invalid` if the query names any other field.
+   * Returns the filter and the fields with which the table answers a client's query. `inner` lists the query's paths that lead inside a shown field.
+   * If there are any, `filter.second` is the client's own filter. Throws `parameter_invalid` if the query names a field that the view hides.
    */
   narrow({ filter, grouping, order, fields }: Query): Pick<Query, 'filter' | 'fields'> & { inner: readonly Path[] } {
     const { definition } = this;
@@ -209,7 +209,7 @@ function takesList(operator: string): boolean {
   return operator === '$in' || operator === '$nin';
 }
 
-/** Replaces each `{"$claim":NAME}` with the JSON that `constantOf` returns. `operator` is the name of the member that has the JSON. */
+/** Replaces each `{"$claim":NAME}` with the JSON that `constantOf` returns. `operator` is the name of the member whose value is `json`. */
 function withClaims(json: string, constantOf: (claim: string, operator: string) => string, operator = ''): string {
   if (json.startsWith('[')) return `[${itemsOf(json).map((item) => withClaims(item, constantOf))}]`;
   if (!json.startsWith('{')) return json;

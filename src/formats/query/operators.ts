@@ -7,7 +7,7 @@ import { invalid, type Path, type Visitor } from './path.ts';
 import type { FieldType } from './types/field-type.ts';
 import { type Kind, kindAt, kinds, successor, textAt, timeMarkAt } from './value-text.ts';
 
-/** A folded text with any other character is in no time, however that is spelled. */
+/** Matches the characters that occur in any spelling of a time. A folded text with another character cannot be part of a time. */
 const timeCharacters = /^[-+:., \dbcefgimntuyz]*$/;
 
 export function equalTo(path: Path, constant: Constant): Test {
@@ -43,7 +43,7 @@ export function oneOf(path: Path, constants: readonly Constant[]): Test {
       if (time !== undefined) timeTexts[mark] = (timeTexts[mark] ?? new Set()).add(time.text);
   }
   const present = new Set(meanings.map(({ kind }) => kind));
-  // NaN stands for the long numbers, which only their sort text tells apart.
+  // `shortNumberAt` returns NaN for long numbers. They pass this first check, because only their sort texts tell them apart.
   const listedNumbers = new Set([Number.NaN, ...numbers]);
   const lengthMax = Math.max(0, ...points.map(({ length }) => length)) + 1;
   const isListed: Visitor = (document, at) => {
@@ -58,7 +58,7 @@ export function oneOf(path: Path, constants: readonly Constant[]): Test {
 }
 
 export function compared(path: Path, constant: Constant, isAbove: boolean, includes: boolean): Test {
-  // For each kind, the bound that lets most values in.
+  // The constant may have several meanings. For each kind, keep the bound that admits the most values.
   const bounds = new Map<Kind, string>();
   for (const { text, kind } of constant.meanings) {
     const bound = isAbove === includes ? text : successor(text);
@@ -71,7 +71,7 @@ export function compared(path: Path, constant: Constant, isAbove: boolean, inclu
     return order === 0 ? includes : isAbove ? order > 0 : order < 0;
   };
   const condition = constant.kind === kinds.array ? undefined : { path, ranges };
-  // A range of texts also has the entries of times, which compare only with times.
+  // Only a range of numbers is exact. A range of texts also covers the index entries of times, which compare only with times.
   const isExact = constant.kind === kinds.number;
   const times = Number.isInteger(constant.moment) ? timesBeyond(constant.moment, isAbove, includes) : undefined;
   return { op: 'test', path, visit: holds, numbers: numbersIn(constant.meanings), times, condition, isExact };
@@ -86,7 +86,7 @@ export function comparedAsTime(path: Path, constant: Constant, isAbove: boolean,
 
 export function prefixed(path: Path, { kind, text }: Constant, type?: FieldType): Test {
   if (kind !== kinds.string) throw invalid('$prefix takes text.');
-  // Without the two characters that end a string.
+  // Drop the two characters that end the sort text of a string.
   const start = text.slice(0, -2);
   const begins: Visitor = (document, at) => isText(document, at) && textAt(document, at).startsWith(start);
   if (isNumeric(type)) {
@@ -99,13 +99,13 @@ export function prefixed(path: Path, { kind, text }: Constant, type?: FieldType)
   const condition: Condition = { path, ranges, rangesWithoutTimes: [[start, successor(start)]] };
   const test: Test = { op: 'test', path, visit: begins, numbers: [], condition, isExact: true };
   if (!/^.([-:\d]|$)/.test(start)) return test;
-  // An index has times in UTC. Only those within its ranges count, so that it changes no result.
+  // An index holds times in UTC. A time counts only if it is within the index ranges, so that results are the same with and without an index.
   const compared: Visitor = (document, at) =>
     isTime(document, at) && starts.some((each) => textAt(document, at).startsWith(each));
   return { ...test, isExact: false, onTimes: onTimes(path, compared, begins) };
 }
 
-/** If a date may begin with the prefix, returns its year, month or day between the two days next to that. Otherwise returns undefined. */
+/** If the prefix may begin a date, returns its year, month or day, together with the days before and after that period. Otherwise returns undefined. */
 function daysAround(prefix: string): string[] | undefined {
   const [, year, month, day] = /^(\d{4})(?:-(\d\d)(?:-(\d\d)(?:[T ].*)?|-\d?)?|-\d?)?$/.exec(prefix) ?? [];
   const first = new Date(`${year}-${month ?? '01'}-${day ?? '01'}T00:00Z`);
@@ -155,7 +155,7 @@ function isTime(document: Document, at: number): boolean {
   return timeMarkAt(document, at) > 0;
 }
 
-/** The text that queries have of a time is not the one that users see. */
+/** Whether the value is a string other than a time. Times are excluded, because queries hold them in another spelling than users see. */
 function isText(document: Document, at: number): boolean {
   return kindAt(document, at) === kinds.string && !isTime(document, at);
 }

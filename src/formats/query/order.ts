@@ -8,7 +8,7 @@ const fieldsMax = 8;
 export class SortField {
   readonly path: Path;
   readonly isDescending: boolean;
-  /** Made at the first array. */
+  /** Finds the sort text in a document with arrays. It is made when the path first meets an array. */
   #texts: ((document: Document) => string[]) | undefined;
   #found = '';
 
@@ -17,7 +17,7 @@ export class SortField {
     this.path = Path.of(this.isDescending ? name.slice(1) : name);
   }
 
-  /** The sort text of the value that counts: of an array, the item that comes first in this direction. */
+  /** Returns the sort text of the field. For an array, it takes the item that comes first in the sort's direction. */
   textOf(document: Document): string {
     this.path.some(document, this.#visit);
     if (!this.path.hasMetArray) return this.#found;
@@ -25,7 +25,7 @@ export class SortField {
     return this.#texts(document)[0]!;
   }
 
-  /** Makes texts sort in this direction, and undoes that. */
+  /** Inverts the text if the sort descends, so that ascending text order is the sort's order. A second call restores the text. */
   directed(text: string): string {
     if (!this.isDescending) return text;
     let inverted = '';
@@ -41,19 +41,19 @@ export class SortField {
 
 /** Where an entry stands in the result of a query. It means the same on every node. */
 export interface Place {
-  /** Places sort as these texts do. */
+  /** The order of places is the order of these texts. */
   readonly text: string;
-  /** The sort text of the first field; empty if the query has no sort. */
+  /** The sort text of the first sort field. It is empty if the query has no sort. */
   readonly first: string;
 }
 
-/** By the fields of a sort, and then by the bytes of the key. */
+/** The order of a result: by the sort fields, and then by the bytes of the key. */
 export class Order {
   readonly fields: readonly SortField[];
-  /** Set if two fields begin with the same name, so that they may share an array. */
+  /** Finds the sort texts of all fields together. It is set only if two paths have the same first part, and so may lead into the same array. */
   readonly #shared: ((document: Document) => string[]) | undefined;
 
-  /** Names with `-` before them descend. Throws `parameter_invalid`. */
+  /** A name that begins with `-` sorts in descending order. Throws `parameter_invalid`. */
   constructor(names: readonly string[]) {
     if (names.length > fieldsMax) throw invalid(`"sort" may have up to ${fieldsMax} fields.`);
     this.fields = names.map((name) => new SortField(name));
@@ -65,7 +65,7 @@ export class Order {
     this.#shared = mayShare ? sortTextsOf(this.fields) : undefined;
   }
 
-  /** `key` has one character for each byte. */
+  /** Returns the place of a row in this order. `key` has one character for each byte. */
   placeOf(document: Document, key: string, first = this.fields[0]?.textOf(document) ?? ''): Place {
     const shared = this.#shared?.(document);
     return this.placeOfTexts(
@@ -74,19 +74,19 @@ export class Order {
     );
   }
 
-  /** From the sort text of each field. */
+  /** Returns the place of a row, given the sort text of each field. */
   placeOfTexts(texts: readonly string[], key: string): Place {
     let text = '';
     for (let i = 0; i < texts.length; i += 1) text += this.fields[i]!.directed(texts[i]!);
     return { text: text + key, first: texts[0] ?? '' };
   }
 
-  /** For `after`. */
+  /** Encodes a place as the text that clients pass in `after`. */
   format({ text, first }: Place): string {
     return `1.${this.#mark}.${first.length}.${Buffer.from(text, 'latin1').toString('base64url')}`;
   }
 
-  /** Throws `parameter_invalid`. */
+  /** Decodes a text that `format` has made. Throws `parameter_invalid`. */
   parse(after: string): Place {
     const [, mark, length, encoded = ''] = /^1\.([ad]*)\.(\d{1,4})\.([\w-]*)$/.exec(after) ?? [];
     if (mark !== this.#mark) throw invalid('"after" must be that of the previous page of the same query.');

@@ -17,10 +17,13 @@ import {
 } from '../json/bytes.ts';
 import { rowParts } from '../records/record-row.ts';
 
-/** Gets a value, or `missing`, and returns true to end the search. The document may be one inside a text. `isSpread`: it is an array whose items came before. */
+/**
+ * Receives the position of a value, or `missing`, and returns true to end the search. The document may be JSON inside a text. `isSpread` says that the
+ * value is an array whose items were visited already.
+ */
 export type Visitor = (document: Document, at: number, isSpread: boolean) => boolean;
 
-/** Where a path leads before it meets an array: to its value, to an array after `depth` parts, or to `missing`. */
+/** The place where a path stops: at its value, at the first array on the way (after `depth` parts), or at `missing`. */
 export interface Reached {
   document: Document;
   at: number;
@@ -30,7 +33,7 @@ export interface Reached {
 const dot = 0x2e;
 const partsMax = 16;
 const lengthMax = 1_000;
-/** Queries name the same few fields again and again. */
+/** Caches parsed paths, because queries name the same few fields again and again. */
 const knownPaths = new Map<string, Path>();
 const knownPathsMax = 128;
 
@@ -45,12 +48,12 @@ export function invalid(detail: string): BitacoraError {
   return new BitacoraError('parameter_invalid', detail);
 }
 
-/** A text of the client, for an error. */
+/** Quotes a client's text for an error message, and cuts it to 100 characters. */
 export function shown(text: string): string {
   return JSON.stringify(text.slice(0, 100));
 }
 
-/** The payload of an outbox is one text that holds JSON. */
+/** Returns the JSON inside the document if the document is a text that holds JSON, as the payload of an outbox is. Otherwise returns the document. */
 export function rootOf(document: Document): Document {
   if (document.bytes[document.start] === openBrace) return document;
   return documentInText(document, document.start) ?? document;
@@ -75,27 +78,30 @@ export class Path {
   readonly #rests: readonly Buffer[];
   /** The UTF-8 of each part with a dot after it. */
   readonly #stems: readonly Buffer[];
-  /** For each part, the item of an array that it may mean; -1: none. */
+  /** For each part, the array index that it may mean, or -1 if the part is not a number. */
   readonly indexes: readonly number[];
-  /** The arrays that this search has met since a number meant both an item and a field. Each such number would double the work. */
+  /**
+   * The arrays that the current search has visited since it met a number that may mean both an item and a field. Without this set, each such number
+   * would double the work.
+   */
   #searched: Set<number> | undefined;
-  /** How many parts `#inObjects` has followed last. */
+  /** The number of parts that the last call of `#inObjects` has followed. */
   #depth = 0;
-  /** The types that `typeIn` has searched last, and what it has found. */
+  /** These two fields cache the last argument and result of `typeIn`. */
   #types: Document['types'];
   #type: ValueType | undefined;
 
-  /** Throws `parameter_invalid`. Callers share paths, so a visitor must not start another search. */
+  /** Returns the path with this name, or throws `parameter_invalid`. Callers share paths, so a visitor must not start another search. */
   static of(name: string): Path {
     if (knownPaths.size > knownPathsMax) knownPaths.clear();
-    // A part of a string would keep the whole request in memory.
+    // The name is cloned, because a slice of a string would keep the whole request in memory.
     const path = knownPaths.get(name) ?? new Path(structuredClone(name));
     knownPaths.set(path.name, path);
     return path;
   }
 
   private constructor(name: string) {
-    // A name such as `Order no.` is no path.
+    // A name with an empty part, such as `Order no.`, is not split at its dots.
     const parts = /^\.|\.\.|\.$/.test(name) ? [name] : name.split('.', partsMax + 1);
     if (name.length > lengthMax || parts.length > partsMax) {
       const allowed = `up to ${lengthMax} characters in ${partsMax} parts are allowed`;
@@ -112,7 +118,7 @@ export class Path {
     this.indexes = parts.map((part) => (/^(0|[1-9]\d*)$/.test(part) ? Number(part) : -1));
   }
 
-  /** Returns the type of the field. That of `items.at` is also that of `items.0.at`. */
+  /** Returns the type of the field. The type of `items.at` also applies to `items.0.at`. */
   typeIn<Type extends ValueType>(types: ReadonlyMap<string, Type> | undefined): Type | undefined {
     if (types === undefined) return undefined;
     if (types !== this.#types) {
@@ -123,7 +129,7 @@ export class Path {
     return this.#type as Type | undefined;
   }
 
-  /** Returns the value at the end of the path as its type makes it, or undefined if it stays as it is. See `ValueType`. */
+  /** Returns the value at `at` converted to the field's type, or undefined if the value stays as it is. See `ValueType`. */
   converted(document: Document, at: number): Document | undefined {
     return this.typeIn(document.types)?.convert(document, at);
   }
@@ -136,7 +142,7 @@ export class Path {
     return root.bytes[root.start] === openBrace ? this.#from(root, root.start, 0, visit) : visit(root, missing, false);
   }
 
-  /** Like `some`, from where `reach` has ended. */
+  /** Works like `some`, but starts where `reach` has stopped. */
   someFrom({ document, at, depth }: Reached, visit: Visitor): boolean {
     this.#searched = undefined;
     return at === missing ? visit(document, missing, false) : this.#from(document, at, depth, visit);
@@ -149,7 +155,7 @@ export class Path {
       : { document, at: missing, depth: 0 };
   }
 
-  /** Goes on from where `reach` has ended, into the items of arrays that numbers in the path name. */
+  /** Continues from where `reach` has stopped, into the array items that numbers in the path select. */
   throughItems(first: Reached): Reached {
     let reached = first;
     while (reached.at !== missing && (this.indexes[reached.depth] ?? -1) >= 0) {
@@ -159,7 +165,7 @@ export class Path {
     return reached;
   }
 
-  /** From the value at `start`, to which `first` parts have led. */
+  /** Works like `reach`, but starts at the value at `start`, to which the first `first` parts have led. */
   reachFrom(document: Document, start: number, first: number): Reached {
     const at = this.#inObjects(document, start, first);
     const depth = this.#depth;
@@ -172,8 +178,9 @@ export class Path {
   }
 
   /**
-   * Returns the member with the longest name of several parts that leads to a value, in the object at `start` after `first` parts. Returns
-   * undefined if there is none, or if the next part alone leads to a value. JSON in a text gives way to a member with the whole name.
+   * Finds a member with dots in its name in the object at `start`, which `first` parts have reached. The longest name that leads to a value wins.
+   * Returns undefined if there is none, or if the next part alone leads to a value. But a member named like the whole rest of the path wins over JSON
+   * in a text.
    */
   dottedMember(document: Document, start: number, first: number): Reached | undefined {
     if (findMember(document.bytes, start, document.end, this.#stems[first]!, true) === missing) return undefined;
@@ -198,12 +205,12 @@ export class Path {
     const at = this.#inObjects(document, findMember(bytes, start, end, this.names[first]!), first + 1);
     if (first + 1 === length || (at !== missing && this.#depth === length)) return at;
     if (at === missing) {
-      // The whole rest is the longest name, and the only one with dots if two parts are left.
+      // Try the whole rest of the path as one name. It is the longest candidate, and the only one with a dot if two parts are left.
       const whole = findMember(bytes, start, end, this.#rests[first]!);
       this.#depth = length;
       if (whole !== missing || first + 2 === length) return whole;
     }
-    // Mostly the first item of an array has the field, which saves a pass over the object.
+    // The first item of an array usually has the field. Checking it saves a search of the object for names with dots.
     const item =
       at !== missing && this.#depth + 1 === length && bytes[at] === openBracket ? firstItem(bytes, at, end) : missing;
     if (
@@ -216,7 +223,7 @@ export class Path {
     return dotted === undefined ? at : this.#inObjects(document, dotted.at, dotted.depth);
   }
 
-  /** Returns the values of the object's members that the path may go on with, by the depth after their names. */
+  /** Returns the positions of the object's member values with which the path can continue, indexed by the depth reached after the member's name. */
   #members({ bytes, end }: Document, start: number, first: number): number[] {
     const members: number[] = [];
     const rest = this.#rests[first]!;
@@ -279,7 +286,7 @@ export class Path {
   #inText(document: Document, at: number, depth: number, visit: Visitor): boolean {
     const inner = documentInText(document, at);
     if (inner === undefined) return visit(document, missing, false);
-    // Places in the inner document are other ones.
+    // Positions in `#searched` refer to the outer document, so the inner one starts without them.
     const searched = this.#searched;
     this.#searched = undefined;
     const isFound = this.#from(inner, inner.start, depth, visit);
@@ -297,7 +304,7 @@ export class Path {
   }
 }
 
-/** Returns how many first parts of `rest` make up the name in `bytes`, which is 0 for another name. Returns -1 if an escape has to be read first. */
+/** Returns how many leading parts of `rest` the name in `bytes` matches, or 0 if it differs. Returns -1 if the name must be unescaped first. */
 function partsIn(bytes: Buffer, start: number, end: number, rest: Buffer, isUnescaped = false): number {
   let parts = 1;
   for (let at = start; at < end; at += 1) {

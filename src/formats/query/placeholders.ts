@@ -1,7 +1,7 @@
 import type { Document } from '../json/bytes.ts';
 import { membersOf, withoutSpace } from '../json/text.ts';
 
-// An update of PostgreSQL does not have the large columns that it leaves unchanged. Debezium writes a placeholder for each.
+// PostgreSQL omits from an update the large columns that the update leaves unchanged. Debezium writes a placeholder for each of them.
 
 export const unavailableAdvice =
   'Debezium sends a placeholder for a large column that an update has left unchanged. ' +
@@ -12,23 +12,23 @@ const codes = [...Buffer.from(text)];
 
 export { text as placeholderText };
 
-/** Debezium derives this id from the text, for an array of `uuid`. */
+/** Debezium derives this id from the placeholder text, and uses it in columns that are arrays of `uuid`. */
 const uuid = 'b68a35a7-17ad-35b3-af2a-ae46edb4545a';
-/** A text or JSON column has the text. A `bytea` has its bytes, as `binary.handling.mode` says. */
+/** A text or JSON column holds the placeholder text itself. A `bytea` column holds it in Base64 or hex, depending on `binary.handling.mode`. */
 const texts = [text, Buffer.from(text).toString('base64'), Buffer.from(text).toString('hex')];
 const hstore = { [text]: text };
 
-/** The JSON of the placeholder for each type of column. An array of integers has the bytes, and Protobuf shows longs as text. */
+/** The JSON of the placeholder for each type of column. An array of integers holds the bytes of the text, and Protobuf shows longs as text. */
 const placeholders: ReadonlySet<string> = new Set(
   [...texts, ...texts.map((each) => [each]), [uuid], codes, codes.map(String), hstore, JSON.stringify(hstore)].map(
     (each) => JSON.stringify(each),
   ),
 );
 
-/** Matches all JSON that has a placeholder, and the bytes of all such records. The last pattern is Avro's array of integers. */
+/** Matches any JSON, and the bytes of any record, that contains a placeholder. The last alternative matches Avro's array of integers. */
 const signs = new RegExp([...texts, uuid, '95"?\\s*,\\s*"?95"?\\s*,\\s*"?100', '\xbe\x01\xbe\x01\xc8\x01'].join('|'));
 
-/** Tells quickly of most rows and records that they have no placeholder. */
+/** Returns false if a row or record surely has no placeholder. This quick check rules out most of them. */
 export function mayHavePlaceholder(text: string): boolean {
   return signs.test(text);
 }
@@ -45,7 +45,7 @@ export function withoutPlaceholders(row: string): string {
   return `{${membersOf(row).map(([name, json]) => `${JSON.stringify(name)}:${isPlaceholder(json) ? 'null' : json}`)}}`;
 }
 
-/** Returns the member `unavailable` with a comma before it, or nothing, for members as `Format.members` returns them. */
+/** Takes the output of `Format.members`. Returns the JSON member `unavailable` after a comma, or an empty text if the value has no placeholder. */
 export function unavailableMember(members: string): string {
   const row = mayHavePlaceholder(members) ? new Map(membersOf(`{${members}}`)).get('value') : undefined;
   const fields = row === undefined ? [] : unavailableColumns(row);
@@ -58,7 +58,7 @@ const punctuation = Uint8Array.from({ length: 256 }, (_, byte) =>
 );
 const beginnings = new Set([...placeholders].map((json) => beginningOf(Buffer.from(json), 0, json.length)));
 
-/** Whether the value, which has no space around it, is a placeholder. It makes a string of few other values. */
+/** Whether the value, which must have no space around it, is a placeholder. Most other values are ruled out without making a string. */
 export function holdsPlaceholder({ bytes, start, end }: Document): boolean {
   const mayBe = end - start > text.length && beginnings.has(beginningOf(bytes, start, end));
   return mayBe && isPlaceholder(bytes.toString('latin1', start, end));

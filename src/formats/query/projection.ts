@@ -10,7 +10,7 @@ const noNames: readonly string[] = [];
 /** Cuts JSON down to some fields. */
 export class Projection {
   readonly names: readonly string[];
-  /** The fields map to true, and their beginnings to false. A member may have several parts of a path in its name. */
+  /** Maps each kept path to true, and each of its prefixes to false. The keys are whole paths, because a member's name may span several parts. */
   readonly #kept = new Map<string, boolean>();
   readonly #isQueried: boolean;
   readonly #within: Projection | undefined;
@@ -18,8 +18,8 @@ export class Projection {
   readonly #byLength: string[][] | undefined;
 
   /**
-   * With `isQueried`, queries on the fields find in the result what they find in the whole JSON. With `within`, the result has nothing that
-   * this other projection leaves out. Throws `parameter_invalid`.
+   * With `isQueried`, queries on the kept fields give the same answers on the result as on the whole JSON. With `within`, the result omits all that
+   * the projection `within` omits. Throws `parameter_invalid`.
    */
   constructor(
     names: readonly string[],
@@ -76,7 +76,7 @@ export class Projection {
     return `{${result}${json.slice(from, to)}}`;
   }
 
-  /** Reads the next value, and returns what is left of it. `kept` is true to keep it whole, or else the path that leads into it. */
+  /** Reads the next value, and returns its kept part. `kept` is true to keep all of it, undefined to drop it, or else the path that leads into it. */
   #cut(reader: JsonReader, kept: string | true | undefined, opensTexts: boolean): string | undefined {
     const { first } = reader;
     if (typeof kept !== 'string' || (first !== '[' && first !== '{')) {
@@ -96,7 +96,7 @@ export class Projection {
       const isWhole = dropped?.has(name) ? undefined : this.#kept.get(kept + name);
       const wanted = isWhole === false ? `${kept}${name}.` : isWhole;
       const left = this.#cut(reader, wanted, opensTexts);
-      // Queries see only the first member of a name, so a second one must not take its place.
+      // Queries see only the first member with a name. If that member is dropped, a later one with the same name must be dropped too.
       if (this.#isQueried && wanted !== undefined && left === undefined) dropped = (dropped ?? new Set()).add(name);
       return left && `${JSON.stringify(name)}:${left}`;
     });

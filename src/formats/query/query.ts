@@ -7,9 +7,9 @@ import type { FieldTypes } from './types/types.ts';
 
 /** A query as a client gives it. */
 export interface QueryTexts {
-  /** JSON. By default, every value that is JSON matches. */
+  /** The filter as JSON. By default, every value that is JSON matches. */
   readonly where?: string | undefined;
-  /** JSON. With it, the result has groups in place of entries. */
+  /** The grouping as JSON. If it is given, the result has groups in place of entries. */
   readonly group?: string | undefined;
   readonly sort?: readonly string[] | undefined;
   readonly fields?: readonly string[] | undefined;
@@ -17,7 +17,7 @@ export interface QueryTexts {
   readonly after?: string | undefined;
   readonly prefix?: Buffer | undefined;
   readonly count?: boolean | undefined;
-  /** As `parseIncludes` reads it. */
+  /** The includes, in a form that `parseIncludes` accepts. */
   readonly include?: string | undefined;
 }
 
@@ -25,14 +25,14 @@ export interface Query {
   readonly texts: QueryTexts;
   readonly filter: Filter;
   readonly grouping: Grouping | undefined;
-  /** With `grouping`, by the members of groups. */
+  /** The sort order. In a query with `grouping`, its fields name members of the groups. */
   readonly order: Order;
-  /** undefined: whole values. */
+  /** The fields to return, or undefined to return whole values. */
   readonly fields: Projection | undefined;
   readonly limit: number;
   readonly after: Place | undefined;
   readonly isCount: boolean;
-  /** The name of the only index to use. Absent: any. */
+  /** The name of the only index that the query may use. By default, it may use any. */
   readonly index?: string | undefined;
 }
 
@@ -63,7 +63,7 @@ export function parseQuery(texts: QueryTexts): Query {
   };
 }
 
-/** Returns the query as it is meant at this time. */
+/** Returns the query with its `$now` constants resolved for the time `nowMs`. */
 export function queryAt<T extends Query>(query: T, nowMs: number): T {
   return query.filter.isRelative ? { ...query, filter: query.filter.at(nowMs) } : query;
 }

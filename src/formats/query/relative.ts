@@ -27,14 +27,14 @@ export function relativeMs(json: string, nowMs: number): number {
   );
 }
 
-/** The bound says that the field is a time, so this test also reads plain text as one. */
+/** Returns the test for a `$now` bound. Such a bound implies that the field is a time, so the test also reads plain text as a time. */
 export function comparedWithTime(path: Path, boundMs: number, isAbove: boolean, includes: boolean): Test {
   const times = { ...timesBeyond(boundMs, isAbove, includes), readsText: true };
   const visit: Test['visit'] = (document, at) => {
     const moment = momentAt(document, at);
     return moment >= times.low && moment <= times.high;
   };
-  // The date that a text begins with may differ from that in UTC by a day, and by another one with the time 24:00.
+  // The range has two days of margin: a text's date may differ from the UTC date by one day for its zone, and by another for the time 24:00.
   const date = tags.string + new Date(boundMs + (isAbove ? -2 : 2) * dayMs).toISOString().slice(0, 10);
   const range: TextRange = isAbove ? [date, kinds.string.to] : [kinds.string.from, date];
   return { op: 'test', path, visit, numbers: [], times, condition: { path, ranges: [range] } };

@@ -6,7 +6,7 @@ const lengthMax = 1_000;
 const hidden = '"?"';
 
 /**
- * The JSON of a query with `"?"` in place of each constant, so that people may see it who may not see the data. Pages and limits are left out.
+ * Returns a query's JSON with `"?"` in place of each constant, for people who may not see the data. Pages and limits are left out.
  * A text of more than 1,000 characters is cut, and is then no JSON.
  */
 export function shapeOf({ filter, grouping, texts, isCount }: Query): string {
@@ -23,7 +23,7 @@ export function shapeOf({ filter, grouping, texts, isCount }: Query): string {
     count: isCount || undefined,
   }).slice(1, -1);
   const shape = `{${[where === '{}' ? '' : `"where":${where}`, others].filter(Boolean).join()}}`;
-  // A part of a string would keep the whole in memory.
+  // The cut text is copied through a buffer, because a slice of a string would keep the whole string in memory.
   return shape.length > lengthMax ? `${Buffer.from(shape.slice(0, lengthMax - 1))}…` : shape;
 }
 
@@ -33,7 +33,7 @@ function filterShape(json: string): string {
   );
 }
 
-/** An object without operators is a constant as a whole, with the names of its members. */
+/** Hides the constants of a condition. An object without operators is one constant, so the names of its members are hidden too. */
 function conditionShape(json: string): string {
   const operators = operatorsIn(json);
   if (operators === undefined) return hidden;

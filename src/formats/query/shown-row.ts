@@ -21,13 +21,13 @@ export interface RowBytes {
 
 /** A search folds this many characters in one step. */
 const pieceLength = 32 * 1024;
-/** No match ends before this mark, and no folded text has it. */
+/** This combining accent ends a piece of text that continues in the next piece. No match can end right before it, and no folded text contains it. */
 const unfinished = '\u0300';
 const noFields = documentOf('{}');
 
 /** A row as reads show it, for the conditions that go by what users see. It decodes only what a condition asks for. */
 export class ShownRow {
-  /** Whether a search has passed over a part that cannot be decoded, or not yet. */
+  /** Whether a search has skipped a part of the row that cannot be decoded, either for good or until its schema arrives. */
   hasUnread = false;
   readonly #format: RowFormat;
   readonly #at: RowBytes;
@@ -36,7 +36,7 @@ export class ShownRow {
   #documents: (Document | undefined)[] | undefined;
   #document: Document | undefined;
 
-  /** Makes a row that stays valid. `key` has one character for each byte. */
+  /** Makes a row from a copy of the bytes, so that it stays valid. `key` has one character for each byte. */
   static of(format: RowFormat, key: string, { latin1, contentType }: Bytes): ShownRow {
     const bytes = Buffer.from(key + latin1, 'latin1');
     const at = { chunk: { bytes }, keyStart: 0, keyEnd: key.length, valueStart: key.length, valueEnd: bytes.length };
@@ -46,7 +46,7 @@ export class ShownRow {
   /** The row is valid until its bytes change. */
   constructor(format: RowFormat, { chunk, keyStart, keyEnd, valueStart, valueEnd }: RowBytes, contentType?: string) {
     this.#format = format;
-    // A cursor of the store moves on.
+    // The positions are copied, because the caller may pass a cursor of the store, which moves on.
     this.#at = { chunk, keyStart, keyEnd, valueStart, valueEnd };
     this.#contentType = contentType;
   }
@@ -87,7 +87,7 @@ export class ShownRow {
     for (const i of this.#allParts().keys()) {
       for (const piece of foldedPieces(this.#read(i) ?? noFields)) {
         if (hasPart(piece, text)) return true;
-        // Folding takes longer than a comparison.
+        // A character counts four times, because folding takes longer than a comparison.
         await pause(4 * piece.length);
       }
     }
@@ -120,7 +120,7 @@ export class ShownRow {
         document.isTyped,
       );
     };
-    // A projection may open JSON in a text, whose stored bytes have other escapes.
+    // A projection may unpack JSON inside a text. The stored bytes of that JSON have other escapes, so they are not verbatim.
     return { bytes, start, end, isVerbatim: whole.isVerbatim && !isTyped, read };
   }
 
@@ -132,7 +132,7 @@ export class ShownRow {
   }
 }
 
-/** Whether all that reads show of a key is in its bytes. */
+/** Whether reads show keys as they are stored, so that a search can look at their bytes. */
 export function hasVerbatimKeys({ names, key }: RowFormat): boolean {
   return key === plain.key || names.key === 'string' || names.key === 'json';
 }
@@ -173,7 +173,7 @@ function hasValueWith(document: Document, sought: Sought): boolean {
   return false;
 }
 
-/** Yields the folded values of a document, each ended by NUL. A piece begins with the end of the one before it. */
+/** Yields the folded values of a document in pieces, with NUL after each value. Pieces overlap, so that no match is lost at a cut. */
 function* foldedPieces(document: Document): Generator<string, void> {
   let [texts, overlap] = ['', ''];
   for (let at = nextValue(document, document.start); at < document.end; ) {

@@ -4,9 +4,9 @@ import type { Clause } from './expr.ts';
 
 /** One search covers this many bytes, unless the document is longer. */
 const searchBytes = 32 * 1024;
-/** A document that begins within so many bytes after the last one counts as its neighbor. */
+/** A document counts as a neighbor of the previous one if it begins at most this many bytes after that one's end. */
 const gapBytesMax = 1_024;
-/** The sieve rests once it has made so many more searches than it has held documents back. */
+/** The sieve stops searching once its searches outnumber the documents that it has held back by this many. */
 const patience = 64;
 
 /**
@@ -14,13 +14,13 @@ const patience = 64;
  * which takes less time than finding a field in each.
  */
 export class Sieve {
-  /** The text, and the backslash of an escape that may hide it. */
+  /** One search looks for the text. The other looks for a backslash, because an escape may hide the text. */
   readonly #searches: readonly Search[];
   #bytes: Buffer | undefined;
   #lastEnd = 0;
   #credit = patience;
 
-  /** undefined: the filter needs no text. */
+  /** Returns a sieve for the longest text that a field must equal, or undefined if the filter has no such condition. */
   static of({ conditions }: Clause): Sieve | undefined {
     const texts = conditions.flatMap(({ points }) =>
       points?.length === 1 && points[0]![0] === tags.string ? points : [],
@@ -61,6 +61,6 @@ export class Sieve {
 
 interface Search {
   readonly sought: Buffer;
-  /** From the last document on, the bytes before this place do not have it. */
+  /** The bytes from the last document up to this position do not contain `sought`. */
   absentTo: number;
 }

@@ -27,12 +27,12 @@ export interface Sorted {
 /** A field of a sort, whose first `depth` parts have been followed. */
 interface Step {
   readonly field: Sorted;
-  /** Its place among the fields. */
+  /** The field's index in the sort. */
   readonly at: number;
   readonly depth: number;
 }
 
-/** Steps from one value. What follows from them is worked out once, because an array may have half a million items. */
+/** The steps that continue from one value. Their branches and subsets are computed once, because an array may have half a million items. */
 class Steps {
   readonly all: readonly Step[];
   readonly ended: readonly Step[];
@@ -47,7 +47,7 @@ class Steps {
     this.nested = all.filter(({ field, depth }) => depth + 1 < field.path.parts.length);
   }
 
-  /** One for each next part. */
+  /** Groups the steps by the next part of their paths. */
   get branches(): readonly Branch[] {
     this.#branches ??= [...new Set(this.all.flatMap((step) => partOf(step) ?? []))].map((part) => {
       const steps = this.all.filter((step) => partOf(step) === part);
@@ -69,14 +69,14 @@ interface Branch {
   readonly name: Buffer;
   readonly index: number;
   readonly onward: Steps;
-  /** One for each of its fields. */
+  /** Has a bit for each sort field that takes this branch. */
   readonly bits: number;
 }
 
-/** In the order of the fields. */
+/** The sort text of each field, in the order of the sort. */
 type Texts = string[];
 
-/** Limits the memory of a page, and the length of `after`. */
+/** A sort text is cut after this many bytes, which limits the memory of a page and the length of `after`. */
 export const textBytesMax = 1_024;
 /** An empty array sorts before null. */
 const emptyArrayText = '\x00';
@@ -104,7 +104,7 @@ function follow(document: Document, at: number, steps: Steps, texts: Texts): voi
   else inValue(document, at, steps, texts);
 }
 
-/** Takes an array as a whole. */
+/** Finds the sort texts in one value. An array counts as a whole here, and not by its items. */
 function inValue(document: Document, at: number, steps: Steps, texts: Texts): void {
   const { bytes, end } = document;
   for (const step of steps.ended) {
@@ -118,7 +118,7 @@ function inValue(document: Document, at: number, steps: Steps, texts: Texts): vo
   if (bytes[at] === openBrace && steps.nested.length > 0) inDottedMembers(document, at, steps, texts);
 }
 
-/** The fields that lead into one member go on together, since they may share an array there. */
+/** Follows members with dots in their names. Fields that lead into the same member continue together, since they may share an array there. */
 function inDottedMembers(document: Document, at: number, { nested }: Steps, texts: Texts): void {
   const byMember = new Map<number, Step[]>();
   for (const step of nested) {
@@ -128,7 +128,7 @@ function inDottedMembers(document: Document, at: number, { nested }: Steps, text
   for (const [member, steps] of byMember) inMember(document, member, new Steps(steps), texts);
 }
 
-/** Fields may also lead into the JSON of a text. */
+/** Follows the steps into a member's value, and also into its JSON if the value is a text that holds JSON. */
 function inMember(document: Document, at: number, steps: Steps, texts: Texts): void {
   follow(document, at, steps, texts);
   const inner = at !== missing && steps.ended.length < steps.all.length ? documentInText(document, at) : undefined;
@@ -161,7 +161,10 @@ function inArray(document: Document, at: number, steps: Steps, texts: Texts): vo
   }
 }
 
-/** An array that a path ends at by its number counts as a whole, unless it is empty. */
+/**
+ * Follows the steps into an item that a number in the path selects. If the path ends at this item and it is a non-empty array, the array counts as a
+ * whole.
+ */
 function inNumberedItem(document: Document, item: number, steps: Steps, texts: Texts): void {
   const { bytes, end } = document;
   follow(document, item, steps, texts);

@@ -1,7 +1,7 @@
 import { backslash } from '../json/bytes.ts';
 import { folded } from './fold.ts';
 
-/** The state of a search has a bit for each of so many characters. */
+/** The state of a search has one bit for each character, so it tracks at most this many characters at the end of the sought text. */
 const bitsMax = 30;
 const escapes: ReadonlyMap<number, number> = new Map(
   [...'"\\/bfnrt'].map((letter) => [letter.charCodeAt(0), (JSON.parse(`"\\${letter}"`) as string).charCodeAt(0)]),
@@ -9,14 +9,14 @@ const escapes: ReadonlyMap<number, number> = new Map(
 /** Caches the folded text of each character below U+10000. */
 let foldedByCode: (string | undefined)[] | undefined;
 
-// These two are constants, because V8 would check in each round of a loop that a declared function is still the same.
+// The next two functions are constants, because V8 would check in each round of a loop that a declared function is still the same.
 
 /** Returns 0 unless the word has a byte beyond ASCII or a backslash. The subtraction sets the top bit of a backslash. */
 const unusualBits = (word: number): number => (word | ((word ^ 0x5c5c5c5c) - 0x01010101)) & 0x80808080;
 /** Hashes the first bytes of a word to 14 bits, whatever their letter case. The zeros at the end of `factor` drop the other bytes. */
 const gramSlot = (word: number, factor: number): number => Math.imul(word | 0x20202020, factor) >>> 18;
 
-/** Gives the same bytes one by one and four at a time. */
+/** Gives access to one buffer both byte by byte and in words of four bytes. */
 export interface WordBytes {
   readonly bytes: Buffer;
   readonly view: DataView;
@@ -25,16 +25,16 @@ export interface WordBytes {
 /** The folded text of a `$search` or a `$contains`. */
 export class Sought {
   readonly text: string;
-  /** It is set for `$contains`, which reads only fields of the value, and also those of JSON inside a text. */
+  /** Whether the text belongs to a `$contains`, which reads only fields of the value, including fields of JSON inside a text. */
   readonly isInField: boolean;
-  /** For each `slotOf` a character, the places in the end of the text that it fits, as bits. */
+  /** For each character's slot (see `slotOf`), has a bit for each position at which the character occurs in the last `bitsMax` characters of the text. */
   readonly #places = new Int32Array(256);
   readonly #lastPlace: number;
   /** A gram is a part of the text with up to four characters. Any match has a whole gram at a multiple of `#stride`. */
   readonly #gramLength: number;
   readonly #stride: number;
   readonly #factor: number;
-  /** Has 1 at the `gramSlot` of each gram. The first scan of stored rows makes it. */
+  /** Has 1 at the `gramSlot` of each gram. The first call of `mayBeInWords` fills this table. */
   #grams: Uint8Array | undefined;
 
   constructor(text: string, isInField = false) {
@@ -52,7 +52,10 @@ export class Sought {
     }
   }
 
-  /** Rules out most JSON and text in one pass, without parsing it. It never rules out bytes that are not UTF-8. */
+  /**
+   * Returns false if the JSON or plain text in the bytes surely lacks the sought text. It takes one pass without parsing, and never rules out invalid
+   * UTF-8.
+   */
   mayBeIn(bytes: Buffer, start: number, end: number): boolean {
     if (this.text === '') return true;
     const places = this.#places;
@@ -77,7 +80,7 @@ export class Sought {
     const last = (end - 4) | 0;
     let at = start | 0;
     for (; at <= last; at = (at + stride) | 0) {
-      // An inner loop without calls that takes two words in a round needs half the time.
+      // This inner loop halves the time, because it makes no calls and reads two words in each round.
       for (const lastPair = (last - 2 * stride) | 0; at <= lastPair; at = (at + 2 * stride) | 0) {
         const a = view.getInt32(at, true);
         const b = view.getInt32((at + stride) | 0, true);
@@ -135,7 +138,7 @@ export class Sought {
   }
 }
 
-/** Characters beyond ASCII share slots, which at worst lets other bytes pass. */
+/** Returns a character's index in a table of 256 slots. Characters beyond ASCII share slots, which can only cause false positives. */
 function slotOf(code: number): number {
   return code < 0x80 ? code : 0x80 | (code & 0x7f);
 }

@@ -2,9 +2,9 @@ import { backslash, type Document, missing, quote, skipString, unescaped } from 
 import { infinity, isClock, parseTime, readableText, remainder, type Time, timeForms } from '../times/time.ts';
 import { timeMarkAt } from './value-text.ts';
 
-// A *moment* is a time as a number: its ms since 1970, and half a ms more if it has further digits. So it compares exactly with any whole ms.
+// A *moment* is a time as a number: its ms since 1970, plus 0.5 if the time lies between two whole ms. A moment thus compares exactly with any whole ms.
 
-/** Times that are further from 1970 than these 100,000 years count as infinite. */
+/** Times that are more than 100,000 years away from 1970 count as infinite. */
 const finiteMsMax = 3_155_695_200_000_000;
 const msNanos = 1_000_000n;
 const textBytesMax = 400;
@@ -18,12 +18,15 @@ export function momentOf({ nanos }: Pick<Time, 'nanos'>): number {
   return rest === 0n ? ms : ms + 0.5;
 }
 
-/** The reverse of `momentOf`, for a whole ms or an infinity. */
+/** Converts a moment back to nanoseconds. The moment must be a whole ms or infinite. */
 export function nanosOf(moment: number): bigint {
   return Number.isFinite(moment) ? BigInt(moment) * msNanos : BigInt(Math.sign(moment)) * infinity;
 }
 
-/** Reads a time of a schema, or a text that begins with a date such as `2026-03-01`. Returns NaN for any other value, also for a time of day. */
+/**
+ * Returns the moment of a time that has a schema, or of a text that begins with a date such as `2026-03-01`. Returns NaN for other values and times of
+ * day.
+ */
 export function momentAt(document: Document, at: number): number {
   const { bytes } = document;
   if (at === missing || bytes[at] !== quote) return Number.NaN;
@@ -62,7 +65,7 @@ function parsedMoment(document: Document, at: number): number {
   return time === undefined ? Number.NaN : momentOf(time);
 }
 
-/** An index can find these texts by their first characters, which does not hold for all that `parseTime` reads. */
+/** Parses a plain text as a time. It accepts fewer spellings than `parseTime`: only those that an index can find by their leading date. */
 function plainTime({ bytes, end }: Document, at: number): Time | undefined {
   const after = skipString(bytes, at, end);
   const text = after - at > textBytesMax ? '' : unescaped(bytes, at, after).toString('latin1');
@@ -74,7 +77,7 @@ function usualMoment(bytes: Buffer, start: number): number {
   const month = pairAt(bytes, start + 5);
   const day = pairAt(bytes, start + 8);
   if (month > 12 || day < 1 || day > monthDays[month]!) return Number.NaN;
-  // This year begins in March, and counts 400 more, so that it ends with the leap day and is never negative.
+  // The year is shifted to begin in March, so that it ends with the leap day. It is also raised by 400, so that it is never negative.
   const year = 100 * pairAt(bytes, start) + pairAt(bytes, start + 2) + (month < 3 ? 399 : 400);
   const leapDays = (year >> 2) - Math.floor(year / 100) + Math.floor(year / 400);
   const days = 365 * year + leapDays + Math.floor((153 * ((month + 9) % 12) + 2) / 5) + day - 865_566;
@@ -102,14 +105,14 @@ function usualMoment(bytes: Buffer, start: number): number {
   return ms + minutesAt(bytes, at + 1) * (sign === 0x2b ? -60_000 : 60_000);
 }
 
-/** Reads `23:59` as minutes. Returns NaN if it is no such time. */
+/** Reads a clock time such as `23:59` as minutes. Returns NaN if the hours or minutes are invalid. */
 function minutesAt(bytes: Buffer, at: number): number {
   const hours = pairAt(bytes, at);
   const minutes = pairAt(bytes, at + 3);
   return hours > 23 || minutes > 59 ? Number.NaN : 60 * hours + minutes;
 }
 
-/** Reads two digits. Returns 100 if they are none. */
+/** Returns the two-digit number at `at`, or 100 if either byte is not a digit. */
 function pairAt(bytes: Buffer, at: number): number {
   const tens = bytes[at]! - 0x30;
   const ones = bytes[at + 1]! - 0x30;

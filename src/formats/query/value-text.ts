@@ -18,9 +18,10 @@ import { depthMax } from '../json/depth.ts';
 import { closed, numberText, plainNumberText, tags, writePlainNumber } from '../sort-text.ts';
 import { timeForms } from '../times/time.ts';
 
-// The sort texts of queries. They differ from those of keys in objects, whose fields compare in their written order, as in MongoDB.
+// A *sort text* encodes a value so that values compare as their texts do. This file makes the sort texts of queries. Unlike in the sort texts of keys,
+// the fields of an object compare in their written order, as in MongoDB.
 
-/** Values compare only with those of their kind. The sort texts of a kind are those from `from` on, and before `to`. */
+/** A kind of value, such as numbers. Values compare only within their kind. The kind's sort texts are at least `from` and less than `to`. */
 export interface Kind {
   readonly from: string;
   readonly to: string;
@@ -38,7 +39,7 @@ export const kinds = {
 export const nullText = tags.null;
 const stringByte = tags.string.charCodeAt(0);
 
-/** A field that is missing counts as null. */
+/** Returns the kind of the value at `at`. A missing field counts as null. */
 export function kindAt({ bytes }: Document, at: number): Kind {
   const first = at === missing ? 0x6e : bytes[at]!;
   if (first === quote) return kinds.string;
@@ -48,7 +49,7 @@ export function kindAt({ bytes }: Document, at: number): Kind {
   return first === 0x6e ? kinds.null : kinds.boolean;
 }
 
-/** If a schema says that the value is a time: 1 more than the place of its form in `timeForms`. Otherwise 0. */
+/** Returns the mark of a time that has a schema or a type, which is the index of its form in `timeForms` plus 1. Returns 0 for any other value. */
 export function timeMarkAt({ bytes, isTyped }: Document, at: number): number {
   return isTyped && bytes[at] === quote && bytes[at + 1]! <= timeForms.length ? bytes[at + 1]! : 0;
 }
@@ -56,7 +57,7 @@ export function timeMarkAt({ bytes, isTyped }: Document, at: number): number {
 /** The position after the value that `textAt` has read last. It saves a second pass over each level of a nested value. */
 let valueEnd = 0;
 
-/** The sort text of a value. Only its first `lengthMax` characters are sure to be there, so a caller need not pay for a large array. */
+/** Returns the sort text of a value. The text may be cut after `lengthMax` characters, so that a caller need not pay for a large array. */
 export function textAt(document: Document, at: number, lengthMax = Number.POSITIVE_INFINITY, depth = 0): string {
   const { bytes, end } = document;
   if (at === missing) return nullText;
@@ -106,13 +107,13 @@ function nestedText(document: Document, at: number, kind: Kind, lengthMax: numbe
       const [name, nameEnd] = [item, skipString(bytes, item, end)];
       item = valueAfter(bytes, nameEnd, end);
       if (item === missing) break;
-      // The kind of the value counts before the name.
+      // Members compare first by the kind of their value, and then by their name.
       text += kindAt(document, item).from + stringText(bytes, name, nameEnd);
     }
     text += textAt(document, item, lengthMax - text.length, depth + 1);
   }
   const closing = skipSpace(bytes, valueEnd, end);
-  // If the loop has ended early, the outer levels end too.
+  // If the loop has ended early, `valueEnd` moves to the end of the document, which ends the outer loops too.
   valueEnd = (bytes[closing]! | 0x20) === closeBrace ? closing + 1 : end;
   return `${text}\x00`;
 }
@@ -123,7 +124,7 @@ function stringText(bytes: Buffer, start: number, end: number): string {
   return `${bytes.toString('latin1', start + 1, end - 1)}\x00\x01`;
 }
 
-/** The lowest text after all that begin with this one. */
+/** Returns the lowest text that sorts after all texts which begin with `text`. */
 export function successor(text: string): string {
   let last = text.length - 1;
   while (last > 0 && text.charCodeAt(last) === 0xff) last -= 1;

@@ -8,29 +8,29 @@ import type { EntryCursor } from '../../store/entry-layout.ts';
 import { documentIn } from '../index/field-indexes.ts';
 import { type Column, pageBits, pageRows } from './column.ts';
 
-/** A larger row gets no cells. */
+/** A row with more bytes than this gets no cells. */
 export const rowBytesMax = 256 * 1024;
 /** A field reader reads this many bytes while a plain decoder reads one. */
 const readerSpeed = 8;
-/** Each set of columns that a row lacks has a plan, and this many are kept. */
+/** The decoder keeps this many plans. Each set of columns that a row lacks needs its own plan. */
 const plansMax = 8;
 
-/** How to decode the rows that lack these columns. */
+/** Says how to decode a row that lacks the cells of `columns`. */
 interface Plan {
   readonly bits: number;
   readonly columns: readonly Column[];
   readonly fields: RowFields;
 }
 
-/** Makes the cells of rows, with a field reader where that takes the row. See docs/adr/0049-field-readers.md. */
+/** Makes the cells of rows. It uses a field reader if one can read the row, and otherwise decodes the whole row. See docs/adr/0049-field-readers.md. */
 export class CellDecoder {
-  /** The work since `begin`, in bytes of a plain decoder. */
+  /** The work since `begin`, measured in the bytes that a plain decoder would read in that time. */
   work = 0;
-  /** How many of the rows that it has decoded were stored as JSON. */
+  /** Counts the decoded rows that were stored as JSON. */
   rowsAsStored = 0;
   readonly #format: Format;
   readonly #reader: DocumentReader;
-  /** The plans by their bits. */
+  /** Maps the bits of a set of columns to the plan for them. */
   readonly #plans = new Map<number, Plan>();
   #plan: Plan | undefined;
   /** The bits of the columns that have the current page. It is undefined until the block decodes a row. */
@@ -49,8 +49,8 @@ export class CellDecoder {
   }
 
   /**
-   * Puts the row into those of `all` that have its page and are not among the bits `known`. Returns the bits of all columns that have its
-   * cell then, or why it has no cells. All rows of a block must be of one page.
+   * Writes the row's cells into the columns of `all` that have its page, except those whose bits are in `known`. Returns the bits of all columns
+   * that then have a cell for the row, or the reason why the row gets no cells. All rows of a block must be in one page.
    */
   decode(entry: EntryCursor, id: number, all: readonly Column[], known: number): number | NoDocument | 'large' {
     const page = id >>> pageBits;
@@ -82,7 +82,7 @@ export class CellDecoder {
     for (const { fields } of this.#plans.values()) fields.release();
   }
 
-  /** A column was dropped, and another may get its bit. */
+  /** Forgets all plans. Call it when a column is dropped, because another column may get its bit. */
   forgetColumns(): void {
     this.#plans.clear();
     this.#plan = undefined;
@@ -93,14 +93,14 @@ export class CellDecoder {
     this.#plan = getOrAdd(this.#plans, bits, () => {
       const columns = all.filter(({ bit }) => (bits & bit) !== 0);
       const paths = columns.map(({ path }) => path);
-      // The reader has to study the schema anew.
+      // A new plan counts as work, because its reader has to analyze the schema.
       this.work += 1_024;
       return { bits, columns, fields: new RowFields(this.#format, paths) };
     });
     return this.#plan;
   }
 
-  /** Neighbors mostly have the same content type, and then share one string. */
+  /** Returns the row's content type. It reuses the last string, because neighboring rows mostly have the same type. */
   #contentTypeOf({ chunk: { bytes }, contentTypeStart: start, contentTypeEnd: end }: EntryCursor): string | undefined {
     if (start < 0 || !this.#reader.decodes) return undefined;
     const last = this.#contentType;
@@ -124,7 +124,7 @@ export class CellDecoder {
     if (typeof document === 'string') return document;
     if (documentBytes > rowBytesMax) return 'large';
     if (!isJson(document)) return 'not JSON';
-    // A query on the value's fields has to examine such a record, so that its result tells of it.
+    // A query on the value's fields has to examine a record that cannot be decoded, so that its result can report the record.
     const hidesFields = columns.some(({ path }) => isValueField(path)) && isUndecoded(this.#format, document, entry);
     let bits = known;
     for (const column of columns) {

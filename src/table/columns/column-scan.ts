@@ -7,13 +7,13 @@ import { type Column, pageBits, pageRows } from './column.ts';
 import { Block, type RowPages } from './row-pages.ts';
 import { ColumnTest, type Selector, selectorFor } from './selection.ts';
 
-/** What a walk does with the rows that match. */
+/** Receives the matching rows from a walk over columns. */
 export interface Taker {
-  /** Returns how many rows it has left at the front of `block.offsets`, to be examined one by one. */
+  /** Takes the rows of a block. Returns how many it has left at the front of `block.offsets`, to be examined one by one. */
   take(block: Block): number;
-  /** Is told how many rows of a block are done with. */
+  /** Reports how many rows of a block were decided by their cells alone. */
   passed(rows: number): void;
-  /** See `WorkBudget`. */
+  /** Charges work, and returns whether the slice goes on. See `WorkBudget`. */
   spend(units: number): boolean;
   nowMs(): number;
 }
@@ -25,23 +25,23 @@ interface ColumnCache {
   grown(used: readonly Column[]): void;
 }
 
-/** The values that the loops of one block read may have so many bytes. */
+/** The values that are read for one block may have this many bytes together. */
 const blockBytesMax = 256 * 1024;
-/** Each of these takes a byte for each entry of a dictionary. Further searches judge entries one by one. */
+/** This many text searches may run chunk by chunk, and each takes a byte for each dictionary entry. Further searches judge entries one by one. */
 const searchesMax = 16;
-/** The work on one block of cells. */
+/** The work that one block of cells is charged, in units of `WorkBudget`. */
 const blockUnits = 8 * pageRows;
-/** Without columns, a match takes about as long as so many rows take with them. */
+/** Reading one match without columns takes about as long as this many rows take with columns. */
 const rowsPerMatch = 3;
-/** A prime above all numbers of pages. Its multiples come to each page once. */
+/** A prime above any number of pages. Stepping by it, modulo the number of pages, visits each page once. */
 const pageStep = 2_654_435_761;
 const block = new Block();
 
-/** One query's use of columns. If one is dropped meanwhile, the remaining rows are left to be examined. */
+/** One query's use of columns. If a column is dropped meanwhile, the query examines the remaining rows one by one. */
 export class ColumnScan {
-  /** Whether a walk has had to decode many rows, and has not come to the end of that. */
+  /** Whether a walk has had to decode many rows, and has not finished building the columns. */
   isBuilding = false;
-  /** It gives up once it has decoded so many rows that are stored as JSON. Each match allows `rowsPerMatch` more. */
+  /** The scan gives up after decoding this many more rows that are stored as JSON. Each match adds `rowsPerMatch`. */
   storedRowsLeft = Number.POSITIVE_INFINITY;
   readonly used: readonly Column[];
   readonly #columns: ColumnCache;
@@ -50,10 +50,10 @@ export class ColumnScan {
   /** Whether the selector only narrows the rows, which then have to be examined. */
   readonly #isPartial: boolean;
   readonly #tests: ColumnTest[] = [];
-  /** A column is here as often as a block may read it. */
+  /** Lists each column once for every time that a block may read it. */
   readonly #read: readonly Column[];
 
-  /** `read`: the fields that are read of each match. `used` has a column for these, and for those of `where`. */
+  /** `read` lists the fields that the query reads from each match. `used` must have a column for each of them, and for each field of `where`. */
   constructor(columns: ColumnCache, rowPages: RowPages, used: readonly Column[], where: Expr, read: readonly Path[]) {
     this.used = used;
     this.#columns = columns;
@@ -83,7 +83,7 @@ export class ColumnScan {
     return this.used.find(({ path }) => path.name === name)!;
   }
 
-  /** For a row that has not expired: a block that has it if it matches. undefined: the row has to be examined. */
+  /** Judges one unexpired row by its cells. Returns a block that has the row if it matches and is empty if not, or undefined if the row has to be examined. */
   one(id: number): Block | undefined {
     if (!this.#fill(id, id + 1, Number.NEGATIVE_INFINITY) || block.count === 0) return undefined;
     block.count = this.#selector.select(block.page, block.offsets, 1);
@@ -139,7 +139,7 @@ export class ColumnScan {
     return true;
   }
 
-  /** Returns false if the columns are gone, or cannot judge the filter. */
+  /** Fills the block. Returns false if the columns have been dropped, or cannot judge the filter. */
   #fill(from: number, to: number, nowMs: number, flags?: Buffer): boolean {
     if (!this.isUsable) return false;
     const rowPages = this.#rowPages;
@@ -155,14 +155,14 @@ export class ColumnScan {
     let bytes = 1;
     for (const { pages } of this.#read) bytes += pages[page]?.longest ?? 0;
     const rows = Math.ceil(blockBytesMax / bytes);
-    // Sets of ids are quicker with whole bytes.
+    // A multiple of 8 rows fills whole bytes in a set of ids, which is faster.
     return rows < 8 ? rows : rows - (rows % 8);
   }
 
-  /** Returns the ids to examine, from the last one on. */
+  /** Gives the block's matches to the taker. Returns the ids that still have to be examined, which the caller pops from the end. */
   #take(taker: Taker): number[] {
     const { page, offsets, count, others } = block;
-    // Without a row, a column may not know yet whether its numbers have a schema.
+    // Skip an empty block, because a column without rows may not know yet whether its numbers have a schema.
     if (count > 0) block.count = this.#selector.select(page, offsets, count);
     if (!this.#isPartial && this.storedRowsLeft > 0) this.storedRowsLeft += rowsPerMatch * block.count;
     const leftCount = block.count === 0 || this.#isPartial ? block.count : taker.take(block);

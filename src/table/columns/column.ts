@@ -7,20 +7,20 @@ import { codes, Dictionary } from './dictionary.ts';
 import { FoldedTexts } from './folded-texts.ts';
 
 export const pageBits = 12;
-/** A page has the rows of so many neighboring ids. A row's place in its page is its *offset*. */
+/** A page holds the rows of this many consecutive ids. A row's place in its page is its *offset*. */
 export const pageRows = 1 << pageBits;
 
 const noNumbers = new Float64Array(pageRows);
 /** The codes of a page that has only doubles. */
 export const noCodes = new Uint32Array(pageRows);
 
-/** One page of a column. A cell is a code of the dictionary, or a double if that is `codes.number`. */
+/** One page of a column. A cell holds a code of the dictionary. If the code is `codes.number`, the cell's value is the double in `numbers`. */
 export class Cells {
   numbers = noNumbers;
   codes = noCodes;
-  /** The moment of each cell that is a time, beside its code. It is NaN for a date, whose code many rows share, and for any other value. */
+  /** The moment of each cell that is a time, in addition to its code. It is NaN for other values, and for dates, since many rows share a date's code. */
   moments: Float64Array | undefined;
-  /** Whether no cell has ever lacked a moment. */
+  /** Whether every cell that was ever written had a moment. */
   hasOnlyMoments = true;
   /** The bytes of the longest value. */
   longest = 8;
@@ -29,19 +29,19 @@ export class Cells {
 /** The values of one field by the ids of their keys. `RowPages` knows which cells are valid. */
 export class Column {
   readonly path: Path;
-  /** Its bit in the cells that a row has. */
+  /** The bit that stands for this column in sets of columns, such as those that have a cell for a row. */
   readonly bit: number;
   readonly pages: (Cells | undefined)[] = [];
   readonly dictionary = new Dictionary();
   readonly texts = new FoldedTexts(this.dictionary);
-  /** As in `Document`, for all its doubles. */
+  /** The `Document.isTyped` of all doubles in the column. It is undefined until the column has one. */
   areNumbersTyped: boolean | undefined;
   /** Whether a moment has come from plain text, which most filters compare as text. */
   hasTimeTexts = false;
   /** Whether a scan has passed over all rows. */
   isBuilt = false;
   isDropped = false;
-  /** When a query has last used it, by the monotonic clock. */
+  /** The time at which a query last used the column, on the monotonic clock. */
   usedMs = 0;
   #pageBytes = 0;
 
@@ -54,7 +54,10 @@ export class Column {
     return this.#pageBytes + this.dictionary.bytes + this.texts.bytes;
   }
 
-  /** Returns false if the value does not fit, or `isUnknown` says that the row may hide one. The value must be valid. */
+  /**
+   * Writes a cell for a value, which must be valid JSON. Returns false if the value does not fit, or if `isUnknown` says that the row's value cannot be
+   * read.
+   */
   put(cells: Cells, offset: number, reached: Reached, isUnknown = false): boolean {
     const { document, at } = reached;
     const isNumber = kindAt(document, at) === kinds.number;
@@ -67,7 +70,7 @@ export class Column {
     return code !== codes.unfit;
   }
 
-  /** Returns false for NaN, and for a number that `put` has to add to the dictionary. */
+  /** Writes a double into a cell. Returns false for NaN, and for a number that `put` has to add to the dictionary. */
   putNumber(cells: Cells, offset: number, number: number, isTyped: boolean): boolean {
     if (Number.isNaN(number)) return false;
     this.areNumbersTyped ??= isTyped;

@@ -18,11 +18,11 @@ export interface ColumnsOptions extends RowPagesOptions, Pick<Basics, 'memory' |
   isOrdered(): boolean;
 }
 
-/** If a column had to go for lack of memory so soon after its use, it is not made again for as long. */
+/** If lack of memory drops a column within this time after its use, the column is not built again for this long. */
 const restMs = 60_000;
-/** With less room, no column is begun. */
+/** No scan of columns begins if fewer bytes than this are free. */
 const roomBytesMin = 256 * 1024;
-/** After each slice, a build in the background leaves up to so many turns to other work, such as the next search. */
+/** After each slice, a build in the background leaves up to this many turns to other work, such as the next search. */
 const turnsLeftMax = 16;
 const everything: Expr = { op: 'and', args: [] };
 
@@ -33,11 +33,11 @@ export class Columns implements Cache {
   named: readonly string[] = [];
   readonly #options: ColumnsOptions;
   #rowPages: RowPages | undefined;
-  /** By field, when it may have a column again. */
+  /** Maps a field whose column was dropped to the time from which it may have one again. */
   readonly #rests = new Map<string, number>();
-  /** Fields to build while no query waits. */
+  /** The fields whose columns are to be built in the background. */
   readonly #wanted = new Set<string>();
-  /** `bytes` when they were last known to fit. They grow by whole pages, so few rows change them. */
+  /** The value of `bytes` when the columns last fitted into memory. Columns grow by whole pages, so few rows cause a new check. */
   #fittedBytes = 0;
   #isBuilding = false;
   #hasPrepared = false;
@@ -58,25 +58,25 @@ export class Columns implements Cache {
     return !this.#hasPrepared && this.named.length > 0;
   }
 
-  /** `columnsProblem` must have none with the fields. */
+  /** Sets the fields that the settings name, and builds their columns. The fields must have passed `columnsProblem`. */
   set(fields: readonly string[]): void {
     this.named = fields;
     this.build(fields);
   }
 
-  /** Memory has the whole topic. */
+  /** Builds the columns that the settings name. Call it once memory has the whole topic. */
   begin(): void {
     this.build(this.named);
   }
 
-  /** Makes the columns in turns of its own. */
+  /** Builds the columns of these fields in the background. */
   build(fields: readonly string[]): void {
     if (!this.#options.indexes.isComplete) return;
     for (const field of fields) if (this.#wanted.size < columnsMax) this.#wanted.add(field);
     if (!this.#isBuilding) void this.#buildWanted();
   }
 
-  /** Opens the columns of the fields that `where` tests, and of those that a query reads. Returns undefined if they cannot be had. The keys must be sorted. */
+  /** Opens the columns of the `tested` and `read` fields. Returns undefined if there would be too many, or memory is short. The keys must be sorted. */
   scan(where: Expr, tested: readonly Path[], read: readonly Path[]): ColumnScan | undefined {
     const { rows, memory, clock } = this.#options;
     const fields = [...new Set([...tested, ...read].map(({ name }) => name))];
@@ -85,7 +85,7 @@ export class Columns implements Cache {
     if (new Set([...fields, ...this.named]).size > columnsMax || fields.some((field) => this.#rests.has(field)))
       return undefined;
     if (memory?.hasRoom(roomBytesMin) === false) return undefined;
-    // Values that rows no longer have stay in a dictionary.
+    // A dictionary keeps values that no row has any more, so a column with too many entries is built anew.
     for (const column of this.all) if (column.dictionary.misses > 2 * rows.idEnd + 4_096) this.#remove(column);
     const rowPages = this.#rowPages ?? this.#open();
     const used = fields.map((field) => this.all.find(({ path }) => path.name === field) ?? this.#add(field, fields));
@@ -93,12 +93,12 @@ export class Columns implements Cache {
     return new ColumnScan(this, rowPages, used, where, read);
   }
 
-  /** Whether nothing but single columns was dropped since a scan got these pages. */
+  /** Whether the pages that a scan got are still current. They stay so when single columns are dropped, but not after `drop`. */
   has(rowPages: RowPages): boolean {
     return this.#rowPages === rowPages;
   }
 
-  /** A scan may have added to these columns, or to the pages of rows. */
+  /** Frees memory if necessary, after a scan may have enlarged these columns or the pages of rows. */
   grown(used: readonly Column[]): void {
     if (this.bytes === this.#fittedBytes) return;
     const nowMs = this.#options.clock.monotonicMs();
@@ -107,7 +107,7 @@ export class Columns implements Cache {
     this.#fittedBytes = this.bytes;
   }
 
-  /** Those of the settings go last. */
+  /** The last use of the least recently used column. Columns that the settings name do not count, so they are dropped last. */
   get oldestUseMs(): number {
     return this.#byAge([])[0]?.usedMs ?? Number.POSITIVE_INFINITY;
   }
@@ -149,7 +149,7 @@ export class Columns implements Cache {
     return rowPages;
   }
 
-  /** `kept`: the fields whose columns must not make room for it. */
+  /** Adds a column, and drops the oldest one if there are too many. The columns of the fields in `kept` are never dropped for it. */
   #add(field: string, kept: readonly string[]): Column {
     if (this.all.length === columnsMax) this.#remove(this.#byAge(kept)[0]!);
     const freeBits = ~this.all.reduce((bits, { bit }) => bits | bit, 0);
@@ -164,7 +164,7 @@ export class Columns implements Cache {
     this.all = this.all.filter((each) => each !== column);
   }
 
-  /** The columns that neither the settings nor `kept` name. Of those that one query uses, the largest comes first. */
+  /** Returns the columns that neither the settings nor `kept` name, least recently used first. Among those last used together, the largest comes first. */
   #byAge(kept: readonly string[]): Column[] {
     const others = this.all.filter(({ path: { name } }) => !this.named.includes(name) && !kept.includes(name));
     return others.sort((a, b) => a.usedMs - b.usedMs || b.bytes - a.bytes);
@@ -186,7 +186,7 @@ export class Columns implements Cache {
     this.#isBuilding = false;
   }
 
-  /** It ends at a schema that the registry does not return. Queries then decode the rest. */
+  /** Builds the columns in slices. It stops at a schema that the registry does not return, and queries then decode the remaining rows. */
   async #buildAll(paths: readonly Path[]): Promise<void> {
     const { rows, format, indexes, clock } = this.#options;
     const scan = this.scan(everything, [], paths);

@@ -4,7 +4,7 @@ import type { Reached } from '../../formats/query/path.ts';
 import { timeForms } from '../../formats/times/time.ts';
 import { PagedUint32 } from '../../store/paged-uint32.ts';
 
-/** The codes that are no entries. */
+/** The reserved codes, which do not stand for entries of the dictionary. */
 export const codes = {
   /** The cell is a double. */
   number: 0,
@@ -21,34 +21,34 @@ const valueBytesMax = 4_096;
 /** An entry begins with its length, and a byte for the depth and `typedBit`. */
 const headBytes = 3;
 const typedBit = 0x80;
-/** Later values are not found again, and get an entry for each row. So the hash table never takes long to grow. */
+/** Only entries with lower codes go into the hash table, so that it never takes long to grow. Later values get a new entry for each row. */
 export const sharedCodesMax = 1 << 17;
 const probesMax = 16;
 
-/** Entries that lie in one buffer. */
+/** A buffer that holds consecutive entries, starting with the one for `firstCode`. */
 export interface Chunk {
   readonly bytes: Buffer;
   readonly firstCode: number;
 }
 
-/** The values of a column that are no doubles, as JSON outside of the heap. Entries are only added. */
+/** Holds the values of a column other than doubles, as JSON outside of the heap. Each entry has a numeric *code*. Entries are never removed. */
 export class Dictionary {
   readonly chunks: Chunk[] = [];
   /** How often a value was not found. */
   misses = 0;
-  /** Whether an entry is a time, or has one in it. */
+  /** Whether any entry is a time, or contains one. */
   hasTimes = false;
-  /** The bytes of the value that `codeOf` has got last. */
+  /** The length in bytes of the value that was last passed to `codeOf`. */
   lastLength = 0;
-  /** By code, less `firstCode`: the number of the chunk and the position in it. */
+  /** The place of each entry, at its code minus `firstCode`. A place combines the number of a chunk and a position in it. */
   readonly #places = new PagedUint32();
-  /** Pairs of a hash and a code. */
+  /** The hash table. Each slot is a hash followed by a code. */
   #slots = new Int32Array(128);
   #used = chunkBytes;
   readonly #seed = randomInt(2 ** 31);
   readonly #reached: Reached = { document: documentOf(''), at: missing, depth: 0 };
 
-  /** All codes are below this. */
+  /** All codes are below this number. */
   get end(): number {
     return firstCode + this.#places.length;
   }
@@ -57,7 +57,7 @@ export class Dictionary {
     return this.chunks.length * chunkBytes + this.#places.bytes + this.#slots.byteLength;
   }
 
-  /** Adds the value if it is new. */
+  /** Returns the code of a value, and adds the value if it is new. */
   codeOf({ document, at, depth }: Reached): number {
     if (at === missing) return codes.missing;
     const { bytes } = document;
@@ -65,7 +65,7 @@ export class Dictionary {
       at === document.start ? document.end : skipValue(bytes, at, Math.min(document.end, at + valueBytesMax + 1));
     this.lastLength = end - at;
     if (end - at > valueBytesMax) return codes.unfit;
-    // The items of an array get their type when they are read.
+    // Keep the table's types, because the items of an array are converted only when they are read.
     this.#reached.document.types ??= document.types;
     const head = document.isTyped ? depth | typedBit : depth;
     let hash = this.#seed ^ head;
@@ -84,7 +84,7 @@ export class Dictionary {
     return code;
   }
 
-  /** For `codes.missing` or an entry. The result is valid until the next call. */
+  /** Returns the value for a code, which must be `codes.missing` or that of an entry. The result is valid until the next call. */
   read(code: number): Reached {
     const reached = this.#reached;
     if (code < firstCode) {

@@ -2,23 +2,23 @@ import { foldedAt, isBoundary } from '../../formats/query/fold.ts';
 import { kindAt, kinds, timeMarkAt } from '../../formats/query/value-text.ts';
 import type { Dictionary } from './dictionary.ts';
 
-/** What is known of a code in one test. */
+/** Says whether the value with a certain code passes a test. */
 export const verdicts = { unknown: 0, fails: 1, passes: 2 } as const;
 
-/** The entries of one chunk. */
+/** The folded texts of one chunk of the dictionary. */
 interface Part {
-  /** The UTF-8 of their folded texts, each ended by `separator`. */
+  /** The UTF-8 of the folded texts, with `separator` after each. */
   readonly bytes: Buffer;
-  /** Where the next one begins. */
+  /** For each entry, the position in `bytes` at which the next entry begins. */
   readonly ends: Uint32Array;
-  /** The verdict on each if the search does not find it: an array may still match. */
+  /** For each entry, the verdict if the search does not find the text in it. It is `unknown` for entries other than texts, since an array may still match. */
   readonly unfound: Uint8Array;
 }
 
-/** UTF-8 does not have this byte. */
+/** This byte separates texts, because it never occurs in UTF-8. */
 const separator = 0xff;
 
-/** Searches the texts of a dictionary many at a time. It is made at the first search, and covers the chunks that are full. */
+/** Searches many texts of a dictionary at once. It folds a chunk when that is first searched, and covers only chunks that are full. */
 export class FoldedTexts {
   bytes = 0;
   /** Whether a query has asked to search the column. */
@@ -30,7 +30,7 @@ export class FoldedTexts {
     this.#dictionary = dictionary;
   }
 
-  /** Writes the verdicts on the entries of a chunk that is not the last one. `sought` is folded. */
+  /** Searches a full chunk for the folded text `sought`, and writes the verdict on each entry into `byCode`. */
   search(chunk: number, sought: string, byCode: Uint8Array): void {
     this.#parts[chunk] ??= this.#fold(chunk);
     const { bytes, ends, unfound } = this.#parts[chunk];
@@ -64,7 +64,7 @@ export class FoldedTexts {
     const { firstCode } = dictionary.chunks[chunk]!;
     const count = dictionary.chunks[chunk + 1]!.firstCode - firstCode;
     const [ends, unfound] = [new Uint32Array(count), new Uint8Array(count)];
-    // A text of ASCII keeps its length, and each entry has a head that leaves room for its separator.
+    // An ASCII text keeps its length when it is folded, and each entry's header leaves room for its separator.
     const roomBytes = dictionary.chunks[chunk]!.bytes.length;
     let texts = Buffer.allocUnsafe(2 * roomBytes);
     let end = 0;
@@ -100,7 +100,7 @@ function copySmall(from: Buffer, start: number, to: Buffer, first: number): numb
   return end;
 }
 
-/** One character for each byte. */
+/** Returns the UTF-8 of a text, as a string with one character for each byte. */
 function utf8Of(text: string): string {
   return /[^\0-\x7f]/.test(text) ? Buffer.from(text).toString('latin1') : text;
 }

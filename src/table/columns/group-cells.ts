@@ -11,26 +11,26 @@ import { codes, sharedCodesMax } from './dictionary.ts';
 import { countAll, lookUp, lookUpSlots } from './loops.ts';
 import type { Block } from './row-pages.ts';
 
-/** A row counts in each of its groups. Once a block has so many pairs of a row and a group, its other rows are left. */
+/** A row forms a pair with each of its groups. Once a block has this many pairs, its remaining rows are left to be examined one by one. */
 const pairsMax = 2 * pageRows;
-/** The same holds for its pairs times the fields in `values`. An exact sum may take a microsecond for each. */
+/** Limits a block's pairs multiplied by the number of fields in `values`, because an exact sum may take a microsecond for each operand. */
 const operandsMax = 8 * pageRows;
-/** The rows of a block are also left once zones have asked `Intl` so often for it. */
+/** A block also ends early once time zones have called `Intl` this many times for it. */
 const zoneAsksMax = 256;
 const pairOffsets = new Uint16Array(pairsMax + groupLimits.groupsOfRow);
 const pairGroups = new Int32Array(pairOffsets.length);
 const singleIds = new Int32Array(groupLimits.fields);
-/** In place of the number of a value: the cell has none or several, which are in `ids`. */
+/** `FieldCells.idOf` returns this in place of an id if the cell has no value or several. Their ids are then in `FieldCells.ids`. */
 const several = -1;
-/** Numbers of values that the lists of one field may have together. */
+/** The cached lists of one field may hold this many ids together. */
 const listedMax = 1 << 19;
 
-/** Turns the cells of one field in `by` into numbers of values. */
+/** Turns the cells of one field in `by` into the ids of their values. */
 class FieldCells {
-  /** Set if `idOf` has returned `several`. */
+  /** The ids of the last cell's values. They are valid after `idOf` has returned `several`. */
   ids: readonly number[] = [];
   #cells!: Cells;
-  /** The points of the page, if the field has `every` and the page has nothing but NaN beside them. */
+  /** The page's points, if the field has `every`. It is set only if every cell that is not a point has NaN here. */
   #points: Float64Array | undefined;
   readonly #column: Column;
   readonly #rangeIds: RangeIds | undefined;
@@ -38,7 +38,7 @@ class FieldCells {
   readonly #groups: Groups;
   readonly #field: number;
   readonly #idOfNumber = new Map<number, number>();
-  /** By code: 1 more than the number of its one value; or negative for a place in `#lists`, from -1 on. 0: not known. */
+  /** Caches the ids for each code. A positive number is the only id plus 1, a negative `n` refers to `#lists[-n - 1]`, and 0 means not known. */
   #known = new Int32Array(0);
   readonly #lists: (readonly number[])[] = [];
   #listed = 0;
@@ -58,7 +58,10 @@ class FieldCells {
     else this.#points = this.#rangeIds !== undefined && cells.codes === noCodes ? cells.numbers : undefined;
   }
 
-  /** For the only field: makes a pair of each row from `first` on, at the same place, while its code has one known value. Returns where that ends. */
+  /**
+   * Pairs the rows from `first` on with their groups, for a grouping by one field. It stops near the first row without one known id, and returns that
+   * index.
+   */
   pairKnown(offsets: Uint16Array, first: number, count: number, asksEnd: number): number {
     const end =
       this.#points === undefined
@@ -125,7 +128,7 @@ export class GroupCells {
     this.#pairsMax = Math.min(pairsMax, Math.floor(operandsMax / this.#operands.filter(Boolean).length));
   }
 
-  /** Adds the first rows of the block, at least one, and returns how many. */
+  /** Adds the leading rows of the block, at least one, and returns their number. */
   add({ page, offsets, count }: Block): number {
     const [groups, fields] = [this.#groups, this.#fields];
     for (const field of fields) field.turnTo(page);
@@ -149,7 +152,7 @@ export class GroupCells {
     return row;
   }
 
-  /** It makes no combination for a row that turns out to be in no group. */
+  /** Returns the row's only group, or `several`. It reads all fields first, so that it makes no combination for a row that turns out to be in no group. */
   #groupOf(offset: number): number {
     const fields = this.#fields;
     for (let field = 0; field < fields.length; field += 1) {

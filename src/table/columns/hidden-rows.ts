@@ -3,7 +3,7 @@ import type { View } from '../view.ts';
 import { pageBits, pageRows } from './column.ts';
 
 export const [unknown, seen, hidden] = [0, 1, 2];
-/** Each write marks its row in all views that are kept. */
+/** The cache keeps at most this many views, because each write has to mark its row in all of them. */
 const viewsMax = 16;
 
 /** Caches which rows the most recent views hide, with a byte for each id. */

@@ -1,7 +1,7 @@
 import type { RangeIds } from '../../formats/query/groups/range-ids.ts';
 
-// The loops in which a scan spends its time. Each reads four rows before it writes, which takes half as long as row after row.
-// Those that select move the rows that pass to the front of `offsets`, without a branch that depends on a verdict.
+// A scan spends most of its time in these loops. Each reads four rows before it writes, which takes half as long as going row by row.
+// The selecting loops move the rows that pass to the front of `offsets`, without a branch that depends on a verdict.
 
 /** Selects the doubles from `low` to `high`, and returns how many they are. */
 export function between(numbers: Float64Array, low: number, high: number, offsets: Uint16Array, count: number): number {
@@ -33,7 +33,10 @@ export interface Progress {
   kept: number;
 }
 
-/** Selects by the verdict on each code, where 1 fails and 2 passes. It ends up to three rows before one without a verdict, or before the last. */
+/**
+ * Selects rows by the verdict on their codes: 1 fails and 2 passes. It stops at the first four rows that include one without a verdict, or when fewer
+ * than four are left.
+ */
 export function passing(
   codes: Uint32Array,
   verdicts: Uint8Array,
@@ -63,7 +66,10 @@ export function passing(
   progress.kept = kept;
 }
 
-/** Writes 1 less than `known` has for the code of each row into `found`, at the row's place. Returns where it has ended: up to three rows before one for which that is negative, or before the last. */
+/**
+ * Writes `known[code] - 1` for each row into `found`, and returns the index at which it stopped. It stops at the first four rows that include a negative
+ * result, or when fewer than four are left.
+ */
 export function lookUp(
   codes: Uint32Array,
   known: Int32Array,

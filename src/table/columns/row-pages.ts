@@ -6,15 +6,15 @@ import { Cells, type Column, pageBits, pageRows } from './column.ts';
 import { codes } from './dictionary.ts';
 import { HiddenRows, hidden } from './hidden-rows.ts';
 
-/** What is known of an id. */
+/** These four constants are the states of an id. A stale id has not been decoded since its last write. */
 const stale = 0;
 const noRow = 1;
-/** A row that its cells stand for. */
+/** The state of a row that queries can judge by its cells. */
 const plain = 2;
-/** A row that each query has to examine: it is large, expired or not JSON. */
+/** The state of a row that each query has to examine, because it is large, expired or not JSON. */
 const special = 3;
 
-/** A block ends after so much of `CellDecoder.work`, which takes a millisecond or two. */
+/** A block ends once `CellDecoder.work` exceeds this, which takes a millisecond or two. */
 const workMax = 16 * 1024;
 
 const everyOffset = Uint16Array.from({ length: pageRows }, (_, offset) => offset);
@@ -23,23 +23,23 @@ class RowPage {
   readonly states = new Uint8Array(pageRows);
   /** For each plain row, the bits of the columns that have its cell. */
   readonly known = new Int32Array(pageRows);
-  /** If all rows are plain, the bits that all of them have. undefined: that is not known. */
+  /** The bits of the columns that have a cell for every row of the page. It is undefined unless all rows are known to be plain. */
   knownToAll: number | undefined;
-  /** Those rows. */
+  /** The offsets of the page's rows. They are valid while `knownToAll` is set. */
   offsets = everyOffset;
-  /** No plain row expires earlier. */
+  /** No plain row of the page expires before this time. */
   expiresAtMs = Number.POSITIVE_INFINITY;
 }
 
-/** The rows of some neighboring ids. It is valid until other code runs. */
+/** The rows of some consecutive ids in one page. Scans reuse the block, so it is valid only until other code runs. */
 export class Block {
   page = 0;
-  /** The rows that have all cells; `count` of them. */
+  /** The first `count` items are the offsets of the rows that have all needed cells. */
   readonly offsets = new Uint16Array(pageRows);
   count = 0;
   /** The ids of the rows that have to be examined. */
   readonly others: number[] = [];
-  /** The first id, and the one after the last. */
+  /** The block covers the ids from `start` up to, but not including, `end`. */
   start = 0;
   end = 0;
 }
@@ -52,7 +52,7 @@ export interface RowPagesOptions {
 /** Knows which ids are rows, and which of their cells are valid. It decodes a row when a query first needs it after a write. */
 export class RowPages {
   bytes = 0;
-  /** How many rows it has decoded. */
+  /** Counts the rows that have been decoded. */
   decoded = 0;
   readonly hiddenRows: HiddenRows;
   readonly decoder: CellDecoder;
@@ -73,7 +73,10 @@ export class RowPages {
     page.knownToAll = undefined;
   }
 
-  /** Fills the block from the id `from` on, up to `to` in the same page. `used`: the columns whose cells are needed, of `all`. `flags` are those of `HiddenRows`. */
+  /**
+   * Fills the block with ids from `from` up to at most `to`, in one page. The rows need cells in `used`, a subset of `all`. `flags` come from
+   * `HiddenRows`.
+   */
   fill(
     block: Block,
     from: number,
@@ -173,7 +176,7 @@ export class RowPages {
   }
 }
 
-/** An array with holes would be slower. */
+/** Sets `pages[number]`, and fills the gap before it with undefined, because an array with holes would be slower. */
 function place<T>(pages: (T | undefined)[], number: number, page: T): void {
   while (pages.length <= number) pages.push(undefined);
   pages[number] = page;

@@ -11,10 +11,10 @@ export interface Selector {
   select(page: number, offsets: Uint16Array, count: number): number;
 }
 
-/** After a row without a verdict, more of those are likely. */
+/** After a row whose code has no verdict yet, this many rows are judged one by one, because more such rows are likely. */
 const rowsOneByOne = 32;
 
-/** `selectorOf` makes the selector of each test. No column can judge a `$search`, so it lets every row pass. */
+/** Returns the selector for an expression. `selectorOf` makes the selector of each test. No column can judge a `$search`, so every row passes it. */
 export function selectorFor(expr: Expr, selectorOf: (test: Test) => Selector): Selector {
   if (expr.op === 'test') return selectorOf(expr);
   if (expr.op === 'search') return allOf([]);
@@ -40,7 +40,7 @@ function allOf(parts: readonly Selector[]): Selector {
 }
 
 function oppositeOf(inner: Selector): Selector {
-  /** Made at its first use, because an `$or` may list thousands of empty filters. */
+  /** The buffer is made at its first use, because an `$or` may list thousands of empty filters. */
   let buffer: Uint16Array | undefined;
   const select: Selector['select'] = (page, offsets, count) => {
     buffer ??= new Uint16Array(pageRows + 1);
@@ -59,18 +59,18 @@ function oppositeOf(inner: Selector): Selector {
   return { select };
 }
 
-/** Folding a chunk of texts takes about a millisecond. */
+/** One block folds at most this many chunks of texts. Each takes about a millisecond. */
 const chunksAtOnce = 8;
 
-/** One test on a column. The filter's own matcher judges each different value, and rows look its verdict up. */
+/** Applies one test to a column. The test's own `visit` judges each distinct value once, and rows then look up the verdict by their code. */
 export class ColumnTest implements Selector {
   readonly column: Column;
   readonly #test: Test;
-  /** By code. */
+  /** The verdict on each code of the dictionary. */
   #verdicts = new Uint8Array(0);
-  /** The doubles that pass. Made once the column has doubles. */
+  /** The range of the doubles that pass. It is computed when first needed. */
   #range: { readonly low: number; readonly high: number } | undefined;
-  /** In place of the range, for each of several constants: 1 if it passes, and -1 if that is not known yet. */
+  /** Replaces `#range` in a test with several constants. It maps each constant to 1 if it passes, 0 if it fails, and -1 if that is not known yet. */
   readonly #points: Map<number, number> | undefined;
   #searchedChunks = 0;
   readonly #fullChunks: number;
@@ -92,7 +92,7 @@ export class ColumnTest implements Selector {
     return this.#fullChunks > 0;
   }
 
-  /** Before a scan of all rows, this judges the texts of a search chunk by chunk. Returns false if none was left. */
+  /** Searches the next chunk of the dictionary for the test's text, in preparation for a scan of all rows. Returns false if no chunk was left. */
   searchSome(): boolean {
     return this.#searchNext(this.#fullChunks);
   }
@@ -106,7 +106,7 @@ export class ColumnTest implements Selector {
     return true;
   }
 
-  /** A scan that builds the column also folds its texts, so that the next search need not fold them again. */
+  /** Searches chunks that have filled up during the scan. This also folds their texts, so that the next search need not fold them. */
   #searchNew(): void {
     const end = Math.min(this.column.dictionary.chunks.length - 1, this.#searchedChunks + chunksAtOnce);
     while (this.#searchNext(end));
@@ -135,7 +135,7 @@ export class ColumnTest implements Selector {
     return progress.kept;
   }
 
-  /** Like `select` for both tests. Returns undefined unless they are two ranges on one page of only doubles or only times. */
+  /** Applies this test and `other` in one pass. Returns undefined unless both are ranges on the same column, and the page has only doubles or only times. */
   selectWith(other: ColumnTest, page: number, offsets: Uint16Array, count: number): number | undefined {
     const cells = this.column.pages[page]!;
     if (other.column !== this.column) return undefined;
@@ -179,7 +179,10 @@ export class ColumnTest implements Selector {
     return points.get(number) ?? 0;
   }
 
-  /** The verdict changes only at the constant, and no single operator lets both sides of it pass but not itself. */
+  /**
+   * Finds the range of doubles that pass. They form one range, because the verdict changes only at the constant, and no test passes both sides but not
+   * the constant.
+   */
   #findRange(): { readonly low: number; readonly high: number } {
     const [point = 0] = this.#test.numbers;
     const [below, at, above] = [-Number.MAX_VALUE, point, Number.MAX_VALUE].map((each) => this.#judgeNumber(each));

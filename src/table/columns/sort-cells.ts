@@ -16,12 +16,12 @@ export class SortCells {
   readonly #columns: readonly Column[];
   readonly #after: Place | undefined;
   #bound: Place | undefined;
-  /** The range of the first field on the page: as sort texts, and as doubles. undefined: no end is known. */
+  /** These four fields bound the first sort field on the page, as sort texts and as doubles. A text is undefined if that bound is not known. */
   #lowText: string | undefined;
   #highText: string | undefined;
   #low = 0;
   #high = 0;
-  /** By code, 1 if it is outside of the range, which only narrows. */
+  /** Has 1 at each code whose value is outside of the bounds. The marks stay valid, because the bounds only narrow. */
   #isOutside = new Uint8Array(0);
 
   constructor(scan: ColumnScan, order: Order, after: Place | undefined) {
@@ -31,7 +31,7 @@ export class SortCells {
     this.#narrow(undefined);
   }
 
-  /** Leaves the rows at the front of the block that may be on a page which ends at `bound`, and returns how many they are. */
+  /** Moves the rows that may be on a page ending at `bound` to the front of the block, and returns their number. */
   select({ page, offsets, count }: Block, bound: Place | undefined): number {
     if (this.#columns.length === 0 || (bound ?? this.#after) === undefined) return count;
     if (bound !== this.#bound) this.#narrow(bound);
@@ -49,7 +49,7 @@ export class SortCells {
     return kept;
   }
 
-  /** Of the first row in the block. undefined: it has an array, so the row has to be examined. */
+  /** Returns the place of the block's first row. Returns undefined if a sort field holds an array, so that the row has to be examined. */
   placeOf({ page, offsets }: Block, key: string): Place | undefined {
     const texts: string[] = [];
     for (const column of this.#columns) {
@@ -81,7 +81,7 @@ export class SortCells {
   }
 }
 
-/** undefined: it is an array. */
+/** Returns the sort text of the value with this code, or undefined if the value is an array. */
 function textOf({ dictionary }: Column, code: number): string | undefined {
   const { document, at } = dictionary.read(code);
   return at !== missing && document.bytes[at] === openBracket ? undefined : sortTextAt(document, at);

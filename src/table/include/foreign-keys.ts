@@ -7,7 +7,7 @@ import { kindAt, kinds, timeMarkAt } from '../../formats/query/value-text.ts';
 import { readableText, timeForms, withoutTimeMarks } from '../../formats/times/time.ts';
 import { keyBytesMax } from '../key-limits.ts';
 
-/** The JSON of each field that leads to other rows. undefined: one is missing, null, a list or too long, and so matches nothing. */
+/** Returns the JSON of each of the parent's join fields. Returns undefined if one is missing, null, an array or too long, and so matches nothing. */
 export function foreignValues(
   { parentFields, childFields }: Link,
   parent: Document | undefined,
@@ -16,7 +16,7 @@ export function foreignValues(
   if (parent === undefined) return undefined;
   const values: string[] = [];
   for (const [i, path] of parentFields.entries()) {
-    // A key, or a field without a type, is spelled like the stored value.
+    // Take the value as it is stored, without its type, if it is compared with a key or with a child field that has no type.
     const isStored = path.typeIn(parent.types) !== undefined && childFields[i]?.typeIn(childTypes) === undefined;
     const value = jsonIn(path, isStored ? { ...parent, types: undefined } : parent);
     if (value === undefined) return undefined;
@@ -37,7 +37,7 @@ function jsonIn(path: Path, parent: Document): string | undefined {
   return json.startsWith('{') ? withoutTimeMarks(json) : json;
 }
 
-/** The text that `?key=` would have for the values. `quotesStrings`: the keys are JSON. undefined: there is none. */
+/** Returns the text that `?key=` would need for these values, or undefined if they make no valid key. `quotesStrings` says that the table's keys are JSON. */
 export function keyTextOf({ names }: Link, values: readonly string[], quotesStrings: boolean): Buffer | undefined {
   let text = values[0]!;
   if (names.length > 0) text = `{${names.map((name, i) => `${JSON.stringify(name)}:${values[i]}`).join()}}`;

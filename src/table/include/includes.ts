@@ -22,7 +22,7 @@ export class Includes {
   readonly #text: string;
   readonly #others: OtherTables;
 
-  /** Throws `parameter_invalid`, `table_unknown`, `access_denied` or `index_missing`. `isQuiet`: it logs no refusal. */
+  /** Throws `parameter_invalid`, `table_unknown`, `access_denied` or `index_missing`. With `isQuiet`, a refusal is not logged. */
   constructor(text: string, own: Rights, others: OtherTables | undefined, isQuiet = false) {
     if (others === undefined) throw invalid('"include" needs a node, which has the other tables. Leave it out here.');
     const sources: Source[] = [];
@@ -53,7 +53,7 @@ export class Includes {
     return this.sources.map(({ table }) => table);
   }
 
-  /** Equal for clients that get the same included rows from the same tables. */
+  /** A text that is equal for clients that get the same included rows from the same tables. */
   get name(): string {
     const parts = [this.own, ...this.sources].map(({ table, relations, view }) => [
       table.name,
@@ -64,7 +64,7 @@ export class Includes {
     return JSON.stringify([this.#text, parts, flattened(this.plan).map(({ index }) => index)]);
   }
 
-  /** Returns a function that tells whether a table, its relations, an index in use, or the client's right to read it is no longer as at the start. */
+  /** Returns a function that tells whether any of these has changed since: a table, its relations, an index in use, or the client's right to read a table. */
   watch(): () => boolean {
     const rights = this.sources.map(({ rights }) => rights.watch());
     const isOutdated = ({ table, relations }: Source): boolean =>
@@ -79,7 +79,7 @@ export class Includes {
       rights.some((changed) => changed());
   }
 
-  /** Waits until the included tables are as the client asks. The positions of a session belong to the request's own table. */
+  /** Waits until the included tables are current, for a linearizable read. A session's positions belong to the request's own table, so they cause no wait. */
   async reach(consistency: Consistency): Promise<void> {
     if (consistency.level === 'linearizable') await Promise.all(this.sources.map((each) => each.reach(consistency)));
   }
@@ -89,7 +89,7 @@ function flattened(plan: readonly PlannedInclude<Source>[]): PlannedInclude<Sour
   return plan.flatMap((each) => [each, ...flattened(each.include)]);
 }
 
-/** A composite key with a misspelt or missing part would find nothing, as if all rows were missing. */
+/** Throws `parameter_invalid` if an include misspells or omits a part of a composite key. It would otherwise find nothing, as if all rows were missing. */
 function checkKeyParts({ name, link: { by, names }, source, include }: PlannedInclude<Source>): void {
   include.forEach(checkKeyParts);
   if (by !== 'key' || names.length === 0) return;
@@ -98,7 +98,7 @@ function checkKeyParts({ name, link: { by, names }, source, include }: PlannedIn
   const refusal = `The include ${shown(name)} names the parts of a key, but the keys of table "${table.name}"`;
   if (finder === undefined || (finder.values.areUnique && finder.values.shapes === undefined))
     throw invalid(`${refusal} have none. Name one field in "key", or set the table's keyFormat.`);
-  // The keys of others must not change what a client with prefixes gets.
+  // A client with prefixes is not checked against the stored keys, because the keys of others must not change its response.
   const stored = finder.isWhole && !view.isPrivate ? [...finder.values.orders.shapes] : [];
   const shapes = finder.values.shapes ?? stored.map((shape) => shape.names);
   const fits = (parts: readonly string[]): boolean =>

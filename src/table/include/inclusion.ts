@@ -21,41 +21,41 @@ import type { Source } from './source.ts';
 
 type Planned = PlannedInclude<Source>;
 
-/** What one entry gets. */
+/** The included rows of one entry. */
 export interface Included {
-  /** An object with a member for each include. */
+  /** A JSON object with a member for each include. */
   readonly json: string;
-  /** The lists that have more rows than their limit, such as `lines` and `lines.2.parts`. */
+  /** Names the lists that were cut at their limit, such as `lines` and `lines.2.parts`. */
   readonly cut: readonly string[];
 }
 
-/** How far this node had read the tables of a response, its own first. */
+/** Says how far this node had read each table of a response. The request's own table comes first. */
 export interface IncludedTables {
   readonly tables: readonly (Pick<Table, 'name' | 'topic'> & {
     readonly tableName: string;
     readonly positions: readonly number[];
   })[];
-  /** The highest `Table.staleMs` of them. */
+  /** The highest `Table.staleMs` among the tables. */
   readonly staleMs: number | undefined;
 }
 
-/** Hears of each read before it is made. */
+/** Receives notice of the reads that includes make. */
 export interface ReadListener {
-  /** The row that `?key=` finds with this text. */
+  /** Is called before the read of the row that `?key=` would find for this text. */
   key(source: Source, text: Buffer): void;
-  /** The rows that match the filter of `on`, whatever `where` says. */
+  /** Is called before the read of a list. `equal` is the filter that `on` gives, without the include's `where`. */
   children(source: Source, equal: Filter): void;
-  /** After a read: the value is in the response. */
+  /** Is called after a read, for each value that goes into the response. */
   found(source: Source, stored: StoredValue): void;
 }
 
-/** For the includes of one entry. docs/INCLUDES.md states them. */
+/** These limits apply to all includes of one entry together. docs/INCLUDES.md states them. */
 const entryLimits = { rows: 10_000, length: 16 * 1024 * 1024 } as const;
 const defaultLimit = 100;
 const plainQuery = parseQuery({});
 const nestedMember = '$included';
 
-/** Finds the included rows for one response. Its steps throw `include_too_large`, and as a query does. */
+/** Finds the included rows for one response. Its steps throw `include_too_large`, or any error that a query can throw. */
 export class Inclusion {
   readonly #includes: Includes;
   readonly #onRead: ReadListener | undefined;
@@ -63,10 +63,10 @@ export class Inclusion {
   readonly #deadline: Deadline;
   /** A page ends when less time than this is left. */
   readonly #reserveMs: number;
-  /** They are taken before any row is read, so that the rows have every write before them. */
+  /** The positions of the included tables. They are taken before any row is read, so that the rows include every write up to them. */
   readonly #positions: readonly (readonly number[])[];
   readonly #mismatches = new Map<Planned, Mismatch>();
-  /** Of the entry at hand. */
+  /** These three fields count and describe the included rows of the current entry. */
   #rows = 0;
   #length = 0;
   #cut: string[] = [];
@@ -87,7 +87,7 @@ export class Inclusion {
     return this.#deadline.leftMs < this.#reserveMs;
   }
 
-  /** For a value of the request's own table. */
+  /** Returns the included rows for one value of the request's own table. */
   *of(stored: StoredValue): Steps<Included> {
     const { own, plan } = this.#includes;
     this.#rows = 0;
@@ -97,7 +97,7 @@ export class Inclusion {
     return { json, cut: this.#cut };
   }
 
-  /** Says which includes cannot match. Call it after all entries. */
+  /** Returns hints about includes that cannot match. Call it after the last entry. */
   *hints(): Steps<Hint[]> {
     const hints: Hint[] = [];
     // A named view gets no hints, because their samples have rows and fields outside of it.
@@ -106,7 +106,7 @@ export class Inclusion {
     return hints;
   }
 
-  /** Call it after all entries. The entries must have every write before `ownPositions`. */
+  /** Returns how far the tables had been read. Call it after the last entry. The entries must include every write before `ownPositions`. */
   end(ownPositions: readonly number[]): IncludedTables {
     const { own, sources } = this.#includes;
     // A table that was closed meanwhile may have lost rows.
@@ -160,16 +160,16 @@ export class Inclusion {
 
   *#list(include: Planned, values: readonly string[] | undefined, place: string): Steps<string> {
     const { source, where, index, order = plainQuery.order, limit = defaultLimit } = include;
-    // A value that no filter can have equals nothing.
+    // If a value is not allowed in a filter, no child can equal it.
     const equal = values && attempt(() => Filter.equal(include.link.childFields, values).typed(source.types));
     if (equal === undefined) return '[]';
     const filter = where === undefined ? equal : Filter.both(equal, where);
     this.#onRead?.children(source, equal);
     const rows: string[] = [];
-    /** A row whose sort fields change may be on two pages. */
+    /** The keys that were listed already. A row whose sort fields change may appear on two pages. */
     let seen: Set<string> | undefined;
     let after: Place | undefined;
-    // A page also ends at a size, and loses rows that change while it is made.
+    // One page may not fill the list, because a page also ends at a size limit, and loses rows that change while it is made.
     do {
       const query = { ...plainQuery, filter, order, limit: limit - rows.length, after, index: index!.join() };
       const page = yield* source.resultOf(query, this.#deadline);
@@ -219,7 +219,7 @@ export class Inclusion {
   }
 }
 
-/** undefined: the value is not JSON. */
+/** Returns the value as a document, after fetching its schema if necessary. Returns undefined if the value is not JSON. */
 function* documentOf(source: Source, stored: StoredValue): Steps<Document | undefined> {
   const format = source.table.format.value;
   const document = new DocumentReader(format).of(stored);

@@ -13,7 +13,7 @@ import { rowOf } from '../query/search.ts';
 import type { Steps } from '../steps.ts';
 import type { Source } from './source.ts';
 
-/** docs/INCLUDES.md states the number of keys. The sample also passes ids that are no rows. */
+/** Limits the sample of keys. docs/INCLUDES.md states `keys`. `ids` is higher, because the sample also meets ids that are not rows. */
 const limits = { keys: 100, ids: 1_000, keyBytes: 4_096 } as const;
 const allRows = parseQuery({});
 
@@ -23,9 +23,9 @@ export class Mismatch {
   hasFound = false;
   readonly #include: PlannedInclude<Source>;
   readonly #parent: Source;
-  /** The first foreign values that a parent has had. */
+  /** The join values of the first parent that had any. */
   #values: readonly string[] | undefined;
-  /** The parent's fields that any parent has had, if only as null. */
+  /** The join fields that at least one parent has had, even if only as null. */
   readonly #present = new Set<Path>();
   #arrayField: string | undefined;
 
@@ -34,7 +34,7 @@ export class Mismatch {
     this.#parent = parent;
   }
 
-  /** `values` is what `foreignValues` has returned for the parent. */
+  /** Notes one parent. `values` is the result of `foreignValues` for it. */
   see(parent: Document | undefined, values: readonly string[] | undefined): void {
     this.#values ??= values;
     if (values !== undefined || parent === undefined) return;
@@ -45,7 +45,7 @@ export class Mismatch {
     }
   }
 
-  /** A row that is merely absent causes no hint. The samples have only rows that the client may read. */
+  /** Returns hints on why the include cannot match. A row that is merely absent causes none. The samples have only rows that the client may read. */
   *hints(deadline: Deadline): Steps<Hint[]> {
     const { name, link, source, where } = this.#include;
     const hint = (field: string, reason: string): Hint => ({
@@ -76,7 +76,7 @@ export class Mismatch {
       return reason === undefined ? hints : [hint(link.parentFields[0]!.name, reason), ...hints];
     }
     const equal = attempt(() => Filter.equal(link.childFields, values).typed(source.types))?.fields ?? [];
-    // An object among the values must not pass for operators.
+    // Each value is wrapped in `$eq`, so that an object is not mistaken for operators.
     const fields = equal.map((field) => ({ ...field, json: `{"$eq":${field.json}}`, mayBeUnset: true }));
     for (const found of yield* sample(source, fields)) {
       const { name: field } = link.parentFields[link.names.indexOf(found.field)]!;
@@ -88,7 +88,7 @@ export class Mismatch {
   }
 }
 
-/** Says why the include names no key of a sample. The first key of a sound include mostly ends the search. */
+/** Returns why the include fits no key in a sample of the table, or undefined. For a correct include, the first key usually ends the search. */
 function keyMismatch({ link: { names }, source }: PlannedInclude<Source>, value: string): string | undefined {
   const { table, view } = source;
   // One field may hold a whole key, as an object or as its text.

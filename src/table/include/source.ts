@@ -46,7 +46,7 @@ export class Source implements Includable {
     return this.table.indexes?.all.map(({ fields }) => fields) ?? [];
   }
 
-  /** Throws `not_caught_up` if a missing row would prove nothing. */
+  /** Throws `not_caught_up` unless this node has read the whole table. Until then, a row that seems missing may exist. */
   checkWhole(): void {
     if (this.table.count() !== undefined) return;
     const detail = `This node has not read all of table "${this.name}", so includes would leave rows out. Try again later, or ask another node.`;
@@ -59,7 +59,7 @@ export class Source implements Includable {
     await this.table.keys.whole(consistency.deadline);
   }
 
-  /** The key and the value that `?key=` finds with this text. */
+  /** Returns the key and the value that `?key=` would find for this text, or undefined if there is no such row. */
   *entryOf(text: Buffer, deadline: Deadline): Steps<[key: Buffer, value: StoredValue] | undefined> {
     const { table, view } = this;
     this.checkWhole();
@@ -96,7 +96,7 @@ export class Source implements Includable {
   async #keyOf(text: Buffer, deadline: Deadline): Promise<Buffer | undefined> {
     const { table, view } = this;
     const found = await errorAsAnswer(() => table.keys.rowsToRead([{ text }], view, { level: 'local', deadline }));
-    // No row has a key that does not fit the format. If all stored keys are known, only a new one would need the schema.
+    // A key that does not fit the format names no row. Nor does a key whose schema is unavailable, provided that all stored keys are already decoded.
     if (hasCode(found, 'parameter_invalid')) return undefined;
     if (hasCode(found, 'schema_unavailable') && table.keys.finder!.isWhole) return undefined;
     const [row] = orThrow(found).rows;

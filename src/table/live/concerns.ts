@@ -13,9 +13,9 @@ import { ConstantIndex, type Entered } from '../watch/constant-index.ts';
 import { IncludedReads } from './included-reads.ts';
 import type { Scheduler } from './scheduler.ts';
 
-/** The filters of all queries together search this many bytes for one value. The remaining queries run again without a check. */
+/** For one changed value, the filters of all queries together may search this many bytes. The remaining queries run again without a check. */
 const searchedBytesMax = 256 * 1024;
-/** A condition costs as much as this many bytes, however small the value is. */
+/** A condition is charged at least this many bytes, however small the value is. */
 const passBytesMin = 256;
 /** A field of a sort costs as much as this many conditions. */
 const sortPasses = 2;
@@ -27,13 +27,13 @@ export interface Kept {
   readonly horizon: Place | undefined;
   /** Whether the result already says that some records cannot be decoded. */
   readonly tellsOfUndecoded: boolean;
-  /** The result may have changed. This is called inside a write, so it must not read the store. */
+  /** Notes that the result may have changed. This is called inside a write, so it must not read the store. */
   outdate(): void;
 }
 
 /** Tells live queries of the changes to one table that may concern them. It exists only while some query is on the table, or includes it. */
 export class Concerns {
-  /** Grows with each change to the table, whomever it concerns. */
+  /** Counts all changes to the table, whether or not they concern a query. */
   changes = 0;
   readonly included: IncludedReads;
   readonly #table: Table;
@@ -48,10 +48,10 @@ export class Concerns {
     () => new Set(),
     (queries) => this.#found.add(queries),
   );
-  /** For `included`. A set, because most changes are heard twice. */
+  /** The changed keys that `included` has yet to check. They are in a set, because most changes are reported twice. */
   readonly #changedKeys = new Set<string>();
   #bytesLeft = 0;
-  /** The row that is being sifted, once a query has needed it. */
+  /** Caches the shown form of the row that is being checked, once a query has needed it. */
   #row: ShownRow | undefined;
   readonly stop: () => void;
 
@@ -82,7 +82,7 @@ export class Concerns {
     this.#entered.delete(kept);
   }
 
-  /** The next change that may concern the query outdates it. */
+  /** Makes the next change that may concern the query outdate it. */
   arm(kept: Kept): void {
     this.#armed.add(kept);
     for (const queries of this.#setsOf(kept)) queries.add(kept);
@@ -102,14 +102,14 @@ export class Concerns {
     this.included.outdateAll();
   }
 
-  /** This is called before and after each change, inside the store's write. */
+  /** Handles a change to a row. The store calls this inside its write, before and after the change. */
   #hear(id: number): void {
     this.changes += 1;
     if (this.included.hasKeys) this.#noteKey(this.#table.store.rows!.entryOf(id)?.keyText);
     if (this.#armed.size > 0 || this.included.hasChildren) this.#sift(() => this.#siftRow(id));
   }
 
-  /** Outdates all queries instead if that is cheaper, because changes come too fast. */
+  /** Calls `look` to find the queries that a change concerns. If changes come too fast for that, it outdates all queries instead. */
   #sift(look: () => void): void {
     if (!this.#scheduler.maySift) this.#outdateAll();
     if (this.#armed.size > 0 || this.included.armed.size > 0) this.#scheduler.sift(look);
@@ -126,7 +126,7 @@ export class Concerns {
     this.#changedKeys.clear();
   }
 
-  /** A value that has expired counts, because a result may still have it. */
+  /** Outdates the queries that this row may concern. It also checks an expired value, because a result may still contain it. */
   #siftRow(id: number): void {
     const entry = this.#table.store.rows!.currentOf(id);
     if (entry === undefined) return;
@@ -146,7 +146,7 @@ export class Concerns {
     this.#reader.release();
   }
 
-  /** A record that cannot be decoded matches few filters, but a result has to say that it may have left the record out. */
+  /** Outdates the queries that an undecodable record might match. Few filters match it, but their results have to say that they may have left it out. */
   #tryUndecoded(entry: EntryCursor, document: Document): void {
     for (const kept of this.#armed) {
       const { filter, view } = kept.query;

@@ -6,17 +6,17 @@ import { cut, FieldIndex, sections } from '../index/field-index.ts';
 import type { Table } from '../table.ts';
 import type { View } from '../view.ts';
 
-/** A name takes about this much beside its characters. */
+/** Noting a name takes about this many bytes in addition to its characters. */
 const nameBytes = 120;
-/** Children whose values have more meanings than this are noted under `anyChild`. */
+/** A look-up of children is noted under `anyChild` if its values could match more index entries than this. */
 const meaningsMax = 64;
 const anyChild = '';
 
-/** One run of a query, and what it has read of one included table. */
+/** Records what one run of a query has read from one included table. Each read has a *name*: a key, or an index entry of children. */
 export class Reader {
-  /** The memory that its names take. */
+  /** The bytes of memory that the names of its reads take. */
   bytes = 0;
-  /** This is called inside a write, so it must not read the store. */
+  /** Marks the query as outdated. It is called inside a write, so it must not read the store. */
   readonly outdate: () => void;
   readonly #names = new Map<Readers, string[]>();
 
@@ -37,7 +37,10 @@ export class Reader {
   }
 }
 
-/** Readers by the names of what they have read. Most names have one reader, and a set would triple their memory. */
+/**
+ * Maps the name of each read to its readers. A single reader is stored without a set, because most names have only one, and a set would triple their
+ * memory.
+ */
 class Readers {
   readonly #byName = new Map<string, Reader | Set<Reader>>();
 
@@ -45,7 +48,7 @@ class Readers {
     return this.#byName.size === 0;
   }
 
-  /** Returns false if the reader has the name already. */
+  /** Notes the reader under the name. Returns false if it was noted there already. */
   add(name: string, reader: Reader): boolean {
     const known = this.#byName.get(name);
     if (known === reader || (known instanceof Set && known.has(reader))) return false;
@@ -60,7 +63,7 @@ class Readers {
       this.#byName.delete(name);
   }
 
-  /** A reader needs to hear only once, so further changes of a row that thousands have read cost nothing. */
+  /** Outdates the readers of a name and forgets them. Each needs to hear only once, so further changes to a row that thousands have read cost nothing. */
   outdate(name: string): void {
     const known = this.#byName.get(name);
     if (known === undefined) return;
@@ -71,18 +74,18 @@ class Readers {
 
 /** The readers that have asked for children by the same fields. */
 interface Children {
-  /** It stays empty, and only tells which values a document has in the fields. */
+  /** This index stays empty. It only computes the entries that a document would have for these fields. */
   readonly index: FieldIndex;
   readonly readers: Readers;
 }
 
-/** Leads from a change in a table to the live queries whose includes have read that row, or have looked for it in vain. */
+/** Finds the live queries that a change in an included table affects: those whose includes have read the row, or have looked for it in vain. */
 export class IncludedReads {
   /** The readers whose queries are not outdated. */
   readonly armed = new Set<Reader>();
   readonly #table: Table;
   readonly #byBytes = new Readers();
-  /** By the sort text of a key, which all of its spellings share. */
+  /** The readers by the sort text of the key that they have read. All spellings of a key share that text. */
   readonly #byValue = new Readers();
   readonly #children = new Map<string, Children>();
   readonly #changes: () => number;
@@ -101,7 +104,7 @@ export class IncludedReads {
     return this.armed.size > 0 && this.#children.size > 0;
   }
 
-  /** Notes each key that the text may name, now or after a write. If a text comes to mean more, the index of keys outdates all queries. */
+  /** Notes each key that the text may name, now or after a write. If a text later gains further meanings, the index of keys outdates all queries. */
   noteRow(reader: Reader, text: Buffer, view: View): void {
     if (!this.armed.has(reader)) return;
     const { format } = this.#table;
@@ -112,13 +115,16 @@ export class IncludedReads {
       for (const value of [...exact, ...short]) reader.enter(this.#byValue, value);
       if (keys.recall(text, view) !== undefined) return;
     }
-    // A text that the format cannot write has no further meaning.
+    // If the format cannot encode the text, there is no further key to note.
     const key = attempt(() => format.key.bytesOf(text, 'text'));
     if (Buffer.isBuffer(key) && !keys?.haveSpellings) reader.enter(this.#byBytes, key.toString('latin1'));
     else if (key !== undefined) this.#noteEncoded(reader, key).catch(() => {});
   }
 
-  /** The latest schema may fill in fields that a text leaves out. The registry has to be asked for it, so this may end after the read. */
+  /**
+   * Notes the key as the latest schema encodes it, which may fill in omitted fields. The schema comes from the registry, so this may finish after the
+   * read.
+   */
   async #noteEncoded(reader: Reader, encoded: Buffer | Promise<Buffer>): Promise<void> {
     const [changes, key] = [this.#changes(), await encoded];
     const value = await this.#table.keys.finder?.valueOf(key);
@@ -129,7 +135,7 @@ export class IncludedReads {
     if (reader.bytes > bytes && this.#changes() !== changes) reader.outdate();
   }
 
-  /** Each condition is that of an `$eq`. */
+  /** Notes that the reader has looked for the children that meet these conditions. Each condition must come from an `$eq`. */
   noteChildren(reader: Reader, conditions: readonly Condition[]): void {
     if (!this.armed.has(reader)) return;
     const fields = conditions.map(({ path }) => path.name);
@@ -141,7 +147,10 @@ export class IncludedReads {
     for (const entry of entriesOf(conditions)) reader.enter(readers, entry);
   }
 
-  /** The key has changed or expired. This must not be called inside a write, after which the index of keys may learn from it. */
+  /**
+   * Outdates the readers of a key that has changed or expired. Do not call it inside a write, because the index of keys may learn of the key only
+   * afterwards.
+   */
   siftKey(latin1: string): void {
     this.#byBytes.outdate(latin1);
     if (this.#byValue.isEmpty) return;
@@ -150,7 +159,7 @@ export class IncludedReads {
     else if (value !== undefined) this.#byValue.outdate(value);
   }
 
-  /** The document is the former or the new value of a row. */
+  /** Outdates the readers that have looked for children like this document, which is the former or the new value of a row. */
   siftChild(document: Document): void {
     for (const [name, { index, readers }] of this.#children) {
       if (readers.isEmpty) {
@@ -170,7 +179,7 @@ export class IncludedReads {
   }
 }
 
-/** A child that meets the conditions has one of these entries in an index, after the section. */
+/** Returns the index entries, without their section byte, of which a child that meets the conditions must have one. */
 function entriesOf(conditions: readonly Condition[]): string[] {
   let entries = [''];
   for (const { points } of conditions) {

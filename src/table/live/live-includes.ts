@@ -6,7 +6,7 @@ import { type IncludedReads, Reader } from './included-reads.ts';
 
 /** The includes of one live query, and what its last run has read of their tables. */
 export class LiveIncludes {
-  /** When the first of the included rows expires. */
+  /** The earliest time at which an included row expires. */
   expiresAtMs = Number.POSITIVE_INFINITY;
   readonly #includes: Includes;
   readonly #readsOf: (table: Table) => IncludedReads;
@@ -31,7 +31,7 @@ export class LiveIncludes {
     }
   }
 
-  /** Unlike `forget`, this takes little time, so it may be called inside a write. */
+  /** Stops listening for changes. Unlike `forget`, this takes little time, so it may be called inside a write. */
   disarm(): void {
     for (const [table, reader] of this.#readers) this.#readsOf(table).armed.delete(reader);
   }
@@ -42,7 +42,7 @@ export class LiveIncludes {
     this.expiresAtMs = Number.POSITIVE_INFINITY;
   }
 
-  /** Rejects with `not_caught_up` or `schema_unavailable`. */
+  /** Starts the includes of one run, and notes all that they read. Rejects with `not_caught_up` or `schema_unavailable`. */
   async begin(deadline: Deadline): Promise<Inclusion> {
     for (const source of this.#includes.sources) {
       source.checkWhole();

@@ -16,7 +16,7 @@ import { type Charge, type User, UserShares } from './user-shares.ts';
 
 const mebibyte = 1024 * 1024;
 
-/** For all tables of a node together. docs/QUERIES.md states them. */
+/** These limits apply to all tables of a node together. docs/QUERIES.md states them. */
 const defaultLimits = { queries: 10_000, textBytes: 4 * mebibyte, resultBytes: 128 * mebibyte };
 
 export interface LiveResultsOptions extends Pick<Basics, 'clock'>, Partial<Pick<Basics, 'metrics'>> {
@@ -24,9 +24,9 @@ export interface LiveResultsOptions extends Pick<Basics, 'clock'>, Partial<Pick<
   readonly limits?: Partial<typeof defaultLimits>;
 }
 
-/** A table that live queries are on, or include. */
+/** A table that live queries read, either directly or through includes. */
 interface LiveTable {
-  /** A table gets another one when it is offered again after a withdrawal. */
+  /** A table gets a new id when it is served again after it was withdrawn. */
   readonly id: number;
   readonly table: Table;
   readonly concerns: Concerns;
@@ -40,7 +40,7 @@ export class LiveResults {
   readonly #limits: typeof defaultLimits;
   readonly #scheduler: Scheduler;
   readonly #tables = new Map<Table, LiveTable>();
-  /** By `nameOf`. */
+  /** The shared queries, by the names that `nameOf` gives them. */
   readonly #queries = new Map<string, { readonly shared: SharedQuery; readonly charge: Charge }>();
   readonly #shares: UserShares;
   #tableIds = 0;
@@ -125,10 +125,10 @@ export class LiveResults {
 
   #liveTable(table: Table): LiveTable {
     const known = this.#tables.get(table);
-    // A swap may be undone while slow clients of the earlier time have not left.
+    // A withdrawn table gets a new entry. Its swap may have been undone while slow clients still hold the old entry.
     if (known !== undefined && !known.isWithdrawn) return known;
     const queries = new Set<SharedQuery>();
-    // Each client then checks whether its subscription is over.
+    // Wakes all clients, so that each checks whether its subscription is over.
     const wakeClients = async (): Promise<void> => {
       const pace = paced();
       for (const { listeners } of queries)
@@ -141,7 +141,7 @@ export class LiveResults {
       opened.isWithdrawn = true;
       void wakeClients();
     };
-    // The node changes all of its tables in one step, and clients must not look before its end.
+    // Clients are woken in a microtask, because the node changes all of its tables in one step, and they must not look before that ends.
     const viewsChanged = (): void => queueMicrotask(() => void wakeClients());
     const concerns = new Concerns(table, this.#scheduler, { withdrawn, viewsChanged });
     const isWithdrawn = table.replica.changes.positions.withdrawal !== undefined;
@@ -171,13 +171,13 @@ export class LiveResults {
   }
 }
 
-/** Clients share a query if this is equal. Rights change a result only through the view and `includes`. */
+/** Returns a query's name. Clients whose queries have the same name share one. Rights affect a result only through the view and `includes`. */
 function nameOf(lives: readonly LiveTable[], request: LiveRequest, includes: Includes | undefined): string {
   const { query, consistency, options } = request;
   const positions = consistency.level === 'session' ? [...consistency.positions] : [];
   const keys = [query.texts.prefix?.toString('latin1'), query.view.name];
   const facts = [consistency.level, positions, Object.values(options)];
-  // The name of includes has all relations of their tables, which must not count as the text of each query.
+  // The name of the includes is hashed, because it lists all relations of their tables, which must not count toward each query's text limit.
   const included = includes && createHash('sha256').update(includes.name).digest('base64');
   return JSON.stringify([lives.map(({ id }) => id), { ...query.texts, prefix: undefined }, keys, facts, included]);
 }

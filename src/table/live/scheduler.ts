@@ -1,37 +1,37 @@
 import { type Clock, DeadlineTimer, workMs } from '../../runtime/clock.ts';
 import { nextTurn, stepUnits, WorkBudget } from '../../runtime/turns.ts';
 
-/** All accounts together get this part of the main thread, however busy it is. */
+/** Live queries get this share of the main thread, however busy it is. */
 const share = 0.25;
 /** The quickest lane also uses idle time while a job has waited in it for longer than this. */
 const lateMs = 25;
-/** This part of a pause does not count as idle, because clients that wait for each response leave such gaps. */
+/** This share of the elapsed time never counts as idle, because clients that wait for each response leave gaps of that size. */
 const idleReserve = 0.2;
-/** A millisecond of idle time pays for this many of work. */
+/** One millisecond of idle time pays off this many milliseconds of debt. */
 const idleWorth = 3;
 /** An account may owe this much and still work, so that a burst of changes or a garbage collection delays nobody. */
 const debtMsMax = 25;
 /** Quick jobs follow each other within one turn of the event loop for this long. */
 const turnMs = 2;
-/** Jobs share a lane with those that take about as long. These are the longest times in each lane. */
+/** A *lane* queues jobs that take about equally long. These are the longest expected times of each lane's jobs. */
 const laneBoundsMs = [5, 50, 500, 5_000];
-/** The next first run begins after this time, even if the one before has not ended. */
+/** A query's first run may begin this long after the previous first run began, even if that one has not ended. */
 const firstBoundMs = 20;
-/** A wait for other nodes is charged up to this, or up to twice the job's expected time. */
+/** A wait for other nodes is charged up to this time, or up to twice the job's expected time if that is more. */
 const usualWaitMsMax = 100;
-/** One slow run moves a job's expected time by this part of the difference. */
+/** Each run moves a job's expected time toward the run's own time by this share of the difference. */
 const weightOfLastRun = 0.25;
 
 /** Work that is done again and again. Only the scheduler changes its fields. */
 export class Job {
-  /** Must not reject. If it resolves with true, other nodes have done the work, and so the time that it has waited counts too. */
+  /** Does the work, and must not reject. It resolves with true if other nodes did the work, so that the time spent waiting is charged too. */
   readonly work: () => Promise<boolean>;
   runs = 0;
   expectedMs = 0;
   isRunning = false;
-  /** It is to run, or to run again when it has ended. */
+  /** Whether the job has to run. If it is running now, it runs again afterwards. */
   isDue = false;
-  /** The time at which it entered its queue. */
+  /** The time at which the job entered its queue. */
   queuedMs = 0;
 
   constructor(work: () => Promise<boolean>) {
@@ -40,7 +40,7 @@ export class Job {
 }
 
 interface Account {
-  /** Time that was used, and has yet to be earned. */
+  /** The time that the account has used and not yet earned back. */
   debtMs: number;
 }
 
@@ -48,7 +48,7 @@ interface Lane extends Account {
   readonly boundMs: number;
   readonly queue: Set<Job>;
   running: number;
-  /** So many of the running jobs wait in `letOthersRun`. */
+  /** The number of running jobs that are waiting in `letOthersRun`. */
   yielding: number;
   lastStartMs: number;
 }
@@ -63,24 +63,24 @@ export class Scheduler {
   runs = 0;
   readonly #clock: Clock;
   readonly #busyMs: () => number;
-  /** A first run costs nothing, because the client could as well send an ordinary query. */
+  /** The lane for first runs. They are not charged, because the client could as well send an ordinary query. */
   readonly #first = newLane(firstBoundMs);
   readonly #paying = laneBoundsMs.map(newLane);
   readonly #quickest = this.#paying[0]!;
   readonly #lanes = [this.#first, ...this.#paying];
-  /** Pays for finding out which queries a change concerns. */
+  /** This account pays for *sifting*: finding out which queries a change concerns. */
   readonly #sifting: Account = { debtMs: 0 };
   readonly #accounts = [this.#sifting, ...this.#paying];
   readonly #timer: DeadlineTimer;
   #repaidMs: number;
   /** The busy time at `#repaidMs`. */
   #repaidBusyMs: number;
-  /** It is false while other nodes do the work of the quickest lane, because they may have no idle time. */
+  /** Whether the quickest lane may use idle time. It may not while other nodes do its work, because they may have no idle time. */
   #usesIdleTime = true;
   #turn!: WorkBudget;
   #waitsForTurn = false;
   #lastLane = 0;
-  /** The busy time so far, with each stretch divided by the number of jobs that ran in it. */
+  /** The busy time so far, with each interval divided by the number of jobs that ran in it. */
   #sharedMs = 0;
   #sharedUntilMs = 0;
 
@@ -108,11 +108,11 @@ export class Scheduler {
     this.#laneOf(job).queue.delete(job);
   }
 
-  /** A running job calls this to let the jobs that are due run first, as far as they fit into this turn without a wait. */
+  /** Lets the jobs that are due run before the calling job continues, as far as they fit into this turn of the event loop without waiting. */
   async letOthersRun(job: Job): Promise<void> {
     if (!this.#turn.spend(stepUnits)) return;
     const lane = this.#laneOf(job);
-    // A tick comes when no microtask is left, so when each of those jobs has come here too, has ended, or waits.
+    // The tick comes once no microtask is left. By then, each of the other jobs has reached this point too, has ended, or is waiting.
     const tick = new Promise((resolve) => process.nextTick(resolve));
     lane.yielding += 1;
     this.#startNext();
@@ -211,7 +211,7 @@ export class Scheduler {
     else this.#wake();
   }
 
-  /** Call it before a job begins or ends. What it returns grows, during a run, by that run's part of the busy time. */
+  /** Updates and returns `#sharedMs`. Call it before a job begins or ends. The difference between the two results is that job's share of the busy time. */
   #shareBusyTime(): number {
     const busyMs = this.#busyMs();
     const running = this.#lanes.reduce((sum, lane) => sum + lane.running, 0);
@@ -220,7 +220,7 @@ export class Scheduler {
     return this.#sharedMs;
   }
 
-  /** Divides the time that has been earned among the accounts. One that needs less than its part leaves the rest to the others. Returns the time. */
+  /** Divides the earned time among the accounts in debt. An account that needs less than its part leaves the rest to the others. Returns the current time. */
   #repay(): number {
     const [nowMs, busyMs] = [this.#clock.monotonicMs(), this.#busyMs()];
     const passedMs = nowMs - this.#repaidMs;
@@ -245,5 +245,5 @@ function newLane(boundMs: number): Lane {
   return { boundMs, queue: new Set(), debtMs: 0, running: 0, yielding: 0, lastStartMs: 0 };
 }
 
-/** A time in ms that stands still while the event loop is idle. */
+/** Returns the milliseconds for which the event loop has been busy. */
 const eventLoopBusyMs = (): number => performance.now() - performance.nodeTiming.idleTime;

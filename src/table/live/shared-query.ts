@@ -24,7 +24,7 @@ export type LiveOutcome = { readonly digest: string } & (
 /** One client of a live query. It has no queue: a client that is slow takes only the latest outcome. */
 export interface Subscription {
   /**
-   * Returns the latest outcome, if it differs from the one taken before. `over`: the table was closed or swapped, or the client's rights have
+   * Returns the latest outcome if it differs from the one taken before. Returns `over` if the table was closed or swapped, or the client's rights have
    * changed, so the client has to ask again.
    */
   take(): LiveOutcome | 'over' | undefined;
@@ -35,12 +35,12 @@ export interface Subscription {
 
 export interface LiveRequest {
   readonly query: ViewedQuery;
-  /** Holds for the first result. Later results are never older. */
+  /** The consistency of the first result. Later results are never older than the first. */
   readonly consistency: Consistency;
   readonly options: PageOptions;
-  /** Called when the subscription may have something to take. It may have something from the beginning, too. It must not throw. */
+  /** The query calls this when there may be an outcome to take. An outcome may also be ready before the first call. It must not throw. */
   readonly onNews: () => void;
-  /** The client has further queries, and takes the outcomes of all of them when it hears of one. */
+  /** Whether the client has further queries, and takes the outcomes of all of them whenever one has news. */
   readonly gathers?: boolean;
 }
 
@@ -58,17 +58,17 @@ export interface SharedQueryParts extends Omit<LiveRequest, 'onNews' | 'gathers'
 const intervalMs = 1_000;
 const retryMsMin = 100;
 const retryMsMax = 5_000;
-/** Timers cannot wait for as long as values may live. */
+/** The wait for an expiry is cut to this time, because values may live longer than a timer can wait. */
 const expiryWaitMsMax = 3_600_000;
-/** The objects of an entry or a group take about this much. */
+/** The objects of an entry or a group take about this many bytes. */
 const itemBytes = 300;
 
 /** One query with its latest result, for all clients that have asked the same with the same rights. */
 export class SharedQuery implements Kept {
-  /** Its relative constants count from the beginning of the latest run. */
+  /** The query, with its `$now` constants resolved for the beginning of the latest run. */
   query: ViewedQuery;
   horizon: Place | undefined;
-  /** Each is called after a run whose outcome may be new to it. */
+  /** Has one function for each client, which is called after a run whose outcome may be new to that client. */
   readonly listeners = new Set<() => void>();
   /** Grows when the result may have changed. */
   #version = 0;
@@ -76,10 +76,10 @@ export class SharedQuery implements Kept {
   #outcomeVersion = -1;
   #outcome: LiveOutcome | undefined;
   #outcomeBytes = 0;
-  /** `Concerns.changes` when the outcome was made. */
+  /** The value of `Concerns.changes` when the outcome was made. */
   #outcomeChanges = 0;
   #isOutdated = false;
-  /** A client has come since the last run began, and waits for its first result. */
+  /** Whether a client has joined since the last run began, and waits for its first result. */
   #hasNewcomers = false;
   #hasWithheld = false;
   #gatheringClients = 0;
@@ -100,7 +100,10 @@ export class SharedQuery implements Kept {
     return this.#outcome?.page?.hints.some(({ code }) => code === 'values_undecoded') ?? false;
   }
 
-  /** The client gets only results with all writes before this call. `needsRun`: they must also have the present positions. `left` is called when it closes. */
+  /**
+   * Subscribes a client, whose results include all writes before this call. With `needsRun`, they also have the current positions. Closing the
+   * subscription calls `left`.
+   */
   join({ onNews, gathers }: LiveRequest, needsRun: boolean, isOver: () => boolean, left: () => void): Subscription {
     const { table, concerns, includes } = this.#parts;
     const { page, error } = this.#outcome ?? {};
@@ -109,7 +112,7 @@ export class SharedQuery implements Kept {
     const isAging = table.shard !== undefined || this.query.filter.isRelative;
     if (needsRun || isAging || error !== undefined || hasOldHints) this.outdate();
     this.#hasNewcomers ||= this.#outcomeVersion < this.#version;
-    // Two clients may pass the same function.
+    // The function is wrapped, because two clients may pass the same one, and the set would keep it only once.
     const listener = (): void => onNews();
     this.listeners.add(listener);
     if (gathers) this.#gatheringClients += 1;
@@ -191,26 +194,26 @@ export class SharedQuery implements Kept {
     return table.shard !== undefined && outcome.error === undefined;
   }
 
-  /** Returns the present outcome if nothing differs, unless `renews`. undefined: the run has to be repeated. */
+  /** Runs the query. If the result is unchanged and `renews` is false, it returns the current outcome. Returns undefined if the run has to be repeated. */
   async #compute(renews: boolean): Promise<LiveOutcome | undefined> {
     const [{ table, options, includes }, { query }] = [this.#parts, this];
     const consistency = timed(this.#parts.consistency, table);
     const { deadline } = consistency;
     const result = await table.queryLog.measure(query, true, () => table.query(query, consistency));
     this.horizon = result.horizon;
-    // A page is cut short if its entries stop matching during the run. Clients would see a top 20 flicker.
+    // A page comes out short if its entries stop matching during the run. Such a page is withheld once, or clients would see a top 20 flicker.
     const isShort = result.after !== undefined && result.groups === undefined && result.entries.length < query.limit;
     this.#hasWithheld = isShort && this.#isOutdated && !this.#hasWithheld;
     if (this.#hasWithheld) return undefined;
     const inclusion = await includes?.begin(deadline);
-    // This lists the members, because a spread takes a twentieth of a quick run.
+    // The members are listed one by one, because a spread would take a twentieth of a quick run's time.
     const { lengthMax, showsKeys } = options;
     const page = await inSteps(
       cutPage(table, query, result, { lengthMax, showsKeys, isLive: true, deadline }, inclusion),
     );
     const digest = digestOf(table, query, page, options);
     if (digest === this.#outcome?.digest && !renews) return this.#outcome;
-    // A sample takes longer than many a query, so its hints are only made for a result that is sent.
+    // Hints need a sample, which takes longer than many queries, so they are made only for a result that is sent.
     if (!options.explains) return { digest, page };
     if (page.entries.length > 0) {
       const unmatched = inclusion && query.after === undefined ? await inSteps(inclusion.hints()) : [];
@@ -227,7 +230,7 @@ export class SharedQuery implements Kept {
   #keep(outcome: LiveOutcome): void {
     const { includes, resize } = this.#parts;
     const isSame = outcome === this.#outcome;
-    // An equal result may have looked for other rows.
+    // With includes, an equal result may have looked for other rows, so its size has to be counted again.
     if (isSame && includes === undefined) return;
     const bytes = outcome.page === undefined ? 0 : bytesOf(outcome.page) + (includes?.bytes ?? 0);
     resize(bytes - this.#outcomeBytes);
@@ -245,7 +248,7 @@ export class SharedQuery implements Kept {
     return { digest: error.code, error };
   }
 
-  /** Sets a timer for what happens without a change that this node hears of. */
+  /** Sets a timer for the next run if the result can change unnoticed: by expiry, by the clock, at other nodes, or after a failure. */
   #planNextRun({ page }: LiveOutcome): void {
     const { table, concerns, includes } = this.#parts;
     const { clock, shard } = table;
@@ -253,7 +256,7 @@ export class SharedQuery implements Kept {
     if (this.#isOutdated) return;
     let waitMs = intervalMs;
     if (page === undefined) {
-      // Otherwise each record of a table that is being read would cause an attempt.
+      // Only the timer starts the next attempt. Otherwise each record of a table that is being read would start one.
       concerns.disarm(this);
       waitMs = this.#backoff.nextMs();
     } else if (shard === undefined && !this.query.filter.isRelative) {
@@ -266,7 +269,10 @@ export class SharedQuery implements Kept {
   }
 }
 
-/** Covers only what the client's own rows decide. Positions and the like also tell of rows outside of its prefixes. */
+/**
+ * Hashes a page, to tell whether it has changed. The hash omits positions and similar facts, because they would reveal rows outside of the client's
+ * prefixes.
+ */
 function digestOf(
   { keys, format }: Table,
   { view }: ViewedQuery,
@@ -274,11 +280,11 @@ function digestOf(
   { showsKeys, explains }: PageOptions,
 ): string {
   const { entries, groups, count, after, hints } = page;
-  // A message may have a count that grows while the result stays the same.
+  // The messages of hints are left out, because they may contain a count that grows while the result stays the same.
   const hinted = explains ? JSON.stringify(hints.map(({ code, field }) => [code, field])) : '';
   let text = `${count} ${after} ${groups?.join()} ${hinted}`;
   for (const { key, stored, json, included } of entries) {
-    // A partition and an offset stand for one key, but a schema may show it in another way.
+    // The key's text is hashed too, because a schema may show the same record's key in another way.
     const name = showsKeys && !keys.areBytes ? format.key.members(key.toString('latin1')) : key.toString('latin1');
     // A named view ignores versions, because a write to a hidden field also gives the row a new one.
     const version = view.named ? stored.expiresAtMs : `${stored.partition} ${stored.offset} ${stored.timestampMs}`;
@@ -288,7 +294,7 @@ function digestOf(
   return hash('sha256', text, 'base64');
 }
 
-/** JSON counts twice, because a door keeps it encoded. */
+/** Estimates the memory of a page. Its JSON counts twice, because a door keeps an encoded copy. */
 function bytesOf({ entries, groups = [] }: QueryPage): number {
   let bytes = itemBytes * (entries.length + groups.length);
   for (const { key, stored, json, included } of entries)

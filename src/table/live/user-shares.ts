@@ -1,7 +1,7 @@
 import { BitacoraError } from '../../runtime/errors.ts';
 import { addToCount } from '../../runtime/maps.ts';
 
-/** A user with a limit on live results may take this part of the node's room for them. docs/ACCESS.md states it. */
+/** A user with a limit on live results may take this share of the node's memory for live queries. docs/ACCESS.md states it. */
 const share = 1 / 8;
 
 /** The name of a user with a limit on live results. It is undefined for all other clients. */
@@ -44,7 +44,10 @@ export class UserShares {
     addToCount(this.#resultBytes, user, change * resultBytes);
   }
 
-  /** Throws `too_many_requests` if a result grows and none of its users has room, so that one user cannot spoil a query for others. */
+  /**
+   * Charges a change in a result's size. Throws `too_many_requests` only if none of the query's users has room, so that one user cannot end it for the
+   * others.
+   */
   resize(charge: Charge, moreBytes: number): void {
     if (moreBytes === 0) return;
     const users = [...charge.subscriptions.keys()];

@@ -10,10 +10,10 @@ import type { Basics } from '../parts.ts';
 import type { View, ViewedQuery } from '../view.ts';
 import { rowOf } from './search.ts';
 
-/** docs/QUERIES.md states these. */
+/** docs/QUERIES.md states these limits. */
 const limits = { values: 1_000, keys: 10_000, bytes: 2 * 1024 * 1024, valueBytes: 256 * 1024 } as const;
 export const fieldsPerSample = 16;
-/** A prime above all ids. Its multiples come to each id once, and are spread over the whole table from the start. */
+/** A prime above all ids. Stepping by it, modulo the number of ids, visits each id once, and spreads even the first visits over the whole table. */
 const idStep = 2_654_435_761;
 
 /**
@@ -66,7 +66,7 @@ export function* hintsFor(
       if (checks.some(({ needsNames }) => needsNames)) names.add(document);
     } else if (document !== 'not JSON') isAll = false;
     yield* turn();
-    // A table without order is being read again.
+    // If the keys are no longer sorted, the table is being read again.
     if (!store.isOrdered || isLate()) return [];
   }
   const hints = new Map<string, Hint>();
@@ -83,7 +83,10 @@ export function needing(field: string): FieldFilter {
   return Filter.parse(JSON.stringify({ [field]: { $exists: true } })).fields[0]!;
 }
 
-/** The store may change between two ids. Ids depend on all keys, so those within prefixes come in the order of their keys. */
+/**
+ * Yields the ids for a sample of the view. The store may change between two ids. Within prefixes they come in key order, because ids depend on other
+ * keys too.
+ */
 export function* idsOf(rows: Rows, view: View): Generator<number, void> {
   // Keys do not tell which rows a named view has, so it gets no sample.
   if (view.named !== undefined) return;

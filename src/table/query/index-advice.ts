@@ -5,7 +5,7 @@ import type { FieldIndex } from '../index/field-index.ts';
 
 /** An index that would help a query. */
 export interface WantedIndex {
-  /** The filter fixes these fields, so their order does not matter. */
+  /** The fields that the filter compares for equality. Their order in the index does not matter. */
   readonly fixed: readonly string[];
   /** The field of a range or of the sort. */
   readonly last: string | undefined;
@@ -19,8 +19,8 @@ export interface IndexAdvice {
 }
 
 /**
- * The indexes that together would help the query: one, or one for each filter of an `$or`. Empty: none would. `fillsPage`: an index in the
- * order of the sort helps only if its walk can end early.
+ * Returns the indexes that together would help the query: one, one for each filter of an `$or`, or none. `fillsPage` says whether the
+ * matches fill a page. Only then can a walk end early, and only then does an index in the order of the sort help.
  */
 export function wantedIndexes({ filter, grouping, order }: Query, fillsPage = true): readonly WantedIndex[] {
   const sortedBy = grouping === undefined && fillsPage ? order.fields[0]?.path.name : undefined;
@@ -45,7 +45,7 @@ function wantedFor({ conditions, alternatives }: Clause, sortedBy?: string): Wan
   return [];
 }
 
-/** In a list of indexes, a minus would be taken for a direction. */
+/** Whether an index can have this field. In a list of indexes, a leading minus would be taken for a direction. */
 function mayBeIndexed(name: string): boolean {
   return !name.startsWith('-');
 }
@@ -59,7 +59,7 @@ function serves({ paths }: FieldIndex, { fixed, last }: WantedIndex): boolean {
   return fixed.every((name) => first.includes(name)) && (last === undefined || paths[fixed.length]?.name === last);
 }
 
-/** What to do about a slow query, given the indexes that the table has now. */
+/** Returns advice on a slow query, given the indexes that the table has now. */
 export function indexAdvice(wanted: readonly WantedIndex[], indexes: readonly FieldIndex[]): IndexAdvice {
   const narrow = 'Narrow it with an indexed field or a prefix, or raise READ_TIMEOUT_MS.';
   if (wanted.length === 0) return { add: [], advice: `No index helps this query. ${narrow}` };
@@ -80,7 +80,7 @@ export function indexAdvice(wanted: readonly WantedIndex[], indexes: readonly Fi
   return { add, advice: `The index ${name} ${state}.` };
 }
 
-/** As a configuration file takes it. */
+/** Writes a list of fields as a configuration file takes it. */
 function listed(fields: readonly string[]): string {
   return `[${fields.map((name) => (/^[\p{L}_$][\p{L}\d_$.-]*$/u.test(name) ? name : JSON.stringify(name))).join(', ')}]`;
 }

@@ -5,23 +5,23 @@ import type { StoredValue } from '../../store/store.ts';
 import { pageBits } from '../columns/column.ts';
 import type { Block } from '../columns/row-pages.ts';
 
-/** Keeps a result that of one moment, although rows change between the slices of its query. */
+/** Makes a result reflect one moment, although rows change between the slices of its query. */
 export interface Moment {
-  /** Estimates the memory that it holds. */
+  /** Estimates the memory that this object holds. */
   readonly bytes: number;
-  /** Returns whether to examine a row that a walk has come to. Without it, all rows enter. */
+  /** Returns whether to examine a row that a walk has reached. If this method is absent, every row is examined. */
   enters?(id: number): boolean;
-  /** Calls `add` for the rows of the block that enter, and returns what it does. See `Taker.take`. */
+  /** Removes the rows that must not be added from the block, calls `add`, and returns its result. See `Taker.take`. */
   take(block: Block, add: () => number): number;
-  /** The row is about to change, or is new. */
+  /** Notes that a row is about to change, or has just been added. */
   changing(id: number, isNew: boolean): void;
-  /** The schema of the row is missing, and will be here in the next slice. */
+  /** Postpones a row whose schema is missing. The schema will have arrived by the next slice. */
   putOff(id: number, key: string, value: StoredValue): void;
-  /** Works on what `changing` and `putOff` have left. Returns false if the slice has ended. */
+  /** Examines the rows that `changing` and `putOff` have set aside. Returns false if the slice has ended. */
   catchUp(isWalkDone: boolean): boolean;
 }
 
-/** The moment at which the query ends: rows that change are examined again. */
+/** Makes a result reflect the end of its query, by examining changed rows again. */
 export class End implements Moment {
   readonly #again = new Set<number>();
   readonly #examineAgain: (id: number) => boolean;
@@ -56,12 +56,12 @@ export class End implements Moment {
   }
 }
 
-/** Copies of rows that have changed before the walk came to them. */
+/** Limits the bytes of the saved copies of rows that changed before the walk reached them. */
 const savedBytesMax = 64 * 1024 * 1024;
 
-/** The moment at which the query begins: the value of a row that is about to change is saved. */
+/** Makes a result reflect the beginning of its query, by saving the value of each row that is about to change. */
 export class Beginning implements Moment {
-  /** Rows that must not be added (again). One that has not matched may be missing. */
+  /** The rows that must not be added, because they were handled already or are new. Rows that did not match may be missing from this set. */
   readonly #done = new IdSet();
   readonly #saved: [key: string, value: StoredValue][] = [];
   readonly #rowOf: (id: number) => EntryCursor | undefined;
@@ -110,7 +110,7 @@ export class Beginning implements Moment {
     if (this.#savedBytes <= savedBytesMax) this.#saved.push([key, value]);
   }
 
-  /** Saved values go before the walk, so that they do not pile up. */
+  /** Examines the saved values. This happens before the walk continues, so that they do not pile up. */
   catchUp(): boolean {
     if (this.#savedBytes > savedBytesMax)
       throw new BitacoraError(

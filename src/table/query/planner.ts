@@ -3,14 +3,14 @@ import { throughIndexes, throughPagingIndex } from './paths/indexes.ts';
 import { byKey, throughAllRows } from './paths/rows.ts';
 import { type AccessPath, costs, type Offer, type Search } from './search.ts';
 
-/** A later path is chosen only if it costs less. */
+/** All access paths. If two cost the same, the earlier one is chosen. */
 const paths: readonly AccessPath[] = [throughIndexes, byKey, throughAllRows, throughPagingIndex];
 
-/** A row takes about this many times longer in the order of keys than in that of ids: without columns, and with. */
+/** Reading a row in key order takes about this many times longer than in id order. The first factor holds without columns, and the second with them. */
 const [keyCost, keyCostWithColumns] = [3, 30];
-/** A private view leaves an index that has more than this part of its rows. It must not go by the columns, which depend on other rows. */
+/** A private view abandons an index that covers more than this share of its rows. The choice must ignore columns, because they depend on other rows. */
 const privatePartMax = 1 / 4;
-/** An index has this many rows to itself, or twice the limit, before a walk by key may take turns with it. */
+/** An index walk examines this many rows, or twice the limit if that is more, before a walk by key may take turns with it. */
 const turnRowsMin = 256;
 
 /** Takes the cheapest offer of all paths. */
@@ -25,11 +25,14 @@ export const cheapest: AccessPath = (search, costMax) => {
   return best;
 };
 
-/** A query does not bet on a walk that may end early: it has a rival, or gives way once it no longer `pays`. */
+/**
+ * Opens the offer's walk. An index walk that may end early could also take long, so it races against a walk by key, or is abandoned once it no longer
+ * `pays`.
+ */
 export function walkOf(offer: Offer, search: Search): Walk {
   const { order, view } = search.query;
   const isByKey = search.best !== undefined && order.fields.length === 0;
-  // A turn counts only the client's own records, so one by key could pass over all those of others.
+  // A table of records gets no rival. A turn counts only the client's own records, so one turn by key could pass over all records of others.
   const hasRival = isByKey && offer.index !== undefined && offer.expectedRows && view.recordKeys === undefined;
   return hasRival ? raced(offer, search) : offer.open();
 }
@@ -51,7 +54,10 @@ function mayEstimate({ query: { view } }: Search): boolean {
   return view.hasAllKeys && view.granted === undefined;
 }
 
-/** The index has to give all its entries, and a walk by key only as many rows as have a page of matches. */
+/**
+ * Returns a walk by key to race against the index, unless the index is surely faster. The index must give all its entries, but a walk by key ends with a
+ * full page.
+ */
 function rivalOf(offer: Offer, search: Search): Walk | undefined {
   const { query, parts } = search;
   const isNarrow =
@@ -59,7 +65,7 @@ function rivalOf(offer: Offer, search: Search): Walk | undefined {
   return isNarrow ? undefined : byKey(search, Number.POSITIVE_INFINITY)?.open();
 }
 
-/** An index and a walk by key, each of which is enough, take turns until one ends. That costs at most twice as much as the better one. */
+/** Lets an index walk and a walk by key take turns until one ends, since either finds the whole page. That costs at most twice as much as the faster walk. */
 function raced(offer: Offer, search: Search): Walk {
   const turnRows = Math.max(turnRowsMin, 2 * search.query.limit);
   let current = offer.open();

@@ -50,7 +50,7 @@ export class QueryCounts {
     counter('bitacora_query_examined_rows_total', 'Rows that successful queries have examined.', () => this.#examined);
   }
 
-  /** `atMs` is by the monotonic clock. */
+  /** Counts one query. `atMs` is the time of its end on the monotonic clock. */
   add(outcome: QueryOutcome, isLive: boolean, atMs: number, durationMs: number, examined: number): void {
     (isLive ? this.#live : this.#once)[outcome] += 1;
     this.#totalMs += durationMs;

@@ -39,10 +39,10 @@ type Result = Pick<QueryResult, 'index' | 'examined' | 'count' | 'groupedRows'> 
   readonly walked?: number;
 };
 
-/** It keeps neither the query nor the text of its error, since both may have constants. */
+/** Describes one slow run. It keeps neither the query nor the text of its error, since both may contain constants. */
 interface Run extends Pick<SlowQuery, 'durationMs' | 'error' | 'index' | 'examined'> {
   readonly atMs: number;
-  /** A text says why the run needs no index. */
+  /** The indexes that would help, or a text that says why none would. */
   readonly wanted: readonly WantedIndex[] | string;
 }
 
@@ -51,9 +51,9 @@ interface Entry extends Pick<SlowQuery, 'query' | 'live' | 'runs' | 'failures'> 
   readonly slowest: Run;
 }
 
-/** docs/MONITORING.md states these. */
+/** docs/MONITORING.md states these limits. */
 export const slowLimits = { slowMs: 100, keptMs: 3_600_000, perTable: 20, perNode: 50, logEveryMs: 60_000 } as const;
-/** An index cannot save much time on fewer rows. */
+/** An index cannot save much time for a query that examines fewer rows than this. */
 const examinedMin = 1_000;
 
 /** Counts the queries of one table, keeps the slowest recent ones, and logs some. */
@@ -61,7 +61,7 @@ export class QueryLog {
   readonly #parts: QueryLogParts;
   readonly #counts: QueryCounts;
   readonly #entries = new Map<string, Entry>();
-  /** Slow queries must not keep a failure out of the log, so each level has its own pace. */
+  /** Each log level has its own rate limit, so that slow queries cannot keep a failure out of the log. */
   readonly #lines = {
     info: { nextMs: Number.NEGATIVE_INFINITY, leftOut: 0 },
     warn: { nextMs: Number.NEGATIVE_INFINITY, leftOut: 0 },
@@ -108,7 +108,7 @@ export class QueryLog {
     this.#log(shape, run, outcome);
   }
 
-  /** In no order. The advice goes by the indexes that the table has now. */
+  /** The slowest recent queries, in no particular order. The advice is based on the indexes that the table has now. */
   get slowest(): SlowQuery[] {
     const { table, clock } = this.#parts;
     this.#forgetOld();

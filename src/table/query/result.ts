@@ -2,17 +2,17 @@ import type { Place } from '../../formats/query/order.ts';
 import type { StoredValue } from '../../store/store.ts';
 
 export interface QueryResult {
-  /** In the order of the query; none for a count or groups. */
+  /** The entries of the page, in the order of the query. A count and a query with groups have none. */
   readonly entries: readonly (readonly [key: Buffer, value: StoredValue, place: Place])[];
   /** The next page begins after this place. The last page has none. */
   readonly after: Place | undefined;
   /** A change to a row after this place cannot alter the page or `after`. Without a horizon, any change can. */
   readonly horizon?: Place | undefined;
-  /** Only for a count. */
+  /** The number of matches, if the query is a count. */
   readonly count: number | undefined;
-  /** Only with `group`: the JSON of each. */
+  /** The JSON of each group, if the query has `group`. */
   readonly groups?: readonly string[] | undefined;
-  /** The rows of all groups together. */
+  /** The sum of the row counts of all groups. */
   readonly groupedRows?: number | undefined;
   /** See `Groups.idleFields`. */
   readonly idleFields?: readonly string[];
@@ -23,7 +23,7 @@ export interface QueryResult {
   readonly examined: number;
   /** How many of the examined values were found not to be JSON. */
   readonly notJson: number;
-  /** In a table of records: a field that the query needs, if an examined record that may match could not be decoded. */
+  /** In a table of records, names a field that the query needs if a record that might match could not be decoded. */
   readonly undecodedField?: string | undefined;
   readonly positions: readonly number[];
 }
@@ -31,5 +31,5 @@ export interface QueryResult {
 /** Every result has these members, which describe how it was made. */
 export type QueryFacts = Pick<QueryResult, 'index' | 'examined' | 'notJson' | 'undecodedField' | 'positions'>;
 
-/** Keys and values of one page, unless it has only one entry. */
+/** The keys and values of one page may have this many bytes. A page with only one entry may have more. */
 export const pageBytesMax = 1024 * 1024;

@@ -35,19 +35,22 @@ import { TextSieve } from './text-sieve.ts';
 
 /** A query keeps the event loop for this long at a time. */
 const sliceMs = 2;
-/** It looks at the clock after its conditions have searched so many bytes. */
+/** A query checks the clock each time that its conditions have searched this many bytes. */
 const bytesPerLook = 32 * 1024;
-/** A walk by keys or an index uses columns only after so many rows, so that a small query makes none. */
+/** A walk by keys or through an index uses columns only after this many rows, so that a small query builds no columns. */
 const rowsWithoutColumns = 1_024;
-/** A filter rejects a row of plain JSON faster than it is put into columns. So a query with few matches leaves further rows for later. */
+/**
+ * A query with few matches puts at most this many rows of plain JSON into columns, and leaves the rest for later. A filter rejects such a row in less
+ * time.
+ */
 const storedRowsMax = 50_000;
 
-/** The run asks whether its plan still pays after so many rows. */
+/** A run checks whether its plan is still the cheapest each time that it has examined this many rows. */
 const rowsPerLook = 256;
-/** A row of few bytes may count in many groups, which takes as long as so many searches of it. */
+/** Grouping a row is charged as this many passes over its bytes, because even a small row may count in many groups. */
 const groupPasses = 32;
 
-/** Answers a query from sorted keys. Rejects with `query_too_slow`, `too_many_groups`, `schema_unavailable` or `not_caught_up`. */
+/** Answers a query. The store's keys must be sorted. Rejects with `query_too_slow`, `too_many_groups`, `schema_unavailable` or `not_caught_up`. */
 export function runQuery(
   parts: QueryParts,
   query: ViewedQuery,
@@ -78,7 +81,7 @@ export function runAtOnce(parts: QueryParts, query: ViewedQuery): QueryResult | 
   return new Run(parts, query, sinkOf(parts, query)).atOnce();
 }
 
-/** Without all keys in their index, nobody knows which spelling of a key is current. */
+/** Whether the index of keys is still incomplete. Until it is complete, a query cannot tell which spelling of a key is current. */
 function lacksKeys({ keys }: QueryParts): boolean {
   return keys?.haveSpellings === true && !keys.isWhole;
 }
@@ -98,17 +101,20 @@ class Run<Result> implements Search {
   readonly #moment: Moment;
   readonly #reader: DocumentReader;
   readonly #rowFormat: RowFormat;
-  /** With `inner` paths, it is only the client's filter. That reads cut rows, and the view's filter reads whole ones. */
+  /**
+   * The filter for each row. If the query has `inner` paths, this is only the client's filter, which reads cut rows. The view's filter then reads whole
+   * rows.
+   */
   readonly #filter: Filter;
   /** The texts of the searches that every match passes. */
   readonly #sought: readonly Sought[];
   readonly #textSieve: TextSieve | undefined;
-  /** The run does without the columns of this scan, because its sieve takes less time than making them. */
+  /** A scan whose columns this run does not use, because the text sieve is faster than building them. They may be built after the run. */
   #postponed: ColumnScan | undefined;
-  /** How often a row may be searched. */
+  /** The cost of examining a row, as a number of passes over its bytes. */
   readonly #passes: number;
   #offer: Offer | undefined;
-  /** It is undefined again once it is done. */
+  /** The walk in progress. It is undefined before the walk begins and after it ends. */
   #walk: Walk | undefined;
   #keyCount: number | undefined;
   #notJson = 0;
@@ -119,16 +125,16 @@ class Run<Result> implements Search {
   #hasLostKeys = false;
   #scan: ColumnScan | undefined;
   #hasAskedForColumns = false;
-  /** Only without an index, whose keys mostly match. */
+  /** The run has this sieve only if it uses no index, because most rows that an index finds match anyway. */
   #sieve: Sieve | undefined;
   #lacking: StoredValue | undefined;
   /** A copy of a value on which the filter would take longer than a slice. */
   #large:
     | { readonly id: number; readonly key: string; readonly document: Document; readonly copy?: StoredValue }
     | undefined;
-  /** Values count that had not expired when the run began. */
+  /** The time at which the run began. Values that had not expired by then count. */
   #nowMs = 0;
-  /** Set if the result is that of the beginning. */
+  /** The positions at the beginning of the run. They are set only if the result reflects that moment. */
   #positions: readonly number[] | undefined;
   #budget!: WorkBudget;
   /** The bytes of large values that conditions have searched in this slice. */
@@ -262,7 +268,7 @@ class Run<Result> implements Search {
     return new BitacoraError('query_too_slow', `The query did not end within ${timeoutMs} ms ${how}.${hope} ${cure}`);
   }
 
-  /** The scan whose columns have to be built when the run has ended. */
+  /** The scan whose columns have to be built in the background after the run, if there is one. */
   get #unbuilt(): ColumnScan | undefined {
     return this.#scan?.isBuilding ? this.#scan : this.examined > costs.fewRows ? this.#postponed : undefined;
   }
@@ -276,7 +282,7 @@ class Run<Result> implements Search {
     if (this.parts.format.documents?.comparableAt === undefined) return;
     const paths = [...this.query.filter.fields.map(({ path }) => path), ...this.#sink.paths];
     this.#reader.parts = paths.reduce((parts, { rowParts }) => parts | rowParts, 0);
-    // A sort leaves no record out.
+    // The sort's fields do not count here, because a sort never excludes a record.
     const deciding = this.query.grouping ? paths : paths.slice(0, this.query.filter.fields.length);
     this.#valueField = deciding.find(isValueField)?.name;
   }
@@ -286,7 +292,7 @@ class Run<Result> implements Search {
     this.#largeBytes = 0;
   }
 
-  /** Works until the slice ends or a value needs a wait. Returns whether the run is done. */
+  /** Works until the slice ends or the run has to wait for a value. Returns whether the run is done. */
   #slice(): boolean {
     this.#sieve?.forget();
     if (this.#walk !== undefined && this.#moment.catchUp(false) && this.#walk(this.#visit)) this.#walk = undefined;
@@ -309,7 +315,7 @@ class Run<Result> implements Search {
   readonly #visit = (id: number, first?: string): boolean =>
     this.#moment.enters?.(id) === false ? this.goesOn(1) : this.#examine(id, first);
 
-  /** Returns whether the slice goes on. See `Walk` for `first`. */
+  /** Examines one row, and returns whether the slice goes on. See `Walk` for `first`. */
   #examine(id: number, first?: string): boolean {
     const entry = rowOf(this.parts.rows, this.query.view, id, this.#nowMs);
     if (entry === undefined) return this.goesOn(64);
@@ -327,7 +333,7 @@ class Run<Result> implements Search {
     return this.goesOn(bytes.length + 1);
   }
 
-  /** Tries the row's cells, then its entry in the index, and reads the row only if both fail. */
+  /** Tries to decide a row by its cells, then by its entry in the index. It reads the row itself only if neither is enough. */
   #consider(id: number, entry: EntryCursor, first: string | undefined): void {
     const { indexes } = this.parts;
     const sink = this.#sink;
@@ -344,7 +350,7 @@ class Run<Result> implements Search {
 
   /** Whether a search fails on a record, which then need not be decoded for the other conditions and the sink. */
   #isRuledOut(row: ShownRow, entry: EntryCursor): boolean {
-    // A table of records has no value that is not JSON. Other tables have to count those.
+    // Only a table of records can skip decoding. Other tables must decode each value, to count those that are not JSON.
     if (this.parts.format.searchedParts === undefined || entry.bytes * this.#passes > searchBytesPerTurn) return false;
     const isSmall = row.bytes * this.#passes <= searchBytesPerTurn;
     return isSmall && this.#sought.some((sought) => !row.has(sought)) && !row.hasUnread;
@@ -361,7 +367,7 @@ class Run<Result> implements Search {
       read = view.named!.withoutDotted(whole, inner);
     }
     const searchedBytes = filter.hasSearch && typeof read === 'object' ? row!.bytes : 0;
-    // A document may lack parts of a record that a search reads.
+    // A search may read parts of a record that the document omits, and the schema of such a part may be missing.
     const unread = row?.hasUnread ? entry.copy() : undefined;
     const document = unread && format.lacksSchema?.(unread.latin1, unread.contentType) ? 'lacking' : read;
     if (document === 'lacking') {
@@ -379,12 +385,12 @@ class Run<Result> implements Search {
     else if (!this.#sink.add(id, document, entry)) this.#notJson += 1;
   }
 
-  /** If the value changes meanwhile, that is a change like any other. */
+  /** Applies the filter to the copy in `#large`, with pauses. If the row changes meanwhile, the run handles that like any other change. */
   async #considerLarge(pause: () => Promise<void>): Promise<void> {
     const { id, key, document, copy } = this.#large!;
     this.#large = undefined;
     const row = copy && ShownRow.of(this.#rowFormat, key, copy);
-    // On a busy node each turn is a wait, so a query that took one for each condition would time out.
+    // Pause only when the slice is used up. On a busy node each pause takes long, so a query that paused after each condition would time out.
     const step = async (bytes: number): Promise<void> => {
       this.#largeBytes += bytes;
       if (!this.#budget.spend(bytes) || this.#largeBytes > searchBytesPerTurn) await pause();
@@ -392,7 +398,7 @@ class Run<Result> implements Search {
     const matches = await holdsInSteps(this.#filter.expr, document, step, row);
     if (!matches) this.#hasUnsearched ||= row?.hasUnread ?? false;
     else if (!this.#sink.add(id, document, { keyText: key })) this.#notJson += 1;
-    // The filter may have needed no condition.
+    // Charge the value once more, because a filter that evaluated no condition has not called `step`.
     await step(document.end);
   }
 

@@ -15,7 +15,7 @@ import type { Best } from './sinks/best.ts';
 export interface QueryParts {
   readonly rows: Rows;
   readonly indexes: FieldIndexes;
-  /** Without them, the query reads rows. */
+  /** The table's columns. Without them, the query reads rows. */
   readonly columns?: Columns | undefined;
   readonly paging?: PagingIndex | undefined;
   readonly format: Format;
@@ -24,7 +24,7 @@ export interface QueryParts {
   /** Absent if a key has only one spelling. */
   readonly keys?: Pick<KeyFinder, 'haveSpellings' | 'isWhole' | 'ready'> | undefined;
   readonly allowance: Allowance;
-  /** By partition, the next offset to apply. */
+  /** Returns the next offset to apply in each partition. */
   positions(): readonly number[];
   readonly clock: Clock;
 }
@@ -36,47 +36,47 @@ export interface Search {
   readonly query: ViewedQuery;
   /** The page so far. Counts and groups have none, because they need every match. */
   readonly best: Best | undefined;
-  /** How many rows of the view the walks have come to. */
+  /** The number of the view's rows that the query has examined so far. */
   readonly examined: number;
-  /** How many keys had the view's prefixes when the query first asked. */
+  /** The number of keys within the view's prefixes. They are counted once, when this is first read. */
   readonly keyCount: number;
-  /** Whether the query uses columns, and they have all rows. */
+  /** Whether the query uses columns, and all of them are fully built. */
   readonly hasColumns: boolean;
-  /** Begins to use columns. Returns undefined if the query has to do without. */
+  /** Begins to use columns. Returns undefined if the query cannot use any. */
   useColumns(): ColumnScan | undefined;
   /** Walks all rows of the view, and gives the sink their cells where it can. */
   walkCells(scan: ColumnScan): Walk;
-  /** Counts work on so many bytes, and returns whether the slice goes on. */
+  /** Charges the work on this many bytes, and returns whether the slice goes on. */
   goesOn(bytes: number): boolean;
 }
 
 /**
- * A way to the rows of a query. It returns undefined if it does not serve the query, and may do so if it cannot go below `costToBeat`. With a
- * private view, the rows of others must change neither its offer nor which rows of the view it comes to.
- * planner.ts lists all paths. A query that an index answers within one slice asks no other.
+ * Offers a way to find a query's rows. It returns undefined if it cannot serve the query, and may do so if it cannot beat `costToBeat`. With a
+ * private view, other clients' rows must affect neither the offer nor which rows of the view the walk visits.
+ * planner.ts lists all paths. If an index answers a query within one slice, no other path is asked.
  */
 export type AccessPath = (search: Search, costToBeat: number) => Offer | undefined;
 
 export interface Offer {
   /** Estimates the work, in the unit of `costs`. */
   cost(): number;
-  /** The walk must come to every match, but may come to any other id too: the run applies the view and the filter. */
+  /** Starts the walk. It must visit every match, and may visit any other id too, because the run applies the view and the filter. */
   open(): Walk;
-  /** The result's member `index`. With it, the run expects that most ids match. */
+  /** The name of the index, as the result reports it. If it is set, the run expects that most visited ids match. */
   readonly index?: string | undefined;
-  /** Set if the cost is only that of a try. Estimates how many rows the walk needs, once it has examined so many. */
+  /** Estimates how many rows the walk needs, given how many it has examined. An offer has this function if its `cost` covers only a trial. */
   readonly expectedRows?: ((examined: number) => number) | undefined;
-  /** Returns false once the walk has lost what it goes through. The query then begins again with all rows. */
+  /** Returns false once the index that the walk uses has been dropped. The query then begins again with a pass over all rows. */
   isIntact?(): boolean;
 }
 
-/** The unit is one row in columns. A walk that may end early offers `triedRows * jump`, and a pass over all rows at least `fewRows * jump`. */
+/** The unit of cost is one row read from columns. A walk that may end early offers `triedRows * jump`, and a pass over all rows at least `fewRows * jump`. */
 export const costs = {
-  /** A row that an index or the order of keys leads to, which lies anywhere in memory. */
+  /** The cost of reading a row found by an index or by key order. Such a row may lie anywhere in memory. */
   jump: 16,
   /** A walk that may end early gets this many rows before the planner judges it. */
   triedRows: 4_096,
-  /** An index with up to this many entries is always used, so that a small query makes no columns. */
+  /** An index with up to this many entries is always used, so that a small query builds no columns. */
   fewRows: 20_000,
 } as const;
 

@@ -21,7 +21,7 @@ export class TextSieve {
   readonly #format: RowFormat;
   readonly #reader: DocumentReader;
   readonly #hasVerbatimKeys: boolean;
-  /** The run searches a larger row in steps. */
+  /** The sieve lets larger rows pass, because the run searches them in steps. */
   readonly #rowBytesMax: number;
 
   /** Returns undefined if the filter needs no text, or reads the rows through a named view. */
@@ -37,7 +37,7 @@ export class TextSieve {
   }
 
   private constructor(sought: Sought[], format: RowFormat, reader: DocumentReader, rowBytesMax: number) {
-    // A longer text is rarer, and takes less time.
+    // The longest text is tried first, because it is rarer and faster to search for.
     this.#sought = sought.sort((a, b) => b.text.length - a.text.length);
     this.#format = format;
     this.#reader = reader;

@@ -37,7 +37,7 @@ export interface TimeFields {
   readonly dateFields?: readonly string[];
 }
 
-/** Returns the fields that queries compare as points in time, as far as a few rows of the view show. */
+/** Returns the fields that queries compare as points in time, judging by a few rows of the view. */
 export function timeFieldsOf(
   table: Sampled,
   view: View,
@@ -90,7 +90,7 @@ export async function timeFieldsOfView(
   );
 }
 
-/** Tells of fields of the query whose values do not fit their type, or need one, as far as a sample of its view shows. */
+/** Returns hints about fields of the query whose values do not fit their type, or need a type. It judges by a sample of the query's view. */
 export function typeHints(table: Sampled, query: ViewedQuery, examined: number): Hint[] {
   const { types } = table.format.value;
   const unfit = types === undefined ? [] : unfitChecks(query, types);
@@ -99,7 +99,7 @@ export function typeHints(table: Sampled, query: ViewedQuery, examined: number):
     const check = field.path.typeIn(types) === undefined ? textTimeCheck(field) : undefined;
     if (check !== undefined) textTimes.push([field.path, check]);
   }
-  // Each query comes here, and few have anything to check.
+  // Every query runs this code, and few have anything to check.
   if (unfit.length + textTimes.length === 0) return [];
   const open = new Set([...unfit, ...textTimes].slice(0, limits.checks));
   const hints = new Map<string, Hint>();
@@ -131,7 +131,7 @@ function unfitChecks({ filter, grouping, order }: ViewedQuery, types: FieldTypes
   });
 }
 
-/** Yields valid documents of the view. It does so little work that it needs no turns. */
+/** Yields a sample of the view's valid documents. The sample is so small that it need not give other requests a turn. */
 function* sampleOf({ store, format, clock, replica }: Sampled, view: View, rowsMax: number): Generator<Document, void> {
   // A table is ready before its keys are sorted. Only a walk within prefixes needs their order.
   const hasIds = store.isOrdered || (store.rows !== undefined && view.hasAllKeys && replica.hasCaughtUp);

@@ -8,13 +8,13 @@ import { fieldsPerSample, hintsFor, needing } from './hints.ts';
 
 type Parts = Pick<Basics, 'store' | 'format' | 'clock' | 'logger'>;
 
-/** docs/VIEWS.md states this. */
+/** docs/VIEWS.md states this interval. */
 const checkEveryMs = 60_000;
 const allRows = { view: View.all, texts: {} };
 const claimAdvice =
   'and a claim does not fit that. If either has a number as text, give the field the type number in the table\'s setting "types".';
 
-/** Logs the mistakes in a table's named views. Their clients get no hints, because a sample has the rows of others. */
+/** Logs the mistakes in a table's named views. Clients of a view get no hints, because a sample would include other clients' rows. */
 export class ViewChecks {
   readonly #parts: Parts;
   readonly #states = new WeakMap<NamedView, { nextMs: number; readonly logged: Set<string> }>();
@@ -40,14 +40,14 @@ export class ViewChecks {
     // A condition such as $ne holds for a missing field, so a misspelt name would hide no row.
     const fields = [...filter.fields, ...[...definition.shown.names, ...definition.tested, ...linking].map(needing)];
     for (let at = 0; at < fields.length; at += fieldsPerSample) {
-      // Each sample may use a whole turn before it pauses.
+      // Wait for a new turn first, because each sample may use a whole turn before it pauses.
       await nextTurn();
       const hints = await inSteps(hintsFor(this.#parts, allRows, fields.slice(at, at + fieldsPerSample), undefined));
       for (const { code, field, message } of hints) {
         const mistake = `${code} ${field}`;
         if (code === 'conditions_joined' || logged.has(mistake)) continue;
         logged.add(mistake);
-        // The second part of such a hint may quote the claim, which is personal.
+        // The second part of the hint's message may quote the claim, which is personal data and must not be logged.
         const isOfClaim = code !== 'field_unknown' && definition.claimed.includes(field);
         const text = isOfClaim ? `${message.split(', and ')[0]}, ${claimAdvice}` : message;
         this.#parts.logger.warn(`view "${definition.name}" may show other rows or fields than you meant. ${text}`);

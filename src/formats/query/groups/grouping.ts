@@ -12,19 +12,19 @@ const example = '{"by":["category"],"values":{"products":{"$count":{}},"worth":{
 export interface Aggregate {
   readonly name: string;
   readonly operator: (typeof operators)[number];
-  /** undefined for `$count`. */
+  /** The field that the operator reads. It is undefined for `$count`. */
   readonly path: Path | undefined;
 }
 
 /** The member `group` of a query. */
 export class Grouping {
-  /** As the client has written it. */
+  /** The grouping's JSON as the client has written it. */
   readonly json: string;
   readonly by: readonly Path[];
   /** For each field of `by`, its `every`, if it has one. */
   readonly ranges: readonly (Ranges | undefined)[];
   readonly values: readonly Aggregate[];
-  /** Of the members of each group: those of `by`, then those of `values`. */
+  /** The names of each group's members: first the fields of `by`, then the members of `values`. */
   readonly names: readonly string[];
 
   /** Throws `parameter_invalid`. */
@@ -50,7 +50,7 @@ export class Grouping {
     return this.ranges.some((ranges) => ranges !== undefined);
   }
 
-  /** All fields that it reads. */
+  /** All fields that the grouping reads. */
   get paths(): Path[] {
     return [...this.by, ...this.values.flatMap(({ path }) => path ?? [])];
   }
@@ -77,7 +77,7 @@ function aggregatesIn(json: string): Aggregate[] {
       `"values" must be an object with up to ${groupLimits.values} members, such as {"worth":{"$sum":"price"}}.`,
     );
   return members.map(([name, value]) => {
-    // `sort` has to be able to name it.
+    // The name must be usable in `sort`, where a leading minus means descending order.
     if (name.startsWith('-')) throw invalid(`The name ${shown(name)} in "values" must not begin with "-".`);
     Path.of(name);
     const [only, other] = value.startsWith('{') ? membersOf(value) : [];

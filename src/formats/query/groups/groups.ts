@@ -8,33 +8,33 @@ import { RangeIds } from './range-ids.ts';
 import { type Operand, operandOf, type Totals, totalsOf } from './totals.ts';
 import { jsonOfValue, nullValue, valueTextAt, valueTextOf } from './value-texts.ts';
 
-/** Above all numbers of values and of combinations. */
+/** All ids of values and of combinations are below this number. */
 const idEnd = 2 ** 17;
-/** States have their texts in Base64, and their numbers too. */
+/** Limits the bytes of all serialized groups. It is higher than `allBytes`, because they hold their texts and numbers in Base64. */
 const stateBytesMax = 3 * groupLimits.allBytes;
 
 const tooManyBytes = `The values of all groups may have up to ${groupLimits.allBytes} bytes. Narrow the filter, or use shorter fields.`;
 const inTooManyGroups = `A row may count in up to ${groupLimits.groupsOfRow} groups, and one has more items in the arrays of "by". Leave it out by the filter, or group by fewer arrays.`;
 
-/** The different values of one field in `by`, and their combinations with those of the fields before. */
+/** Holds the distinct values of one field in `by`, and their combinations with the values of the preceding fields. */
 interface Level {
   readonly idOfValue: Map<string, number>;
   readonly values: string[];
-  /** A pair is the number of a combination at the level before, times `idEnd`, plus the number of a value. */
+  /** Maps a pair to the id of its combination. A pair is the id of a combination at the previous level, times `idEnd`, plus the id of a value. */
   readonly idOfPair: Map<number, number>;
   readonly pairs: number[];
 }
 
-/** The groups of one query, while rows are added. Groups and values have numbers from 0 on. Methods throw `too_many_groups`. */
+/** Collects the groups of one query while rows are added. Groups and values have ids that count from 0. Methods throw `too_many_groups`. */
 export class Groups {
   readonly grouping: Grouping;
-  /** By group, how many rows it has. */
+  /** The number of rows in each group. */
   readonly counts: number[] = [];
-  /** For each member of `values`; undefined for `$count`. */
+  /** The totals of each member of `values`. A `$count` has undefined. */
   readonly totals: readonly (Totals | undefined)[];
-  /** For each member of `values` and then each field of `by`, the kinds of values that it has passed over. `passedOverHints` explains them. */
+  /** The kinds of values that were skipped: one set for each member of `values`, then one for each field of `by`. `passedOverHints` explains them. */
   readonly passedOver: readonly Set<string>[];
-  /** For each field of `by` that has `every`. */
+  /** The ids of the ranges for each field of `by`. A field without `every` has undefined. */
   readonly rangeIds: readonly (RangeIds | undefined)[];
   readonly #levels: readonly Level[];
   readonly #groupsMax: number;
@@ -82,7 +82,7 @@ export class Groups {
     }
   }
 
-  /** Returns what a row of some group adds to a member of `values`, or notes why it adds nothing. */
+  /** Returns the operand that a row adds to a member of `values`. If there is none, it notes the kind of the skipped value and returns undefined. */
   operandOf(member: number, reached: Reached): Operand | undefined {
     const aggregate = this.grouping.values[member]!;
     const operand = operandOf(aggregate, reached);
@@ -95,7 +95,7 @@ export class Groups {
     this.#grow(this.totals[member]!.add(group, operand));
   }
 
-  /** The numbers of the different values that a filter would see in a field of `by`. */
+  /** Returns the ids of the distinct values that a filter would see in one row's field of `by`. */
   idsOf(field: number, reached: Reached): number[] {
     const ids = new Set<number>();
     this.grouping.by[field]!.someFrom(reached, (document, at, isSpread) => {
@@ -115,13 +115,13 @@ export class Groups {
     return text === undefined ? this.idOfUnranged(field, unrangedKindOf(document, at)) : this.idOf(field, text);
   }
 
-  /** Returns the number of `null`, and notes the kind of a value that is in no range of the field's `every`. */
+  /** Returns the id of `null`, and notes the kind of a value that is in no range of the field's `every`. */
   idOfUnranged(field: number, kind: string | undefined): number {
     if (kind !== undefined) this.passedOver[this.totals.length + field]!.add(kind);
     return this.idOf(field, nullValue);
   }
 
-  /** The number of a value text in a field of `by`. With one field, that is also the number of the group. */
+  /** Returns the id of a value text in a field of `by`, and adds the value if it is new. With only one field, this is also the id of the group. */
   idOf(field: number, text: string): number {
     const { idOfValue, values } = this.#levels[field]!;
     const known = idOfValue.get(text);
@@ -134,7 +134,7 @@ export class Groups {
     return values.push(text) - 1;
   }
 
-  /** The number of a combination of values up to `field`, from that up to the field before. With the last field, that is the number of the group. */
+  /** Returns the id for the combination `before` of the preceding fields together with the value `id`. For the last field, this is the id of the group. */
   combined(field: number, before: number, id: number): number {
     if (field === 0) return id;
     const { idOfPair, pairs } = this.#levels[field]!;
@@ -146,12 +146,12 @@ export class Groups {
     const combination = pairs.push(pair) - 1;
     if (field < this.#levels.length - 1) return combination;
     this.#addGroup();
-    // Groups share their values here, but each has its own copy in a sort and in its state.
+    // Count the values again for each group: groups share them here, but each gets its own copy when it is sorted or serialized.
     for (let each = 0; each <= field; each += 1) this.#grow(this.textOf(combination, each).length);
     return combination;
   }
 
-  /** The groups of a row, from the numbers of its values in each field. */
+  /** Returns the groups of a row, given the ids of its values in each field. */
   groupsOf(lists: readonly (readonly number[])[]): readonly number[] {
     if (lists.length === 1) return lists[0]!;
     const count = lists.reduce((product, { length }) => product * length, 1);
@@ -162,7 +162,7 @@ export class Groups {
     return combinations;
   }
 
-  /** The value text of a member, by its place in `Grouping.names`. */
+  /** Returns the value text of a group's member. `member` is an index into `Grouping.names`. */
   textOf(group: number, member: number): string {
     const levels = this.#levels;
     if (member >= levels.length)
@@ -182,17 +182,17 @@ export class Groups {
     return `{${members}}`;
   }
 
-  /** For `merge` at another node. Call it once for each group. */
+  /** Serializes a group, so that another node can `merge` it. Call it only once for each group, because each call counts against a limit. */
   stateOf(group: number): string {
     const keys = this.#levels.map((_, field) => Buffer.from(this.textOf(group, field), 'latin1').toString('base64'));
     const state = [this.counts[group], ...keys, ...this.totals.map((totals) => totals?.stateOf(group) ?? '')].join();
-    // Sums may have hundreds of digits each.
+    // The serialized size needs its own limit, because sums may have hundreds of digits each.
     this.#stateBytes += state.length;
     if (this.#stateBytes > stateBytesMax) throw refusal(tooManyBytes);
     return state;
   }
 
-  /** Adds the rows of a group at another node. */
+  /** Adds a group that another node has serialized with `stateOf`. */
   merge(state: string): void {
     const [count, ...members] = state.split(',');
     const keys = members.splice(0, this.#levels.length);

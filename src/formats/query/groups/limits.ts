@@ -1,4 +1,4 @@
-/** docs/QUERIES.md states these. */
+/** docs/QUERIES.md states these limits. */
 export const groupLimits = {
   bytes: 65_536,
   fields: 8,

@@ -11,7 +11,7 @@ import { valueTextOf, valueTextOfTime } from './value-texts.ts';
 
 /** The range of one group. */
 export interface Range {
-  /** Makes the value text of its start. */
+  /** Makes the value text of the range's start. */
   readonly text: () => string;
   /** The points from `start` on and before `end` are in the range. Both are NaN if doubles cannot tell that exactly. */
   readonly start: number;
@@ -23,23 +23,23 @@ export interface Ranges {
   /** The members of the item other than `field`. */
   readonly members: { readonly every: string | number; readonly zone?: string | undefined };
   readonly areTimes: boolean;
-  /** The usual distance from a start to the next. */
+  /** The usual distance from the start of one range to the start of the next. */
   readonly width: number;
   /** `RangeIds` cuts a usual range into this many slots. */
   readonly slotsPerRange: number;
-  /** No two points are nearer to each other than this. */
+  /** The smallest possible distance between two different points. */
   readonly grain: number;
-  /** Returns NaN if the value is no point. */
+  /** Returns the value as a point, or NaN if it cannot be one. */
   pointAt(document: Document, at: number): number;
   around(point: number): Range;
-  /** Returns the value text of the range of a value that is no point, or undefined if it is in none. */
+  /** For a value that `pointAt` refuses, returns the value text of its range's start. Returns undefined if the value is in no range. */
   textAt(document: Document, at: number): string | undefined;
 }
 
-/** docs/QUERIES.md states these. */
+/** docs/QUERIES.md states these limits. */
 const limits = { clockDays: 31, digits: 15, widthMin: 1e-30, widthMax: 1e30, places: 400 } as const;
 
-/** Takes the JSON of `every` and `zone`. Throws `parameter_invalid`. */
+/** Returns the ranges that the JSON of `every` and `zone` describes. Throws `parameter_invalid`. */
 export function rangesOf(everyJson: string | undefined, zoneJson: string | undefined): Ranges {
   const every: unknown = JSON.parse(everyJson ?? 'null');
   if (typeof every === 'number') {
@@ -80,7 +80,7 @@ class TimeRanges implements Ranges {
     this.#zone = zone;
   }
 
-  /** A date is no point, because no zone may move it to another day. */
+  /** Returns NaN for a date without a time of day, because a time zone must not move a date to another day. */
   pointAt(document: Document, at: number): number {
     const moment = momentAt(document, at);
     return Number.isNaN(moment) || isDateAt(document, at) ? Number.NaN : moment;
@@ -99,7 +99,7 @@ class TimeRanges implements Ranges {
   }
 }
 
-/** Divides decimals exactly. The width is `#units` divided by ten to the `#scale`. */
+/** Divides numbers into ranges with exact decimal arithmetic. The width of a range is `#units / 10 ** #scale`. */
 class NumberRanges implements Ranges {
   readonly members: Ranges['members'];
   readonly areTimes = false;

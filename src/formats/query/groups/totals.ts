@@ -8,35 +8,38 @@ import { kindAt, kinds } from '../value-text.ts';
 import type { Aggregate } from './grouping.ts';
 import { nullValue, valueTextOf, wholeValue } from './value-texts.ts';
 
-/** What a row adds to a total: a double as `doubleAt` gives it, or else the digits for a sum and the value text for an extreme. */
+/**
+ * The value that a row adds to a total. It is a double if `doubleAt` can give one. Otherwise it is the number's digits for a sum, or a value text for
+ * `$min` and `$max`.
+ */
 export type Operand = number | string;
 
-/** Rows of one page of a column, each with a group. */
+/** Pairs rows with groups: the row at `offsets[i]` of a column's page counts in the group `groups[i]`. */
 export interface Pairs {
   readonly offsets: Uint16Array;
   readonly groups: Int32Array;
   readonly count: number;
 }
 
-/** One member of `values`, for all groups. The order of the rows never changes a result. */
+/** Computes one member of `values` for all groups. The order of the rows never changes a result. */
 export interface Totals {
-  /** Groups come in the order of their numbers. */
+  /** Makes room for a new group. Callers add groups in the order of their numbers. */
   addGroup(group: number): void;
-  /** Returns by how many bytes it has grown. */
+  /** Adds an operand to a group's total, and returns by how many bytes the totals have grown. */
   add(group: number, operand: Operand): number;
-  /** Adds the number at the offset of each pair, unless the code there is another than 0. */
+  /** Adds the number at each pair's offset to the pair's group. It skips cells whose code is not 0, because they hold no double. */
   addAll(pairs: Pairs, numbers: Float64Array, codes: Uint32Array): void;
-  /** For `merge` at another node. */
+  /** Serializes a group's total, so that another node can `merge` it. */
   stateOf(group: number): string;
-  /** Returns by how many bytes it has grown. Throws if it is no state. */
+  /** Adds a total from `stateOf`, and returns by how many bytes the totals have grown. Throws if `state` is malformed. */
   merge(group: number, state: string): number;
-  /** Whether it has passed over all values. */
+  /** Whether no row has given the group a value that the operator could use. */
   isEmpty(group: number): boolean;
-  /** The result, as a value text. */
+  /** Returns the group's result as a value text. */
   textOf(group: number): string;
 }
 
-/** Sums are exact from so many digits before the point to as many after it. That covers all doubles. */
+/** Sums are exact for this many digits on each side of the decimal point, which covers all doubles. */
 const placesMax = 400;
 const averageDigits = 40;
 const bigPowers: bigint[] = [];
@@ -46,13 +49,13 @@ function bigPower(exponent: number): bigint {
   return bigPowers[exponent];
 }
 
-/** undefined for `$count`. */
+/** Returns new totals for the aggregate, or undefined for `$count`, which needs none. */
 export function totalsOf({ operator }: Aggregate): Totals | undefined {
   if (operator === '$count') return undefined;
   return operator === '$min' || operator === '$max' ? new Extremes(operator === '$max') : new Sums(operator === '$avg');
 }
 
-/** undefined: the operator passes over this value. */
+/** Returns the value that a row adds to the aggregate, or undefined if the operator skips the row's value. */
 export function operandOf({ operator, path }: Aggregate, reached: Reached): Operand | undefined {
   const { document, at } = path!.throughItems(reached);
   const isNumber = at !== missing && kindAt(document, at) === kinds.number;
@@ -69,13 +72,13 @@ interface Addend {
   readonly text: string;
   readonly units: bigint;
   readonly scale: number;
-  /** Whether numbers like it fit into a double as whole units. */
+  /** Whether the number has so few digits that a double can hold it exactly as whole units. */
   readonly isShort: boolean;
-  /** 0, or an infinity. */
+  /** Is positive or negative infinity if the number is too large for an exact sum, and otherwise 0. */
   readonly infinite: number;
 }
 
-/** A row adds the same number to each of its groups, which may be thousands. */
+/** Caches the last parsed number, because a row adds the same number to each of its groups, which may be thousands. */
 let lastAddend = addendOf('0');
 
 function addendOf(text: string): Addend {
@@ -89,11 +92,11 @@ function addendOf(text: string): Addend {
   return { text, units: isNegative ? -BigInt(digits) : BigInt(digits), scale, isShort, infinite };
 }
 
-/** What of a sum is not in its double. */
+/** Holds the part of a sum that is not kept in the sum's double. */
 class Rest {
   units = 0n;
   scale = 0;
-  /** 0, an infinity, or NaN if it has met both. */
+  /** The sum of the infinite addends: 0 if there were none, and NaN if they had both signs. */
   infinite = 0;
 
   add(units: bigint, scale: number): void {
@@ -102,7 +105,7 @@ class Rest {
   }
 }
 
-/** Adds a number to the cells of a sum at `at`, if that is exact. */
+/** Adds a number to the sum whose cells begin at `at`. Returns false, and adds nothing, if the result would not be exact. */
 function addUnits(cells: Float64Array, at: number, number: number): boolean {
   const power = cells[at + 1]!;
   const count = cells[at + 2]!;
@@ -118,7 +121,7 @@ function addUnits(cells: Float64Array, at: number, number: number): boolean {
 /** Adds decimals exactly. Most fit into a double as whole units, such as cents; the others go into a BigInt. */
 class Sums implements Totals {
   readonly #isAverage: boolean;
-  /** Three for each group: the units, how many of them make 1, and the count. */
+  /** Holds three numbers for each group: the sum in units, the number of units that make 1, and the count of addends. */
   #cells: Float64Array = new Float64Array(0);
   readonly #rests = new Map<number, Rest>();
 
@@ -148,7 +151,7 @@ class Sums implements Totals {
   addAll({ offsets, groups, count }: Pairs, numbers: Float64Array, codes: Uint32Array): void {
     const cells = this.#cells;
     let pair = 0;
-    // To read four rows before any write saves a third of the time.
+    // Reading four rows before any write saves a third of the time.
     for (; pair + 3 < count; pair += 4) {
       const a = offsets[pair]!;
       const b = offsets[pair + 1]!;
@@ -194,14 +197,14 @@ class Sums implements Totals {
     if (infinite !== 0) return valueTextOf(String(infinite).replace('Infinity', '1e99999'));
     if (!this.#isAverage) return valueTextOf(`${units}e-${scale}`);
     if (this.isEmpty(group)) return nullValue;
-    // The same scale for equal sums, so that they are rounded alike.
+    // Normalize the sum first, so that equal sums with different scales are rounded alike.
     const { isNegative, digits, exponent } = partsOf(`${units}e-${scale}`);
     const quotient = (BigInt(digits) * bigPower(averageDigits)) / BigInt(this.#cells[3 * group + 2]!);
     const exact = `${isNegative ? '-' : ''}${quotient}e${exponent - digits.length - averageDigits}`;
     return valueTextOf(Number.isFinite(Number(exact)) ? Number(exact) : exact);
   }
 
-  /** Moves the units of the double into the rest. */
+  /** Moves the units of the group's double into its `Rest`, and returns that `Rest`, which then holds the whole sum. */
   #whole(group: number): Rest {
     const [cells, at] = [this.#cells, 3 * group];
     const rest = getOrAdd(this.#rests, group, () => new Rest());
@@ -212,11 +215,11 @@ class Sums implements Totals {
 }
 
 class Extremes implements Totals {
-  /** 1 for the highest, -1 for the lowest. */
+  /** Is 1 for `$max` and -1 for `$min`. */
   readonly #sign: number;
-  /** By group: that of the doubles, times `#sign`. */
+  /** For each group, the extreme among its doubles, multiplied by `#sign`. */
   #numbers: Float64Array = new Float64Array(0);
-  /** By group: that of the other values; empty if there is none. */
+  /** For each group, the value text of the extreme among its other values, or an empty text if it has none. */
   readonly #texts: string[] = [];
 
   constructor(isMax: boolean) {
@@ -239,7 +242,7 @@ class Extremes implements Totals {
   addAll({ offsets, groups, count }: Pairs, numbers: Float64Array, codes: Uint32Array): void {
     const [best, sign] = [this.#numbers, this.#sign];
     for (let first = 0; first < count; first += 4) {
-      // Few rows set a new extreme, and a look at four takes half as long.
+      // Few rows set a new extreme, so checking four rows at once halves the time.
       const mayChange =
         first + 3 >= count ||
         numbers[offsets[first]!]! * sign > best[groups[first]!]! ||

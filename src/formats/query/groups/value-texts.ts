@@ -15,7 +15,7 @@ export const nullValue = nullText + noMark;
 /** `numberText` gives numbers beyond its range this exponent. */
 const infiniteExponent = 32_001;
 
-/** A value beyond `groupLimits.valueBytes` is cut somewhere after that. */
+/** Returns the value text of the value at `at`. The text of a value longer than `groupLimits.valueBytes` may be cut after that limit. */
 export function valueTextAt(document: Document, at: number): string {
   return textAt(document, at, groupLimits.valueBytes + 1) + String.fromCharCode(timeMarkAt(document, at));
 }
@@ -28,7 +28,7 @@ export function valueTextOfTime(nanos: bigint): string {
   return `${tags.string}${comparableText({ form: 'zoned', nanos })}\x00\x01${zonedMark}`;
 }
 
-/** The one value of a path, as in MongoDB's `$group`: through an array, it leads to an array. undefined: it is missing. */
+/** Returns the value text of a path's single value, or undefined if it is missing. As in MongoDB's `$group`, a path through an array gives an array. */
 export function wholeValue(path: Path, reached: Reached): string | undefined {
   const { document, at, depth } = path.throughItems(reached);
   if (at === missing) return undefined;
@@ -48,7 +48,10 @@ export function jsonOfValue(text: string): string {
   return form === undefined ? json : `"${readableText(json.slice(1, -1), form)}"`;
 }
 
-/** The nearest double to the number with this sort text. It is infinite for other kinds, as they sort. undefined: the text may be cut. */
+/**
+ * Returns the double nearest to the number with this sort text. Other kinds give an infinity on the side where they sort. Returns undefined if the text
+ * may have been cut.
+ */
 export function nearestOf(text: string): number | undefined {
   if (text < tags.below) return Number.NEGATIVE_INFINITY;
   if (text >= tags.string) return Number.POSITIVE_INFINITY;
@@ -92,7 +95,7 @@ class SortTextReader {
   }
 
   #member(): string {
-    // The kind of the value stands before the name.
+    // Skip the byte before the name, which tells the kind of the value.
     this.#at += 1;
     return `${this.#string()}:${this.value()}`;
   }

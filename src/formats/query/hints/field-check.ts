@@ -29,29 +29,29 @@ export const hintCodes = [
 export interface Hint {
   readonly code: (typeof hintCodes)[number];
   readonly field: string;
-  /** For a person. */
+  /** Explains the problem to a person. */
   readonly message: string;
-  /** Only with `field_unknown`: similar names that values do have. */
+  /** Lists similar field names that the sampled values have. Only the code `field_unknown` has suggestions. */
   readonly suggestions?: readonly string[];
 }
 
 export interface CheckedField extends FieldFilter {
-  /** A field that holds only null or empty arrays causes no hint. */
+  /** If true, a field that holds only null or empty arrays causes no hint. */
   readonly mayBeUnset?: boolean;
 }
 
-/** The values that a hint rests on. */
+/** Describes the sample of values on which a hint is based. */
 export interface Evidence {
   readonly values: number;
-  /** Whether these are all values that the query covers. */
+  /** Whether the sample has all values that the query covers. */
   readonly isAll: boolean;
   readonly names: FieldNames;
 }
 
-/** An operator that holds only for a value that compares with one of its constants. */
+/** An operator of the filter that can match a value only if the value is comparable with one of the operator's constants. */
 interface Comparison {
   readonly needsText: boolean;
-  /** The constant is relative. */
+  /** Whether the constant is a relative time (`$now`), which only times can be compared with. */
   readonly needsTime: boolean;
   readonly constants: readonly (readonly [json: string, constant: Constant])[];
 }
@@ -66,30 +66,30 @@ const words = new Map<Kind, readonly [many: string, one: string]>([
   [kinds.array, ['arrays', 'an array']],
   [kinds.boolean, ['true or false', 'true or false']],
 ]);
-/** A separator, a name and an operator of the short syntax. */
+/** Matches the start of a further condition in the short filter syntax: a separator, a field name and an operator. */
 const laterCondition = /([\s,;&])"?([^\s,;&=<>!^"]+)"?\s*[!^]?[=<>]/;
 const searchedLengthMax = 1_000;
-/** The constants of a longer list would take too long to read again. */
+/** The constants of a longer `$in` list are not checked, because parsing them again would take too long. */
 const listItemsMax = 100;
 const timeExamples = new Map([
   ['times', '"2026-03-01T10:00:00Z" or "2026-03-01"'],
   ['times of day', '"10:00:00"'],
 ]);
 
-/** Finds out from some values whether the conditions on one field can hold at all. */
+/** Finds out from a sample of values whether the conditions on one field can match at all. */
 export class FieldCheck {
   readonly #path: Path;
-  /** The conditions fail for a value without the field. */
+  /** Whether the conditions fail for a value that lacks the field. */
   readonly #needsField: boolean;
   readonly #mayBeUnset: boolean;
-  /** A text that seems to have another condition in it. */
+  /** A text constant that seems to contain a second condition, such as `bikes price<5`. */
   readonly #joined: { readonly text: string; readonly separator: string; readonly field: string } | undefined;
   /** The comparisons for which no value has been of the right kind. */
   #unmet: readonly Comparison[];
   #isPresent = false;
-  /** What the field holds, in words. */
+  /** Names the kinds of values that were seen in the field, such as "numbers". */
   readonly #held = new Set<string>();
-  /** Values of one type compare with the same constants, so only the first one is tried. */
+  /** The types of values that were tried already. All values of one type are comparable with the same constants, so only the first one is tried. */
   readonly #tried = new Set<string>();
 
   constructor({ path, json, expr, type, mayBeUnset = false }: CheckedField) {
@@ -129,7 +129,7 @@ export class FieldCheck {
     return !this.#isPresent || this.#joined !== undefined;
   }
 
-  /** The document must be valid. */
+  /** Checks the field in one document of the sample, which must be valid JSON. */
   see(document: Document): void {
     this.#path.some(document, this.#visit);
   }
@@ -162,7 +162,7 @@ export class FieldCheck {
       return { code: 'field_unknown', field, message: lack + question, suggestions };
     }
     const joined = this.#joined;
-    // Other separators than a space are common in texts such as URLs.
+    // Separators other than a space are common in texts such as URLs, so they count only before the name of a known field.
     if (joined !== undefined && (joined.separator.trim() === '' || names.has(joined.field))) {
       const message = `${shown(joined.text)} was read as one value of ${shown(field)}. If it has a condition on ${shown(joined.field)}, give that separately.`;
       return { code: 'conditions_joined', field, message };
@@ -187,7 +187,7 @@ export class FieldCheck {
   }
 }
 
-/** The items of an array count, and null is no help, so each is named only if there is nothing else. */
+/** Names the kinds of values in a field. Arrays and null are named only if there is nothing else, since an array's items count and null explains nothing. */
 function heldText(held: ReadonlySet<string>): string {
   const telling = [...held].filter((each) => each !== 'null' && each !== 'arrays').sort();
   if (telling.length > 0) return telling.join(' and ');

@@ -15,12 +15,12 @@ import {
 const namesMax = 500;
 const nameLengthMax = 100;
 const levelsMax = 6;
-/** The items of an array mostly have the same fields. */
+/** Only this many items of an array are read, because its items mostly have the same fields. */
 const itemsMax = 4;
-/** The members and items to look at in one document. */
+/** At most this many members and items of one document are read. */
 const stepsMax = 2_000;
 const suggestionsMax = 3;
-/** Counting edits takes the product of two lengths. One search may spend so much, which is a few milliseconds. */
+/** An edit distance costs the product of the two names' lengths. One search for similar names may spend this much, which is a few milliseconds. */
 const editWorkMax = 100_000;
 
 /** The names of the fields in some documents, as a filter would write them. */
@@ -28,7 +28,7 @@ export class FieldNames {
   readonly #names = new Set<string>();
   #steps = 0;
 
-  /** The document must be valid. */
+  /** Collects the field names of a document, which must be valid JSON. */
   add(document: Document): void {
     this.#steps = 0;
     this.#addInside(document, document.start, '', 0);
@@ -38,7 +38,7 @@ export class FieldNames {
     return this.#names.has(name);
   }
 
-  /** The names that the user may have meant: with other punctuation or capitals, at another level, or with a slip of the fingers. */
+  /** Returns the names that the user may have meant: those with other punctuation or capitals, at another level, or with a typo. */
   like(name: string): string[] {
     if (name.length > nameLengthMax) return [];
     const [wanted, wantedEnd] = [bare(name), bare(lastPart(name))];

@@ -5,7 +5,7 @@ import { type Path, type Reached, shown } from '../path.ts';
 import { kindAt, kinds, timeMarkAt } from '../value-text.ts';
 import type { Hint } from './field-check.ts';
 
-/** The kinds of values that a sum passes over, with advice. Nodes send each other these names. */
+/** Maps each kind of value that a sum skips to advice for the user. Nodes send each other the names of these kinds. */
 const adviceByKind = {
   text: ' A number in quotes is text, unless the field has the type number in the table\'s setting "types".',
   arrays: ' The items of an array are not added up, but a path such as "items.0.price" names one.',
@@ -14,7 +14,7 @@ const adviceByKind = {
   booleans: '',
 } as const;
 
-/** The kinds of values that a length of time in `every` cannot place, with advice. */
+/** Maps each kind of value that cannot be grouped by a length of time in `every` to advice for the user. */
 const timeAdviceByKind = {
   numbers:
     ' If they count from 1970, all must have the unit that the setting "types" names for the field, such as epoch_s or epoch_ms.',
@@ -25,7 +25,7 @@ const timeAdviceByKind = {
   booleans: '',
 } as const;
 
-/** The kinds of values that a width in `every` cannot place, with advice. */
+/** Maps each kind of value that cannot be grouped by a numeric width in `every` to advice for the user. */
 const widthAdviceByKind = {
   text: ' A number in quotes is text, unless the setting "types" calls the field a number.',
   times: ' For times, write a length such as "1h".',
@@ -60,7 +60,7 @@ export function passedKindOf({ document, at }: Reached): keyof typeof adviceByKi
   }
 }
 
-/** Explains `Groups.passedOver`. */
+/** Returns hints about the kinds of values that sums and ranges have skipped. `passed` is `Groups.passedOver`. */
 export function passedOverHints({ by, ranges, values }: Grouping, passed: readonly ReadonlySet<string>[]): Hint[] {
   const ofValues = values.flatMap(({ operator, path }, member) =>
     hintsOn('not_a_number', `${operator} takes only numbers, so it has left out`, path, adviceByKind, passed[member]!),

@@ -7,13 +7,13 @@ import { epochDigits, type FieldType, plausibleSeconds } from '../types/field-ty
 import { kindAt, kinds, timeMarkAt } from '../value-text.ts';
 import type { Hint } from './field-check.ts';
 
-/** Looks at one value of a field. Returns a hint, true if no later value needs a look, or false. */
+/** Checks one value of a field. Returns a hint if the value has a problem, true if later values need no check, and false to go on. */
 export type TypeCheck = (document: Document, at: number) => Hint | boolean;
 
 /** Matches a date with a time of day, and captures the separator between them and the zone. */
 const dateAndClock = /^\d{4}-\d\d-\d\d([T ])\d\d[\d:.,]* ?(Z|UTC|GMT|[+-][\d:]+)?$/i;
 
-/** Finds a value that does not fit the type. Nothing is lost with one that is missing, null or empty. */
+/** Returns a check that finds a value which does not fit the type. It accepts missing, null and empty values, because a query loses nothing by them. */
 export function unfitCheck({ name: field }: Path, type: FieldType): TypeCheck {
   const hint = (problem: string): Hint => ({
     code: 'type_unfit',
@@ -31,10 +31,10 @@ export function unfitCheck({ name: field }: Path, type: FieldType): TypeCheck {
   };
 }
 
-/** Returns the epoch type in which the number that became this moment would be a time of this century. */
+/** Returns a larger epoch unit in which the stored number would be a time of this century, or undefined if there is none. */
 function largerUnitOf({ name }: FieldType, moment: number): string | undefined {
   const own = epochDigits.get(name) ?? 0;
-  // A whole minute is more likely meant, for example as a birthday.
+  // A time on a whole minute is probably intended, for example as a birthday in 1970.
   if (moment % 60_000 === 0) return undefined;
   for (const [other, digits] of epochDigits) {
     const seconds = moment * 10 ** (own - digits - 3);
@@ -43,9 +43,9 @@ function largerUnitOf({ name }: FieldType, moment: number): string | undefined {
   return undefined;
 }
 
-/** Finds a time in plain text that a range compares with a time of another spelling. Returns undefined if no bound has a time of day. */
+/** Returns a check that finds a plain-text time which is spelled differently from a bound of the filter. Returns undefined if no bound has a time of day. */
 export function textTimeCheck({ path: { name: field }, json }: FieldFilter): TypeCheck | undefined {
-  // Each query comes here, and few have such a bound.
+  // Every query runs this code, and few have a time as a bound, so a cheap pattern is tried first.
   const bounds = /\d[T ]\d/i.test(json) ? boundsIn(json).filter((bound) => dateAndClock.test(bound)) : [];
   if (bounds.length === 0) return undefined;
   return (document, at) => {
@@ -66,7 +66,7 @@ function boundsIn(json: string): string[] {
   });
 }
 
-/** Returns the separator and the offset from UTC. Times sort as their texts only if these are equal. */
+/** Returns a time's separator and its offset from UTC. Two times compare correctly as texts only if they agree in both. */
 function mannerOf(time: string): string {
   const [, separator, zone = ''] = dateAndClock.exec(time)!;
   return separator + (/[1-9]/.test(zone) ? zone.replaceAll(':', '').padEnd(7, '0') : '');

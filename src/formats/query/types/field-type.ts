@@ -14,15 +14,15 @@ export const epochDigits: ReadonlyMap<TypeName, number> = new Map([
   ['epoch_ns', 9],
 ]);
 
-/** The years 2000 to 2099. The ranges of different units do not overlap. */
+/** A time in the years 2000 to 2099 is plausible. In each epoch unit these years have other numbers, so a number reveals its unit. */
 export const plausibleSeconds = { from: 946_684_800, to: 4_102_444_800 } as const;
 
-/** A longer value fits no type. */
+/** A value with more bytes than this is not converted to any type. */
 const valueBytesMax = 256;
 const numberText = /^(?:\+|(-))?0*(\d+(?:\.\d+)?(?:e[+-]?\d{1,4})?)$/i;
 const yearZeroSeconds = 62_167_219_200;
 
-/** Turns the values of one field into what a schema would make of them for queries. See docs/adr/0044-types.md. */
+/** Converts the values of one field to the form in which queries see times and numbers that have a schema. See docs/adr/0044-types.md. */
 export class FieldType implements ValueType {
   readonly name: TypeName;
   readonly isTime: boolean;
@@ -39,7 +39,7 @@ export class FieldType implements ValueType {
     if (at === missing) return undefined;
     const { bytes } = document;
     const isText = bytes[at] === quote;
-    // A time of a schema begins with a control byte.
+    // A time that a schema has decoded begins with a control byte, and needs no conversion.
     if (isText ? bytes[at + 1]! < 0x20 : bytes[at]! > 0x39 || this.#unitDigits === undefined) return undefined;
     const end = skipValue(bytes, at, Math.min(document.end, at + valueBytesMax + 1));
     if (end - at > valueBytesMax) return undefined;
@@ -53,7 +53,7 @@ export class FieldType implements ValueType {
     return converted.end === 0 ? undefined : converted;
   }
 
-  /** Returns the JSON of the constant that a filter means with `json`, so that a value can be named as reads show it. */
+  /** Converts the JSON of a filter's constant as the field's values are converted, so that a filter can name a value as reads show it. */
   constant(json: string, isBound: boolean): string {
     // A bound such as "2026" means that year, and not a number since 1970.
     if (this.name === 'time' || (this.isTime && isBound && /^"\d{4}"$/.test(json))) return json;
@@ -71,9 +71,9 @@ export class FieldType implements ValueType {
     return this.isTime ? writeIsoTime(bytes, start, end, to) : writeDecimal(bytes, start, end, to);
   }
 
-  /** Returns the JSON for queries, or undefined if the value does not fit. The value may be damaged JSON. */
+  /** Converts a spelling that `#writeUsual` cannot read. Returns undefined if the value does not fit the type. The value may be damaged JSON. */
   #unusual(json: string): string | undefined {
-    // Nothing that fits has a quote, so the patterns refuse whatever other escapes are left.
+    // Only escapes of ASCII characters are decoded. No valid time or number contains a quote, so the patterns below refuse any escape that is left.
     const text = json
       .replace(/^"(.*)"$/, '$1')
       .replace(/\\u00([2-7][\dA-Fa-f])/g, (_, code: string) => String.fromCharCode(Number.parseInt(code, 16)));

@@ -16,7 +16,7 @@ const itemsMax = 4;
 const valuesMax = 1_000;
 const nameLengthMax = 200;
 
-/** Visits the values of a valid document that are no objects or arrays, in their order and with their paths. It leaves some out of a large one. */
+/** Visits the scalar values of a valid document in their order, each with its path. It skips some values of a large or deeply nested document. */
 export function visitLeaves(row: Document, visit: (field: string, document: Document, at: number) => void): void {
   let left = valuesMax;
   const enter = (field: string, document: Document, at: number, depth: number): void => {

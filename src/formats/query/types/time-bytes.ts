@@ -11,12 +11,12 @@ const zonedMark = timeForms.indexOf('zoned') + 1;
 const daySeconds = 86_400;
 const yearTenThousandSeconds = 253_402_300_800;
 const monthDays: readonly number[] = [31, 28, 31, 30, 31, 30, 31, 31, 30, 31, 30, 31];
-/** The calendar repeats after 400 years. Its years begin in March here, so that a leap day is the last day. */
+/** The Gregorian calendar repeats after 400 years, which have this many days. Years begin in March here, so that a leap day is the last day. */
 const cycleDays = 146_097;
 const daysBefore1970 = 719_468;
 const nanosOfDigit: readonly number[] = [1e8, 1e7, 1e6, 1e5, 1e4, 1e3, 100, 10, 1];
 
-/** Reads `2026-03-01`, or that with `T10:15:30`, a fraction and a zone, in `bytes[start, end)`. */
+/** Converts the ISO 8601 time in `bytes[start, end)`: a date such as `2026-03-01`, optionally with `T10:15:30`, a fraction and a zone. */
 export function writeIsoTime(bytes: Buffer, start: number, end: number, to: Buffer): number {
   if (end - start < 10 || bytes[start + 4] !== 0x2d || bytes[start + 7] !== 0x2d) return 0;
   const year = pairAt(bytes, start) * 100 + pairAt(bytes, start + 2);
@@ -46,7 +46,7 @@ export function writeIsoTime(bytes: Buffer, start: number, end: number, to: Buff
   return Number.isNaN(offset) ? 0 : writeTime(zonedMark, seconds - offset, nanos, to, 0);
 }
 
-/** Reads digits with an optional fraction in `bytes[start, end)`. The last `unitDigits` before the point are parts of a second. */
+/** Converts the number since 1970 in `bytes[start, end)`, which may have a fraction. The last `unitDigits` digits before the point are parts of a second. */
 export function writeEpochTime(bytes: Buffer, start: number, end: number, unitDigits: number, to: Buffer): number {
   let point = start;
   while (point < end && isDigit(bytes[point]!)) point += 1;
@@ -63,7 +63,7 @@ export function writeEpochTime(bytes: Buffer, start: number, end: number, unitDi
   return seconds < yearTenThousandSeconds ? writeTime(zonedMark, seconds, nanos, to, 0) : 0;
 }
 
-/** Returns NaN unless the bytes are like `+01`, `+0100` or `+01:00`. */
+/** Returns a zone's offset from UTC in seconds, or NaN unless the bytes are like `+01`, `+0100` or `+01:00`. */
 function offsetSeconds(bytes: Buffer, start: number, end: number): number {
   const sign = bytes[start] === 0x2b ? 1 : bytes[start] === 0x2d ? -1 : Number.NaN;
   const length = end - start;
@@ -77,7 +77,7 @@ function isDigit(byte: number): boolean {
   return byte >= 0x30 && byte <= 0x39;
 }
 
-/** Returns NaN unless two digits stand there. */
+/** Returns the two-digit number at `at`, or NaN if either byte is not a digit. */
 function pairAt(bytes: Buffer, at: number): number {
   return isDigit(bytes[at]!) && isDigit(bytes[at + 1]!) ? bytes[at]! * 10 + bytes[at + 1]! - 11 * 0x30 : Number.NaN;
 }
@@ -112,7 +112,7 @@ export function writeTime(mark: number, seconds: number, nanos: number, to: Buff
   return end + 1;
 }
 
-/** Writes one byte and then the number, and returns their end. */
+/** Writes the byte `before` and then the number, padded with zeros to `digits` digits. Returns the position after them. */
 function writeDigits(before: number, number: number, digits: number, to: Buffer, start: number): number {
   to[start] = before;
   for (let at = start + digits, rest = number; at > start; at -= 1, rest = (rest / 10) | 0) to[at] = 0x30 + (rest % 10);

@@ -29,7 +29,7 @@ export function typesProblem(list: Readonly<Record<string, unknown>>): string | 
 export function withTypes(format: Format, list: TypeList = {}): Format {
   const types: FieldTypes = new Map(Object.entries(list).map(([field, name]) => [field, new FieldType(name)]));
   if (types.size === 0) return format;
-  // A spread leaves the methods of a class out.
+  // A spread does not copy the methods of a class, so they are bound and copied here.
   const prototype = Object.getPrototypeOf(format) as object;
   const methods = (prototype === Object.prototype ? [] : Object.getOwnPropertyNames(prototype)).map((name) => {
     const member: unknown = Reflect.get(format, name);
@@ -42,7 +42,7 @@ export function typeListOf(types: FieldTypes | undefined): TypeList | undefined 
   return types && Object.fromEntries([...types].map(([field, { name }]) => [field, name]));
 }
 
-/** Returns a text that is equal where these paths have equal types, or undefined if none has a type. Snapshots and peers compare it. */
+/** Describes the types of these paths in a text, which snapshots and peers compare to detect a difference. Returns undefined if no path has a type. */
 export function typesText(types: FieldTypes | undefined, paths: readonly Path[]): string | undefined {
   const typed = paths.flatMap((path) => {
     const type = path.typeIn(types);

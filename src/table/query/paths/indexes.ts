@@ -10,7 +10,7 @@ import { OwnEntries } from './own-entries.ts';
 import { ownCostsOf, ownEntryCount } from './own-sample.ts';
 import { entriesOf, indexesOf, isSorted, type Stretch, type Stretches, stretchesOf } from './stretches.ts';
 
-/** Goes through the table's indexes. The size of a stretch tells of other rows, so a private view goes by a sample of its own. */
+/** Finds rows through the table's indexes. A private view chooses by a sample of its own rows, because the size of a stretch would reveal other rows. */
 export const throughIndexes: AccessPath = (search) => {
   const { query } = search;
   const { format, indexes } = search.parts;
@@ -40,7 +40,7 @@ function costsByRule({ claimed }: NamedView): (choices: readonly Stretches[]) =>
     choices.map((each) => -each.reduce((least, one) => Math.min(least, meritOf(one)), 1_000) - Number(isSorted(each)));
 }
 
-/** Without an index in the order of the sort, each further page would pass over all matches again. Clients need not know of this index. */
+/** Serves follow-up pages from the paging index, which results do not name. Without an index in sort order, each page would pass over all matches again. */
 export const throughPagingIndex: AccessPath = (search, costToBeat) => {
   const { query, best } = search;
   const { rows, paging, format } = search.parts;
@@ -55,9 +55,9 @@ export const throughPagingIndex: AccessPath = (search, costToBeat) => {
   return stretches && new IndexOffer(stretches, search, undefined);
 };
 
-/** A class, because each small query makes one, and needs few of its methods. */
+/** An offer to walk stretches of indexes. It is a class rather than a set of closures, because every small query makes one and calls few of its methods. */
 class IndexOffer implements Offer {
-  /** undefined: it is the paging index. */
+  /** The name of the index, or undefined for the paging index. */
   readonly index: string | undefined;
   readonly #stretches: Stretches;
   readonly #search: Search;
@@ -77,7 +77,7 @@ class IndexOffer implements Offer {
 
   expectedRows(examined: number): number {
     const { best, query } = this.#search;
-    // The cost of a count or of groups is no try, unless the view is private.
+    // For a count or groups, `cost` already covers the whole walk, unless the view is private.
     if (best === undefined && !query.view.isPrivate) return 0;
     this.#entries ??= best === undefined ? ownEntryCount(this.#search, this.#stretches) : entriesOf(this.#stretches);
     return best === undefined ? this.#entries : Math.min(examined, this.#entries);
@@ -92,7 +92,7 @@ class IndexOffer implements Offer {
     const { indexes, paging } = search.parts;
     const own = search.query.view.hasAllKeys ? undefined : new OwnEntries(this.#stretches, search);
     const walks: Walk[] = [];
-    // The index does not have the present entries of these rows yet.
+    // Changed rows are walked first, because the index does not have their current entries yet.
     if (this.index === undefined) walks.push(listWalk(paging!.changed));
     else if (indexes.backlog.size > 0) walks.push(listWalk(indexes.backlog.ids));
     // Most indexes have entries in only one section. A row that enters another one during the query is examined as a change.
@@ -131,7 +131,7 @@ function indexWalk(stretch: Stretch, { query, best }: Search, own: OwnEntries | 
         : sortedAfter === undefined
           ? ''
           : shortText(text, sortedAfter.length, length - idBytes);
-      // The columns that a row fills may push a paging index out of memory.
+      // Check the index again, because the columns that a row fills may push a paging index out of memory.
       if (examine(id, first) && index.isBuilt) return true;
       if (descends) to = shortText(text, 0, length);
       else from = `${shortText(text, 0, length)}\0`;

@@ -6,31 +6,32 @@ import { keyWalk, type Walk } from '../../index/walk.ts';
 import type { Search } from '../search.ts';
 import { indexesOf, type Stretch, type Stretches } from './stretches.ts';
 
-/** Copying takes a turn after so many entries of others. */
+/** Copying gets a turn each time that the walk has skipped this many entries of other keys. */
 const turnEntries = 256;
-/** To copy an entry takes as long as to pass over so many. */
+/** Copying one entry takes as long as skipping this many. */
 const copyCost = 8;
-/** A copy is of use only if there are more entries of others than this for each of the query's own. */
+/** A copy pays off only if the index has more than this many entries of other keys for each entry within the query's prefixes. */
 const othersPerOwn = 16;
-/** To read so many bytes of a row takes as long as to pass over one entry. */
+/** Reading this many bytes of a row takes as long as skipping one entry. */
 const bytesPerEntry = 64;
 const copyBytesMax = 2 * 1024 * 1024;
 
 const list = new TextList();
 
 /**
- * For a query with prefixes, most entries of an index may be those of other keys. While it passes over them, this makes the entries of its
- * own rows anew, and the walk then goes on in those. It comes to the same rows in the same order, so the result tells nothing of others.
- * Rows that change meanwhile are the query's own concern.
+ * Speeds up a query with prefixes when most index entries belong to other keys. While the walk skips those, this class builds a copy of the index with
+ * only the query's own rows, and the walk then continues in the copy. It visits the same rows in the same order, so the result reveals nothing of other
+ * keys.
+ * The query itself handles rows that change meanwhile.
  */
 export class OwnEntries {
   readonly #stretches: Stretches;
   readonly #search: Search;
-  /** The copy of each index, and the walk that fills them. Both are made at the first turn. */
+  /** These two fields hold the copy of each index, and the walk that fills the copies. Both are made when copying gets its first turn. */
   #copies: Map<FieldIndex, SortedTexts> | undefined;
   #keys: Walk | undefined;
   #state: 'copying' | 'whole' | 'given up' = 'copying';
-  /** The work that copying may still take, in entries of others. Each one that a walk passes over adds to it. */
+  /** The work that copying may still do, measured in skipped entries. Each entry of another key that the walk skips adds 1. */
   #credit = 0;
 
   constructor(stretches: Stretches, search: Search) {
@@ -42,7 +43,7 @@ export class OwnEntries {
     return this.#state === 'whole' ? this.#copies!.get(index)! : index.texts;
   }
 
-  /** The same walk, which takes turns with copying. */
+  /** Wraps the walk so that it takes turns with copying. */
   beside(walk: Walk): Walk {
     return (examine) => {
       let goesOn = true;
@@ -64,7 +65,7 @@ export class OwnEntries {
     return this.#credit >= turnEntries && this.#state === 'copying';
   }
 
-  /** Returns whether the slice goes on. */
+  /** Copies rows until the credit is used up, and returns whether the slice goes on. */
   #takeTurn(): boolean {
     const { rows, format } = this.#search.parts;
     const reader = new DocumentReader(format);
@@ -82,7 +83,7 @@ export class OwnEntries {
     return goesOn;
   }
 
-  /** Returns the cost, in entries of others. */
+  /** Adds a row's entries to the copies. Returns the cost, measured in skipped entries. */
   #copyRow(id: number, reader: DocumentReader): number {
     const entry = this.#search.parts.rows.valueOf(id);
     if (entry === undefined) return 1;

@@ -8,13 +8,13 @@ import { indexesOf, isSorted, type Stretches } from './stretches.ts';
 const [sampledRowsMax, sampledBytesMax] = [32, 64 * 1024];
 /** A sorted walk ends at the limit, so it may cover this many times more rows than another. */
 const sortedFactor = 8;
-/** The fractions of its multiples are spread evenly from the start. */
+/** The golden ratio's fraction. The fractional parts of its multiples spread evenly between 0 and 1, even the first few. */
 const goldenPart = (Math.sqrt(5) - 1) / 2;
 
-/** By index, the entries of some rows of a private view. */
+/** Maps each index to the entries that a few rows of a private view have in it. */
 type Sample = Map<FieldIndex, string[]>;
 
-/** Returns a function that compares ways through indexes by the first rows of a private view. It reads them when they are first needed. */
+/** Returns a function that estimates the cost of each choice of indexes from the first rows of a private view. It reads the rows only when needed. */
 export function ownCostsOf(search: Search): (choices: readonly Stretches[]) => number[] {
   const { view } = search.query;
   const sample: Sample = new Map();
@@ -29,7 +29,7 @@ export function ownCostsOf(search: Search): (choices: readonly Stretches[]) => n
   return (choices) => choices.map((each) => (view.recordKeys === undefined ? costOf(each) : 0));
 }
 
-/** Estimates how many entries the stretches have in the view. Fields often rise with the key, so its rows are spread over all of the view's keys. */
+/** Estimates how many entries the stretches have in the view. The sample is spread over all of the view's keys, because fields often rise with the key. */
 export function ownEntryCount(search: Search, stretches: Stretches): number {
   const { rows } = search.parts;
   const { prefixes } = search.query.view;
@@ -48,7 +48,7 @@ export function ownEntryCount(search: Search, stretches: Stretches): number {
   return (keys * countCovered(stretches, sample)) / Math.max(1, drawn);
 }
 
-/** Reads the first rows of the walk for those indexes of the stretches that the sample lacks. */
+/** Adds the first rows of the walk to the sample, for each index of the stretches that the sample does not have yet. */
 function addTo(sample: Sample, stretches: Stretches, { parts: { rows, format } }: Search, walk: Walk): void {
   const lacking = indexesOf(stretches).filter((index) => !sample.has(index));
   if (lacking.length === 0) return;

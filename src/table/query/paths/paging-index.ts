@@ -14,11 +14,11 @@ export interface PagingIndexOptions extends IndexParts, Pick<Basics, 'logger'> {
   readonly indexes: FieldIndexes;
 }
 
-/** So many further pages of one sort show that somebody goes through all of them. */
+/** The index is built after this many follow-up pages of one sort, which suggest that a client is reading all pages. */
 const pagesMin = 4;
-/** Without a page for this time, writes no longer pay for the index, and another field may have it. */
+/** The index is dropped if no page has used it for this long. Writes then no longer update it, and another field can be indexed. */
 const idleMs = 30_000;
-/** Each page examines the changed rows, so there must be few. */
+/** The index is dropped if it lacks more changed rows than this, because each page has to examine all of them. */
 const changedMax = 10_000;
 
 /**
@@ -45,7 +45,7 @@ export class PagingIndex implements Cache {
     return this.#index?.bytes ?? 0;
   }
 
-  /** Notes a page after the first of a sort by this field. undefined: it has to do without an index. */
+  /** Notes a request for a follow-up page of a sort by this field. Returns the index, or undefined if the page has to do without one. */
   forPage(field: string): FieldIndex | undefined {
     const nowMs = this.#options.clock.monotonicMs();
     const isIdle = nowMs - this.oldestUseMs > idleMs;
@@ -57,12 +57,12 @@ export class PagingIndex implements Cache {
     }
     this.oldestUseMs = nowMs;
     this.#pages += 1;
-    // An index that had to go is not made again before the client has paused.
+    // The index is opened only at exactly this count, so a dropped index is not built again until the client has paused.
     if (this.#pages === pagesMin) this.#open(field);
     return this.#index?.isBuilt ? this.#index : undefined;
   }
 
-  /** A query that is under way notices that the index is no longer built. */
+  /** Drops the index. A running query notices this, because the index no longer counts as built. */
   dropOldest(): void {
     this.#index?.clear();
     this.#index = undefined;
@@ -110,7 +110,7 @@ export class PagingIndex implements Cache {
     this.#isWorking = false;
   }
 
-  /** Takes one turn, and returns what `IndexBuilder.buildSome` does. */
+  /** Indexes changed rows and then builds further, for one turn. Returns the result of `IndexBuilder.buildSome`, if it gets that far. */
   #addSome(index: FieldIndex): Promise<unknown> | undefined {
     const { rows, format, memory, clock } = this.#options;
     const reader = new DocumentReader(format);

@@ -1,10 +1,10 @@
 import { compareKey, idWalk, keyWalk } from '../../index/walk.ts';
 import { type AccessPath, costs } from '../search.ts';
 
-/** A view with so few keys is always walked by key. */
+/** A view with up to this many keys is always walked by key. */
 const fewKeys = 1_024;
 
-/** A page without a sort ends as soon as the first keys have filled it. */
+/** Walks the rows in key order, for a page without a sort. The walk ends as soon as the page is full. */
 export const byKey: AccessPath = ({ parts: { rows }, query: { view, order, after, limit }, best }) => {
   if (best === undefined || order.fields.length > 0) return undefined;
   const isBeyondPage = (id: number): boolean =>

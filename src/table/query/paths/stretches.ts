@@ -4,18 +4,18 @@ import type { Query } from '../../../formats/query/query.ts';
 import { successor } from '../../../formats/query/value-text.ts';
 import { cut, type FieldIndex, sections, textBytesMax } from '../../index/field-index.ts';
 
-/** Entries of an index to examine. */
+/** A *stretch* is a range of an index's entries that a query has to examine. */
 export interface Stretch {
   readonly index: FieldIndex;
   readonly from: string;
   readonly to: string;
-  /** The filter fixes this many of the index's first fields. */
+  /** The number of the index's leading fields that the filter compares for equality. */
   readonly fixed: number;
-  /** Set if they are in the order of the query's first sort field, whose text follows this beginning. */
+  /** If the entries are in the order of the query's first sort field, this is their common prefix. The field's sort text follows it. */
   readonly sortedAfter: string | undefined;
-  /** Each entry is that of a match, unless its value is not JSON or has changed since it was indexed. */
+  /** Whether every entry belongs to a match, unless its value is not JSON or has changed since it was indexed. */
   readonly hasOnlyMatches: boolean;
-  /** Nothing but the id follows the text of the first sort field. */
+  /** Whether the first sort field is the index's last field, so that only the row's id follows its text. */
   readonly endsWithSort: boolean;
 }
 
@@ -27,7 +27,7 @@ const beginningsMax = 4_000;
 const entryBytes = 12;
 const unindexedEnd = successor(sections.unindexed);
 
-/** The cheapest way through indexes. `costsOf` compares several; by default, by the sizes of their stretches. undefined: none helps. */
+/** Returns the cheapest stretches for the query, or undefined if no index helps. `costsOf` rates the choices, by default by their sizes. */
 export function stretchesOf(
   { filter, grouping, order, limit, isCount }: Query,
   format: Format,
@@ -58,7 +58,10 @@ export function stretchesOf(
   return built.length === 0 ? undefined : cheapest(filter, sortedBy, beginningsMax);
 }
 
-/** A `$prefix` finds a time in any zone among the entries of three days. Plain text needs only the entries that begin with the prefix. */
+/**
+ * Narrows the ranges of a `$prefix` if the field has no times. A time may be in any zone, so it needs the entries of three days, which plain text does
+ * not.
+ */
 function narrowed(condition: Condition, format: Format): Condition {
   const { path, rangesWithoutTimes: ranges } = condition;
   if (ranges === undefined || (format.types !== undefined && path.typeIn(format.types))) return condition;
@@ -83,7 +86,7 @@ export function entriesOf(stretches: Stretches): number {
 function costsBySize(choices: readonly Stretches[], limit: number): number[] {
   const sizes = choices.map(entriesOf);
   const smallest = Math.min(...sizes);
-  // A sorted walk ends at the limit, which it reaches the sooner the more of its entries match.
+  // A sorted walk ends at the limit. The more of its entries match, the sooner it gets there.
   return sizes.map((size, i) => (isSorted(choices[i]!) ? Math.min(size, (limit * size) / smallest) : size));
 }
 
@@ -95,7 +98,7 @@ function stretchesIn(
   combinationsMax: number,
 ): Stretches | undefined {
   let beginnings = [''];
-  // The size of a filter limits each list by itself.
+  // Only combinations of lists are limited here. The limits of a filter already bound each single list.
   const areTooMany = ({ length }: readonly unknown[]): boolean =>
     length > 1 && beginnings.length > 1 && length * beginnings.length > combinationsMax;
   let fixed = 0;
@@ -133,13 +136,16 @@ function stretchesIn(
   };
   const ranges = conditions.map((condition) => condition.ranges);
   add(sections.single, ranges.length === 0 ? undefined : ranges.reduce(common));
-  // Each condition may hold for another item of an array.
+  // Rows with arrays use only the first condition's ranges, because each condition may hold for a different item.
   add(sections.several, ranges[0]);
   push(sections.unindexed, unindexedEnd, undefined, false);
   return stretches;
 }
 
-/** Whether the stretches follow from all conditions, uncut: one for each of the first `fixed` fields, and `next` for the field after them. */
+/**
+ * Whether the stretches express all conditions in full. The first `fixed` fields must have one condition each, and `next` has those of the following
+ * field.
+ */
 function areUsed(all: readonly Condition[], { paths }: FieldIndex, fixed: number, next: readonly Condition[]): boolean {
   const isUsed = (condition: Condition): boolean => {
     const { name } = condition.path;

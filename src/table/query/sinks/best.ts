@@ -1,15 +1,15 @@
 import type { Place } from '../../../formats/query/order.ts';
 
-/** The first entries of a result, by their ids, from matches that come in any order. */
+/** Keeps the ids and places of the first `limit` matches in the query's order. Matches may arrive in any order. */
 export class Best {
-  /** The page ends here, and more matches follow. undefined: none is known to. */
+  /** The place of the page's last entry. It is undefined until a further match is known to follow. */
   bound: Place | undefined;
-  /** The place of one of the matches that follow. */
+  /** The place of some match that follows the page. */
   beyond: Place | undefined;
   readonly #limit: number;
   readonly #after: Place | undefined;
   readonly #places = new Map<number, Place>();
-  /** The result of `sorted`, until a place comes or goes. */
+  /** Caches the result of `sorted` until a place is added or removed. */
   #sorted: [id: number, place: Place][] | undefined;
 
   constructor(limit: number, after: Place | undefined) {
@@ -26,19 +26,19 @@ export class Best {
     return (this.bound === undefined || text <= this.bound.text) && (!this.#after || text > this.#after.text);
   }
 
-  /** The page must admit the place. */
+  /** Adds a match. `admits` must have returned true for its place. */
   add(id: number, place: Place): void {
     this.#places.set(id, place);
     this.#sorted = undefined;
     if (this.#places.size > (this.bound === undefined ? 1 : 2) * this.#limit) this.sorted();
   }
 
-  /** `bound` stays, so the page may have fewer entries than the limit. */
+  /** Removes a match. `bound` does not change, so the page may end up with fewer entries than the limit. */
   remove(id: number): void {
     if (this.#places.delete(id)) this.#sorted = undefined;
   }
 
-  /** Also drops the places beyond the limit. */
+  /** Returns the matches in their order, and drops those beyond the limit. */
   sorted(): readonly (readonly [id: number, place: Place])[] {
     if (this.#sorted !== undefined) return this.#sorted;
     const sorted: [number, Place][] = [];

@@ -89,7 +89,7 @@ async function groupPage(
   };
 }
 
-/** Keeps `after` short, and different values apart. */
+/** Replaces the end of a long text with a hash, so that `after` stays short and different values stay different. */
 function shortened(text: string): string {
   if (text.length <= textBytesMax) return text;
   return text.slice(0, textBytesMax) + createHash('sha256').update(text, 'latin1').digest().toString('latin1', 0, 16);

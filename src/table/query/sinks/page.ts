@@ -13,7 +13,7 @@ import { pageBytesMax, type QueryFacts, type QueryResult } from '../result.ts';
 import { Best } from './best.ts';
 import type { Keyed, Sink } from './sink.ts';
 
-/** The objects of a place take about this much, beside its text. */
+/** The objects of a place take about this many bytes, in addition to its text. */
 const placeBytes = 120;
 
 /** Gives the key, the value and the size of a match. */
@@ -56,7 +56,7 @@ export class PageSink implements Sink<QueryResult> {
     const first = field?.textOf(document) ?? '';
     const isBeyond = bound !== undefined && (field?.isDescending ? first < bound.first : first > bound.first);
     const place = isBeyond ? undefined : order.placeOf(document, row.keyText, first);
-    // The order of a walk may depend on other rows, so a private view checks each match: else `notJson` would show that order.
+    // The order of a walk may depend on other clients' rows. So a private view validates every match, or else `notJson` would reveal that order.
     if (place === undefined || !this.best.admits(place)) return !view.isPrivate || isJson(document);
     return isJson(document) && this.#add(id, place);
   }

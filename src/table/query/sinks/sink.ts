@@ -11,21 +11,21 @@ export type Keyed = Pick<EntryCursor, 'keyText'>;
 
 /** Makes a result from the matches of a query, which come in any order. The optional members only save work, except `remove`. */
 export interface Sink<Result> {
-  /** The fields that it reads of each match. */
+  /** The fields that the sink reads from each match. */
   readonly paths: readonly Path[];
-  /** Estimates the memory that it holds. */
+  /** Estimates the memory that the sink holds. */
   readonly bytes: number;
-  /** Only a page has this, and lets a walk end early. */
+  /** The best matches so far, by which a walk can end early. Only the sink for a page has them. */
   readonly best?: Best;
   /** Returns false if the key alone rules the row out. */
   wants?(entry: EntryCursor): boolean;
-  /** Takes a row that the filter has let pass. Returns false if it has found that the row is not JSON. */
+  /** Takes a row that has passed the filter. Returns false if the row turns out not to be JSON. */
   add(id: number, document: Document, row: Keyed): boolean;
-  /** Takes a row that matches by its entry in an index, if it surely is JSON. Returns false if that needs the document. See `Walk` for `first`. */
+  /** Takes a row whose index entry proves a match. Returns false if the sink needs the document to be sure that it is JSON. See `Walk` for `first`. */
   addIndexed?(id: number, row: EntryCursor, first: string, indexes: FieldIndexes): boolean;
-  /** Takes rows that match by their cells. See `Taker.take`. `only` is set if the block is that of one row, which is being examined. */
+  /** Takes rows that match by their cells. See `Taker.take` for the result. `only` is the row being examined, if the block has just that row. */
   addCells(scan: ColumnScan, block: Block, only?: Keyed): number;
-  /** With this, the result is that of the moment at which the query ends, and else of its beginning. */
+  /** Takes a changed row out again. If a sink has this method, its result reflects the end of the query. Otherwise it reflects the beginning. */
   remove?(id: number): void;
   result(facts: QueryFacts): Result;
 }
