@@ -7,7 +7,7 @@ import type { Service } from './lifecycle.ts';
 import type { Logger } from './logger.ts';
 import { isLimit, type Limits, parseLimits } from './user-limits.ts';
 
-/** What a client may do with keys. `admin` includes the others, and what only operators may do. */
+/** A kind of access that a client may have. `admin` includes the other rights, and the actions that only operators may take. */
 export type Right = 'read' | 'write' | 'history' | 'sql' | 'status' | 'admin';
 
 export interface Grant {

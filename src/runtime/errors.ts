@@ -419,7 +419,7 @@ export function ownerChanged(): BitacoraError {
 
 /** The process cannot start or go on because of its environment. The message is one line for a person. */
 export class FatalError extends Error {
-  /** Of the program. */
+  /** The code with which the process exits. */
   readonly exitCode: number = 1;
 
   constructor(message: string, options?: { cause?: unknown }) {

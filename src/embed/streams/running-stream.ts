@@ -13,7 +13,7 @@ import { type Counts, type OnError, Task } from './task.ts';
 import { Fold, Route, type RouteOptions, type Work } from './work.ts';
 
 interface StreamOptions {
-  /** What to do with a record for which a function throws. The default is `stop`. */
+  /** Decides what happens to a record for which a function throws. The default is `stop`. */
   readonly onError?: OnError;
 }
 

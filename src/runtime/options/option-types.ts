@@ -4,7 +4,7 @@ import { existingPath, tidied } from './as-typed.ts';
 
 /** How the text of an option becomes a value. */
 export interface OptionType<T> {
-  /** What a value must be, for errors and documentation: `integer 1..65535`. */
+  /** Describes a valid value in errors and documentation, such as `integer 1..65535`. */
   readonly label: string;
   /** Stands for the value in help texts: `N`. */
   readonly placeholder: string;
