@@ -167,7 +167,7 @@ export class Cluster implements Service, Peers {
 
   reachable(): readonly Peer[] {
     if (this.#peers.size === 0) return [];
-    const all = [...this.#peers.values()].filter((peer) => this.#fits(peer));
+    const all = [...this.#peers.values()].filter((peer) => this.#hasSameShardTotal(peer));
     const possible = all.filter((peer) => !peer.isLeftAlone);
     this.#requests.breaker_open += all.length - possible.length;
     if (possible.length <= askedMax) return possible;
@@ -182,7 +182,9 @@ export class Cluster implements Service, Peers {
   }
 
   ranked(topic: string, partition: number): readonly (Peer | 'self')[] {
-    const serving = [...this.#peers.values()].filter((peer) => peer.canWrite(topic, partition) && this.#fits(peer));
+    const serving = [...this.#peers.values()].filter(
+      (peer) => peer.canWrite(topic, partition) && this.#hasSameShardTotal(peer),
+    );
     const ready = serving.filter(({ health }) => health?.ready);
     // Peers that lag count if none is ready. Otherwise, nodes that all lag would take the partition from each other.
     const able = ready.length > 0 ? ready : serving;
@@ -211,7 +213,7 @@ export class Cluster implements Service, Peers {
       const own = this.#options.shard?.index ?? 0;
       const distance = ({ shard: { index, total } }: Peer): number => (index - own + total) % total;
       holders = [...this.#peers.values()]
-        .filter((peer) => this.#fits(peer) && peer.health?.tables.has(topic) === true)
+        .filter((peer) => this.#hasSameShardTotal(peer) && peer.health?.tables.has(topic) === true)
         .sort((a, b) => distance(a) - distance(b));
       this.#holders.set(topic, holders);
     }
@@ -225,7 +227,7 @@ export class Cluster implements Service, Peers {
       const { id, health, reach } = peer;
       // A node in PEERS stays a member even when it is gone for good.
       const isGone = reach !== 'reachable' && this.#options.membership.registry === 'list';
-      if (health === undefined || isGone || !this.#fits(peer)) continue;
+      if (health === undefined || isGone || !this.#hasSameShardTotal(peer)) continue;
       const table = health.named?.get(name);
       if (table !== undefined) {
         standings.push({
@@ -267,7 +269,7 @@ export class Cluster implements Service, Peers {
   get unheard(): readonly string[] {
     if (this.#options.membership.registry === 'list') return [];
     return [...this.#peers.values()]
-      .filter((peer) => peer.reach !== 'reachable' || !this.#fits(peer))
+      .filter((peer) => peer.reach !== 'reachable' || !this.#hasSameShardTotal(peer))
       .map(({ id }) => id);
   }
 
@@ -292,7 +294,7 @@ export class Cluster implements Service, Peers {
 
   /** Why this node does not use some of the others, as text for users. It is undefined if this node uses them all. */
   get objection(): string | undefined {
-    const stranger = [...this.#peers.values()].find((peer) => !this.#fits(peer));
+    const stranger = [...this.#peers.values()].find((peer) => !this.#hasSameShardTotal(peer));
     if (stranger === undefined) return undefined;
     const textOf = (shard: Shard | undefined) => (shard === undefined ? 'no SHARD' : `SHARD=${shard}`);
     return (
@@ -301,7 +303,7 @@ export class Cluster implements Service, Peers {
     );
   }
 
-  #fits({ health }: Peer): boolean {
+  #hasSameShardTotal({ health }: Peer): boolean {
     return health === undefined || health.shard?.total === this.#options.shard?.total;
   }
 

@@ -63,7 +63,7 @@ const problemBytesMax = 16 * 1024;
 const heldBytesMax = 16 * 1024 * 1024;
 const groupsBytesMax = 64 * 1024 * 1024;
 /** An empty shard, which stands in until the peer has reported which partitions it keeps. */
-const nothing = new Shard(0, 1, 0);
+const emptyShard = new Shard(0, 1, 0);
 
 /** Another node, with its connections, its health and its circuit breaker. */
 export class Peer implements AskedPeer, Holder {
@@ -120,7 +120,7 @@ export class Peer implements AskedPeer, Holder {
   }
 
   get shard(): Shard {
-    return this.health?.shard ?? nothing;
+    return this.health?.shard ?? emptyShard;
   }
 
   get areHomesKept(): boolean {
@@ -288,11 +288,11 @@ export class Peer implements AskedPeer, Holder {
         this.seenAtMs = clock.nowMs();
         this.clockAheadMs = this.seenAtMs - dateMs;
         this.#breaker.revived(clock.monotonicMs());
-        this.#become('reachable');
+        this.#setReach('reachable');
         this.#options.onHealth?.();
-      } else this.#become('misaddressed', `node ${health.node} answers there`);
+      } else this.#setReach('misaddressed', `node ${health.node} answers there`);
     } catch (error) {
-      this.#become('unreachable', (error as PeerRequestError).message);
+      this.#setReach('unreachable', (error as PeerRequestError).message);
     }
     this.#checkedAtMs = clock.monotonicMs();
     if (!this.#isClosed) this.#cancelCheck = clock.after(healthEveryMs, () => void this.#check());
@@ -308,7 +308,7 @@ export class Peer implements AskedPeer, Holder {
     }
   }
 
-  #become(reach: Reach, trouble?: string): void {
+  #setReach(reach: Reach, trouble?: string): void {
     if (this.#isClosed) return;
     const before = this.reach;
     this.reach = reach;

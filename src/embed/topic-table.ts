@@ -468,9 +468,9 @@ export class TopicTable<V, K = string> extends Openable {
       try {
         return await attempt();
       } catch (error) {
-        const isPassing =
+        const isTransient =
           error instanceof BitacoraError && (error.code === 'scan_not_ready' || error.code === 'not_caught_up');
-        if (!isPassing || this.#table.status().state === 'refused') throw error;
+        if (!isTransient || this.#table.status().state === 'refused') throw error;
         await pause(systemClock, backoff.nextMs(), this.#closing.signal);
       }
     }

@@ -32,7 +32,7 @@ export async function startTracing(
     import('@opentelemetry/exporter-trace-otlp-proto'),
     import('@opentelemetry/resources'),
   ]);
-  api.diag.setLogger(diagnosis(logger), api.DiagLogLevel[logLevel.toUpperCase() as Uppercase<typeof logLevel>]);
+  api.diag.setLogger(diagnosticLogger(logger), api.DiagLogLevel[logLevel.toUpperCase() as Uppercase<typeof logLevel>]);
   const own = resources.resourceFromAttributes({ 'service.name': 'bitacora', 'service.version': version });
   const detected = resources.detectResources({ detectors: [resources.envDetector] });
   const provider = new sdk.NodeTracerProvider({
@@ -52,7 +52,7 @@ export async function startTracing(
 }
 
 /** Returns a logger for OpenTelemetry that logs each error once. The library repeats its error every few seconds while the collector is down. */
-function diagnosis(logger: Logger): DiagLogger {
+function diagnosticLogger(logger: Logger): DiagLogger {
   const said = new Set<string>();
   const error = (text: string): void => {
     const message = /"message":"((?:[^"\\]|\\.)*)"/.exec(text)?.[1] ?? text;

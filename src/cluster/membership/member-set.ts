@@ -28,11 +28,14 @@ export class MemberSet {
     this.#listeners.push(listener);
   }
 
-  /** Makes `entries` the members, except `ownId`. `senseless` counts further entries that name no node. If there are too many members, the known ones stay. */
-  replace(entries: Iterable<string>, ownId: string, senseless = 0): void {
+  /**
+   * Makes `entries` the members, except `ownId`. `invalidCount` counts further entries that name no node. If there are too many members,
+   * the known ones stay.
+   */
+  replace(entries: Iterable<string>, ownId: string, invalidCount = 0): void {
     const before = this.#ids;
     this.isListed = true;
-    let ignored = senseless;
+    let ignored = invalidCount;
     const sound = new Set<string>();
     for (const entry of entries) {
       const id = canonicalHostPort(entry);
@@ -43,8 +46,8 @@ export class MemberSet {
     const others = [...sound].filter((id) => !before.has(id));
     this.#ids = new Set([...known, ...others.sort()].slice(0, membersMax).sort());
     this.#ignored = ignored + sound.size - this.#ids.size;
-    for (const id of before) if (!this.#ids.has(id)) this.#tell({ kind: 'left', id });
-    for (const id of this.#ids) if (!before.has(id)) this.#tell({ kind: 'joined', id });
+    for (const id of before) if (!this.#ids.has(id)) this.#notify({ kind: 'left', id });
+    for (const id of this.#ids) if (!before.has(id)) this.#notify({ kind: 'joined', id });
   }
 
   /** Ends all subscriptions. */
@@ -52,7 +55,7 @@ export class MemberSet {
     this.#listeners.length = 0;
   }
 
-  #tell(event: MembershipEvent): void {
+  #notify(event: MembershipEvent): void {
     for (const listener of this.#listeners) listener(event);
   }
 }

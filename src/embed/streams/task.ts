@@ -39,7 +39,7 @@ export interface TaskOptions {
 }
 
 /** The codes of transient errors. A table that a user's function reads may throw them too. */
-const passing = new Set<ErrorCode>([
+const transientCodes = new Set<ErrorCode>([
   'log_unavailable',
   'quota_exceeded',
   'position_not_reached',
@@ -118,16 +118,16 @@ export class Task {
       } catch (error) {
         if (signal.aborted) return;
         this.#options.counts.failures += 1;
-        const isOver = isFenced(error);
-        const isKafkas = error instanceof KafkaError || error instanceof WireClientError;
-        const fault = isKafkas ? asLogError(error, `process ${name}`) : (error as Error);
-        const mayRetry = fault instanceof BitacoraError ? passing.has(fault.code) : onError === 'retry';
-        if (!isOver && !mayRetry) throw fault;
+        const wasFenced = isFenced(error);
+        const isKafkaError = error instanceof KafkaError || error instanceof WireClientError;
+        const fault = isKafkaError ? asLogError(error, `process ${name}`) : (error as Error);
+        const mayRetry = fault instanceof BitacoraError ? transientCodes.has(fault.code) : onError === 'retry';
+        if (!wasFenced && !mayRetry) throw fault;
         this.#isStuck = fault instanceof RecordError;
-        this.reason = isOver ? `another process has ${name}` : fault.message;
-        logger.warn(`${this.reason}${isOver ? '' : '; trying again'}`);
+        this.reason = wasFenced ? `another process has ${name}` : fault.message;
+        logger.warn(`${this.reason}${wasFenced ? '' : '; trying again'}`);
         // After a freeze, the partition may have gone to another process and come back.
-        const waitMs = isOver && !this.#isConfirmed ? fencedPauseMs : this.#backoff.nextMs();
+        const waitMs = wasFenced && !this.#isConfirmed ? fencedPauseMs : this.#backoff.nextMs();
         await pause(clock, waitMs, AbortSignal.any([signal, this.#wake.signal]));
       }
     }
@@ -301,8 +301,9 @@ function recordsOf(
 /** Wraps the error in a `RecordError`. A transient error is returned as it is. */
 function recordError(error: unknown, where: string): Error {
   const causes = [error, (error as Error | undefined)?.cause];
-  const isPassing = (each: unknown): each is BitacoraError => each instanceof BitacoraError && passing.has(each.code);
-  const found = causes.find(isPassing);
+  const isTransient = (each: unknown): each is BitacoraError =>
+    each instanceof BitacoraError && transientCodes.has(each.code);
+  const found = causes.find(isTransient);
   if (found !== undefined) return found;
   return new RecordError(`${rootMessage(error)} (${where})`, { cause: error });
 }

@@ -73,7 +73,7 @@ export class LogMembership implements Membership {
   /** The nodes that have been silent for longer than `forgetAfterMs`. Their entries are to be removed. */
   readonly #dead = new Set<string>();
   /** Why Kafka refuses this node's heartbeats. */
-  #whyMute: string | undefined;
+  #heartbeatRefusal: string | undefined;
   #hasRemarked = false;
   #complaint: string | undefined;
   #beating: Promise<void> = Promise.resolve();
@@ -135,7 +135,7 @@ export class LogMembership implements Membership {
   }
 
   get refusal(): string | undefined {
-    return this.#follower.refusal ?? this.#whyMute;
+    return this.#follower.refusal ?? this.#heartbeatRefusal;
   }
 
   get isThrottled(): boolean {
@@ -207,10 +207,10 @@ export class LogMembership implements Membership {
       if (refusal !== undefined) this.#complain(refusal);
       if (signal.aborted || refusal !== undefined || !lineage?.hasCaughtUp) continue;
       this.#complain(undefined);
-      this.#remarkOnIgnored();
+      this.#warnOfIgnored();
       // The heartbeats of any node show that Kafka works. A node that may not write must also notice who is gone.
-      const isCarrying = nowMs - this.#heardAtMs < 3 * heartbeatEveryMs;
-      for (const id of this.#roster.pass(isCarrying ? elapsedMs : 0)) if (id !== self.id) this.#dead.add(id);
+      const areHeartbeatsArriving = nowMs - this.#heardAtMs < 3 * heartbeatEveryMs;
+      for (const id of this.#roster.pass(areHeartbeatsArriving ? elapsedMs : 0)) if (id !== self.id) this.#dead.add(id);
       this.members.replace(this.#roster.alive(), self.id, this.#ignored.size);
       this.#observe(self, claim, elapsedMs);
     }
@@ -230,14 +230,14 @@ export class LogMembership implements Membership {
         try {
           const offset = await this.#append(self.id, this.#heartbeat(self, claim));
           claim.since ??= offset;
-          if (this.#whyMute !== undefined) logger.info('other nodes can find this node again');
-          this.#whyMute = undefined;
+          if (this.#heartbeatRefusal !== undefined) logger.info('other nodes can find this node again');
+          this.#heartbeatRefusal = undefined;
           await this.#removeDead(self);
         } catch (error) {
           // An outage of Kafka is logged by whoever reads the table's topic.
           const isRefused = error instanceof BitacoraError && error.code === 'log_rejected';
-          if (isRefused && this.#whyMute === undefined) {
-            this.#whyMute = error.detail;
+          if (isRefused && this.#heartbeatRefusal === undefined) {
+            this.#heartbeatRefusal = error.detail;
             logger.warn(`other nodes cannot find this node: ${rootMessage(error)}`);
           }
         }
@@ -286,7 +286,7 @@ export class LogMembership implements Membership {
   }
 
   /** Warns once of ignored entries. Either the topic is in use for something else, or the nodes have different secrets. */
-  #remarkOnIgnored(): void {
+  #warnOfIgnored(): void {
     const { secret, logger } = this.#options;
     const count = this.#ignored.size;
     if (this.#hasRemarked) return;

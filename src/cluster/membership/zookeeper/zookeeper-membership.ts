@@ -10,7 +10,7 @@ import { SessionLoop } from './session-loop.ts';
 
 const leaveTimeoutMs = 1_000;
 /** After this many session timeouts, the session of a killed process has surely ended. Servers expire sessions only once per tick. */
-const patience = 1.5;
+const sessionTimeoutsToWait = 1.5;
 
 export interface ZookeeperMembershipOptions {
   readonly connect: {
@@ -165,7 +165,7 @@ export class ZookeeperMembership implements Membership {
       const path = `${this.#folder}/servers/${name}`;
       const node = await connection.read(path, changed);
       if (node === undefined) vanished += 1;
-      else if (this.#isOfNode(path, node)) signed.push(name);
+      else if (this.#isAuthentic(path, node)) signed.push(name);
     });
     await Promise.all(read);
     const ignored = others.length - signed.length - vanished;
@@ -179,7 +179,7 @@ export class ZookeeperMembership implements Membership {
   }
 
   /** Whether the entry has a node's signature. Without CLUSTER_SECRET, every entry passes. */
-  #isOfNode(path: string, { data, owner }: Node): boolean {
+  #isAuthentic(path: string, { data, owner }: Node): boolean {
     const { secret } = this.#options;
     return secret === undefined || isSame(data, signatureOf(path, owner, secret));
   }
@@ -205,12 +205,12 @@ export class ZookeeperMembership implements Membership {
     // After a restart, a server gives every session its full time again.
     if (other?.connection !== connection || !other.owner.equals(owner)) {
       logger.info(`another session holds ${path} in ZooKeeper; waiting for it to end`);
-      const waitMs = connection.session.timeoutMs * patience;
+      const waitMs = connection.session.timeoutMs * sessionTimeoutsToWait;
       entry.other = { owner, connection, deadlineMs: nowMs + waitMs };
       return waitMs;
     }
     if (nowMs < other.deadlineMs) return other.deadlineMs - nowMs;
-    const isTaken = this.#isOfNode(path, node);
+    const isTaken = this.#isAuthentic(path, node);
     if (entry.isTaken !== isTaken) {
       const why = isTaken ? '' : ' without CLUSTER_SECRET, so other nodes cannot find this one until it ends';
       logger.warn(`another session still holds ${path} in ZooKeeper${why}`);
