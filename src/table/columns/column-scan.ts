@@ -18,7 +18,7 @@ export interface Taker {
   nowMs(): number;
 }
 
-/** What a scan needs of `Columns`. */
+/** The members of `Columns` that a scan uses. */
 interface ColumnCache {
   readonly all: readonly Column[];
   has(rowPages: RowPages): boolean;

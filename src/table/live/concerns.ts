@@ -33,7 +33,7 @@ export interface Kept {
 
 /** Tells live queries of the changes to one table that may concern them. It exists only while some query is on the table, or includes it. */
 export class Concerns {
-  /** Counts all changes to the table, whether or not they concern a query. */
+  /** This counter grows with each change to the table, whether or not the change concerns a query. */
   changes = 0;
   readonly included: IncludedReads;
   readonly #table: Table;

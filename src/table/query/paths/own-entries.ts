@@ -20,9 +20,8 @@ const list = new TextList();
 
 /**
  * Speeds up a query with prefixes when most index entries belong to other keys. While the walk skips those, this class builds a copy of the index with
- * only the query's own rows, and the walk then continues in the copy. It visits the same rows in the same order, so the result reveals nothing of other
- * keys.
- * The query itself handles rows that change meanwhile.
+ * only the query's own rows, and the walk then continues in the copy. It visits the same rows in the same order, so the result reveals nothing of
+ * other keys. The query itself handles rows that change meanwhile.
  */
 export class OwnEntries {
   readonly #stretches: Stretches;
