@@ -83,7 +83,7 @@ export class Filter implements Clause {
     return new Filter(`{${members.join()}}`, (filter) =>
       joined(
         'and',
-        paths.map((path, i) => filter.#noted(path, values[i]!, filter.#operator(path, '$eq', values[i]!, 1))),
+        paths.map((path, i) => filter.#recordField(path, values[i]!, filter.#operator(path, '$eq', values[i]!, 1))),
       ),
     );
   }
@@ -176,11 +176,11 @@ export class Filter implements Clause {
     const members = membersOf(json).map(([name, value]) => {
       if (isFieldName(name, value)) {
         const path = Path.of(name);
-        return this.#noted(path, value, this.#field(path, value, depth));
+        return this.#recordField(path, value, this.#field(path, value, depth));
       }
       if (name === '$search') return this.#search(value);
       if (name !== '$and' && name !== '$or') throw unknown(name);
-      this.#count();
+      this.#countOperator();
       const items = value.startsWith('[') ? itemsOf(value) : [];
       if (items.length === 0) throw invalid(`${name} takes an array of one or more filters.`);
       const filters = items.map((item) => this.#filter(item, depth + 1));
@@ -190,7 +190,7 @@ export class Filter implements Clause {
   }
 
   #search(json: string): Expr {
-    this.#count();
+    this.#countOperator();
     const text = this.#sought('$search', json);
     if (text.includes('\0')) throw invalid('$search takes text without the character NUL.');
     return { op: 'search', sought: new Sought(text) };
@@ -208,7 +208,7 @@ export class Filter implements Clause {
     return text;
   }
 
-  #noted(path: Path, json: string, expr: Expr): Expr {
+  #recordField(path: Path, json: string, expr: Expr): Expr {
     this.fields.push({ path, json, expr, type: path.typeIn(this.#types) });
     return expr;
   }
@@ -225,7 +225,7 @@ export class Filter implements Clause {
   }
 
   #operator(path: Path, name: string, json: string, depth: number): Expr {
-    this.#count();
+    this.#countOperator();
     const type = path.typeIn(this.#types);
     switch (name) {
       case '$eq':
@@ -267,14 +267,14 @@ export class Filter implements Clause {
   }
 
   #relative(path: Path, name: string, json: string): Expr {
-    this.#count();
+    this.#countOperator();
     if (!/^\$[gl]te?$/.test(name))
       throw invalid(`$now stands only as the bound of $gt, $gte, $lt or $lte, as in ${relativeExample}.`);
     this.isRelative = true;
     return comparedWithTime(path, relativeMs(json, this.nowMs), name.startsWith('$g'), name.endsWith('e'));
   }
 
-  #count(): void {
+  #countOperator(): void {
     this.#operators += 1;
     if (this.#operators > filterLimits.operators)
       throw invalid(`A filter may have up to ${filterLimits.operators} conditions.`);

@@ -55,7 +55,15 @@ export function planIncludes<T extends Includable>(
     if (depth > includeLimits.depth) throw invalid(tooDeep);
     count += 1;
     if (count > includeLimits.count) throw invalid(tooMany);
-    const { name, link, where, fields, order, limit, include = [] } = given.link ? given : refined(given, from);
+    const {
+      name,
+      link,
+      where,
+      fields,
+      order,
+      limit,
+      include = [],
+    } = given.link ? given : mergedWithRelation(given, from);
     const source = find(link!.table);
     checkLink(name, link!, from, source);
     if (link!.by === 'key' && (order !== undefined || limit !== undefined))
@@ -86,7 +94,7 @@ export function checkHaveFields(plan: readonly PlannedInclude<unknown>[]): void 
   }
 }
 
-function refined(given: Include, { name: table, relations }: Includable): Include {
+function mergedWithRelation(given: Include, { name: table, relations }: Includable): Include {
   const relation = relations.all.find(({ name }) => name === given.name);
   if (relation !== undefined) return merged(relation, given);
   const known = relations.all.map(({ name }) => name).join(', ') || 'none';

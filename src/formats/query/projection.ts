@@ -46,14 +46,14 @@ export class Projection {
 
   #project(json: string, isTyped: boolean): string {
     if (this.#byLength !== undefined && json.charCodeAt(0) === openBrace && !json.includes('\\'))
-      return this.#members(json);
+      return this.#cutWithoutEscapes(json);
     const inner = isTyped ? jsonInText(json) : undefined;
     const reader = new JsonReader(inner ?? json);
     return reader.first === '{' ? this.#cut(reader, '', isTyped && inner === undefined)! : '{}';
   }
 
   /** Cuts an object without escapes, as most rows are, several times faster than `#cut` does. It copies neighboring members in one piece. */
-  #members(json: string): string {
+  #cutWithoutEscapes(json: string): string {
     let result = '';
     let from = 0;
     let to = 0;

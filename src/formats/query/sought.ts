@@ -109,15 +109,15 @@ export class Sought {
     let asJson = matched;
     for (let at = start, escapeEnd = 0; at < end; ) {
       const code = codeAt(bytes, at, end);
-      asText = this.#after(asText, code);
+      asText = this.#stateAfter(asText, code);
       if (at >= escapeEnd && code === backslash) {
         const isLong = bytes[at + 1] === 0x75;
         escapeEnd = at + (isLong ? 6 : 2);
         const meant = isLong ? Number(`0x${bytes.toString('latin1', at + 2, escapeEnd)}`) : escapes.get(bytes[at + 1]!);
         // JSON inside a text has escapes of its own.
         if (meant === backslash && this.isInField) return true;
-        asJson = this.#after(asJson, meant ?? Number.NaN);
-      } else if (at >= escapeEnd) asJson = this.#after(asJson, code);
+        asJson = this.#stateAfter(asJson, meant ?? Number.NaN);
+      } else if (at >= escapeEnd) asJson = this.#stateAfter(asJson, code);
       if (((asText | asJson) & this.#lastPlace) !== 0) return true;
       at += code < 0x80 ? 1 : code < 0x800 ? 2 : 3;
     }
@@ -125,7 +125,7 @@ export class Sought {
   }
 
   /** Returns the state after one more character. A character that is unknown, or cannot be folded by itself, counts as a match. */
-  #after(matched: number, code: number): number {
+  #stateAfter(matched: number, code: number): number {
     if (code < 0x80) return ((matched << 1) | 1) & this.#places[code]!;
     if (Number.isNaN(code) || code === 0x306 || code === 0x308 || (code & 0xf800) === 0xd800) return this.#lastPlace;
     foldedByCode ??= new Array(0x10000);

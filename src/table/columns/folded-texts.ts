@@ -71,7 +71,7 @@ export class FoldedTexts {
     for (let entry = 0; entry < count; entry += 1) {
       const { document, at } = dictionary.read(firstCode + entry);
       if (kindAt(document, at) === kinds.string && timeMarkAt(document, at) === 0) {
-        const after = copySmall(document.bytes, at + 1, texts, end);
+        const after = copyLowercase(document.bytes, at + 1, texts, end);
         if (after >= 0) end = after;
         else {
           const text = foldedAt(document, at);
@@ -90,7 +90,7 @@ export class FoldedTexts {
 }
 
 /** Copies a string up to its closing quote in small letters, and returns the end of the copy. Returns -1 at an escape or a byte beyond ASCII. */
-function copySmall(from: Buffer, start: number, to: Buffer, first: number): number {
+function copyLowercase(from: Buffer, start: number, to: Buffer, first: number): number {
   let end = first;
   for (let at = start; from[at] !== 0x22; at += 1) {
     const byte = from[at]!;

@@ -129,19 +129,21 @@ export class Inclusion {
     let json = '';
     for (const include of plan) {
       const turn = this.#pace();
-      if (turn !== undefined) yield* this.#after(turn);
+      if (turn !== undefined) yield* this.#awaitTurn(turn);
       const values = foreignValues(include.link, parent, include.source.types);
       const mismatch = getOrAdd(this.#mismatches, include, () => new Mismatch(include, from));
       mismatch.see(parent, values);
       const at = place + include.name;
-      const rows = yield* include.link.by === 'key' ? this.#one(include, values, at) : this.#list(include, values, at);
+      const rows = yield* include.link.by === 'key'
+        ? this.#rowByKey(include, values, at)
+        : this.#list(include, values, at);
       mismatch.hasFound ||= rows !== 'null' && rows !== '[]';
       json += `${json === '' ? '' : ','}"${include.name}":${rows}`;
     }
     return `{${json}}`;
   }
 
-  *#one(include: Planned, values: readonly string[] | undefined, place: string): Steps<string> {
+  *#rowByKey(include: Planned, values: readonly string[] | undefined, place: string): Steps<string> {
     const { source, link, where } = include;
     const { format } = source.table;
     const text = values && keyTextOf(link, values, format.names.key === 'json');
@@ -178,7 +180,7 @@ export class Inclusion {
       for (const [key, stored] of page.entries) {
         if (seen !== undefined && seen.size === seen.add(key.toString('latin1')).size) continue;
         const turn = this.#pace();
-        if (turn !== undefined) yield* this.#after(turn);
+        if (turn !== undefined) yield* this.#awaitTurn(turn);
         const document = include.include.length === 0 ? undefined : yield* documentOf(source, stored);
         rows.push(yield* this.#row(include, stored, document, `${place}.${rows.length}`));
       }
@@ -206,7 +208,7 @@ export class Inclusion {
     throw new BitacoraError('include_too_large', detail);
   }
 
-  *#after(turn: Promise<void>): Steps<void> {
+  *#awaitTurn(turn: Promise<void>): Steps<void> {
     this.#checkTime();
     yield turn;
   }

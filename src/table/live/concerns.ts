@@ -65,7 +65,7 @@ export class Concerns {
       if (isWhole) this.#sift(() => this.#siftRow(id));
       if (this.included.hasKeys) this.#noteKey(key.toString('latin1'));
     };
-    const hear = (id: number): void => this.#hear(id);
+    const hear = (id: number): void => this.#onRowChange(id);
     const invalidated = (): void => this.#outdateAll();
     // Most changes to a table with SHARD happen at other nodes, so its queries run at an interval.
     const ofRows = isWhole && { rowChanging: hear, rowChanged: hear, invalidated, keysChanged: invalidated };
@@ -103,7 +103,7 @@ export class Concerns {
   }
 
   /** Handles a change to a row. The store calls this inside its write, before and after the change. */
-  #hear(id: number): void {
+  #onRowChange(id: number): void {
     this.changes += 1;
     if (this.included.hasKeys) this.#noteKey(this.#table.store.rows!.entryOf(id)?.keyText);
     if (this.#armed.size > 0 || this.included.hasChildren) this.#sift(() => this.#siftRow(id));
@@ -135,19 +135,19 @@ export class Concerns {
     if (typeof document === 'object') {
       this.#bytesLeft = searchedBytesMax;
       this.#constants.search(document);
-      for (const queries of this.#found) this.#try(queries, entry, document);
+      for (const queries of this.#found) this.#outdateMatching(queries, entry, document);
       if (this.#found.size > 0) this.#found.clear();
-      this.#try(this.#withoutConstants, entry, document);
+      this.#outdateMatching(this.#withoutConstants, entry, document);
       this.included.siftChild(document);
       if (this.#armed.size > 0 && isUndecoded(this.#table.format.value, document, entry))
-        this.#tryUndecoded(entry, document);
+        this.#outdateForUndecoded(entry, document);
     }
     this.#row = undefined;
     this.#reader.release();
   }
 
   /** Outdates the queries that an undecodable record might match. Few filters match it, but their results have to say that they may have left it out. */
-  #tryUndecoded(entry: EntryCursor, document: Document): void {
+  #outdateForUndecoded(entry: EntryCursor, document: Document): void {
     for (const kept of this.#armed) {
       const { filter, view } = kept.query;
       if (
@@ -167,7 +167,7 @@ export class Concerns {
     return this.#row;
   }
 
-  #try(queries: ReadonlySet<Kept>, entry: EntryCursor, document: Document): void {
+  #outdateMatching(queries: ReadonlySet<Kept>, entry: EntryCursor, document: Document): void {
     for (const kept of queries) {
       const { order, view } = kept.query;
       const coarse = coarseFilterOf(kept.query);

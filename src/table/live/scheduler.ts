@@ -64,10 +64,10 @@ export class Scheduler {
   readonly #clock: Clock;
   readonly #busyMs: () => number;
   /** The lane for first runs. They are not charged, because the client could as well send an ordinary query. */
-  readonly #first = newLane(firstBoundMs);
+  readonly #firstRuns = newLane(firstBoundMs);
   readonly #paying = laneBoundsMs.map(newLane);
   readonly #quickest = this.#paying[0]!;
-  readonly #lanes = [this.#first, ...this.#paying];
+  readonly #lanes = [this.#firstRuns, ...this.#paying];
   /** This account pays for *sifting*: finding out which queries a change concerns. */
   readonly #sifting: Account = { debtMs: 0 };
   readonly #accounts = [this.#sifting, ...this.#paying];
@@ -136,7 +136,7 @@ export class Scheduler {
   }
 
   #laneOf({ runs, expectedMs }: Job): Lane {
-    if (runs === 0) return this.#first;
+    if (runs === 0) return this.#firstRuns;
     return this.#paying.find(({ boundMs }) => expectedMs <= boundMs) ?? this.#paying.at(-1)!;
   }
 

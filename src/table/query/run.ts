@@ -36,7 +36,7 @@ import { TextSieve } from './text-sieve.ts';
 /** A query keeps the event loop for this long at a time. */
 const sliceMs = 2;
 /** A query checks the clock each time that its conditions have searched this many bytes. */
-const bytesPerLook = 32 * 1024;
+const bytesPerClockCheck = 32 * 1024;
 /** A walk by keys or through an index uses columns only after this many rows, so that a small query builds no columns. */
 const rowsWithoutColumns = 1_024;
 /**
@@ -46,7 +46,7 @@ const rowsWithoutColumns = 1_024;
 const storedRowsMax = 50_000;
 
 /** A run checks whether its plan is still the cheapest each time that it has examined this many rows. */
-const rowsPerLook = 256;
+const rowsPerPlanCheck = 256;
 /** Grouping a row is charged as this many passes over its bytes, because even a small row may count in many groups. */
 const groupPasses = 32;
 
@@ -249,7 +249,7 @@ class Run<Result> implements Search {
   goesOn(bytes: number): boolean {
     if (this.#lacking !== undefined || this.#large !== undefined || this.hasLostPlan) return false;
     this.#bytes += bytes * this.#passes;
-    if (this.#bytes < bytesPerLook && !hasInflatedMuch()) return true;
+    if (this.#bytes < bytesPerClockCheck && !hasInflatedMuch()) return true;
     const goesOn = this.#budget.spend(this.#bytes);
     this.#bytes = 0;
     return goesOn;
@@ -322,14 +322,20 @@ class Run<Result> implements Search {
     const { bytes } = entry;
     this.examined += 1;
     if (this.#sink.wants?.(entry) !== false) this.#consider(id, entry, first);
-    if (this.examined % rowsPerLook === 0 && this.#walk !== undefined) this.hasLostPlan ||= !pays(this.#offer!, this);
+    if (this.examined % rowsPerPlanCheck === 0 && this.#walk !== undefined)
+      this.hasLostPlan ||= !pays(this.#offer!, this);
     return this.goesOn(bytes);
   }
 
   #examineSaved(keyText: string, value: StoredValue): boolean {
     const bytes = value.value;
     const row = this.query.filter.needsShownRow ? ShownRow.of(this.#rowFormat, keyText, value) : undefined;
-    this.#judge(-1, this.#reader.read(bytes, 0, bytes.length, value.contentType), { keyText, copy: () => value }, row);
+    this.#applyFilter(
+      -1,
+      this.#reader.read(bytes, 0, bytes.length, value.contentType),
+      { keyText, copy: () => value },
+      row,
+    );
     return this.goesOn(bytes.length + 1);
   }
 
@@ -345,7 +351,7 @@ class Run<Result> implements Search {
     if (this.#textSieve?.rulesOut(entry)) return;
     const row = this.query.filter.needsShownRow ? shownRowIn(this.#rowFormat, this.#reader, entry) : undefined;
     if (this.#sought.length === 0 || !this.#isRuledOut(row!, entry))
-      this.#judge(id, documentIn(this.#reader, entry), entry, row);
+      this.#applyFilter(id, documentIn(this.#reader, entry), entry, row);
   }
 
   /** Whether a search fails on a record, which then need not be decoded for the other conditions and the sink. */
@@ -357,7 +363,12 @@ class Run<Result> implements Search {
   }
 
   /** Applies the filter, and keeps a match. */
-  #judge(id: number, whole: Document | NoDocument, entry: Pick<EntryCursor, 'keyText' | 'copy'>, row?: ShownRow): void {
+  #applyFilter(
+    id: number,
+    whole: Document | NoDocument,
+    entry: Pick<EntryCursor, 'keyText' | 'copy'>,
+    row?: ShownRow,
+  ): void {
     const { view, inner } = this.query;
     const { format } = this.parts;
     const filter = this.#filter;

@@ -23,7 +23,7 @@ export class RangeIds {
   readonly #starts: number[] = [];
   readonly #ends: number[] = [];
   /** Counts the points that fell outside of the window since it last moved. */
-  #strays = 0;
+  #windowMisses = 0;
   /** Caches the last point whose range has bounds that are no doubles. Many rows may have the largest double for "no limit". */
   #inexact = { point: Number.NaN, id: 0 };
 
@@ -55,7 +55,7 @@ export class RangeIds {
     }
     const id = this.#idOfStart.get(start) ?? this.#add(this.#idOfText(text()), start, end);
     // Moving the window takes time, so it moves only after enough points have missed it.
-    if (!isInside && ++this.#strays > slots.length / 256 + this.#starts.length / 8) this.#moveTo(start);
+    if (!isInside && ++this.#windowMisses > slots.length / 256 + this.#starts.length / 8) this.#moveTo(start);
     return id;
   }
 
@@ -93,7 +93,7 @@ export class RangeIds {
     this.slots = new Int32Array(2 * reach);
     // With this base, most ranges begin where a slot begins.
     this.base = start - reach / this.slotsPerPoint - grain / 2;
-    this.#strays = 0;
+    this.#windowMisses = 0;
     for (const id of this.#idOfStart.values()) this.#fill(id);
   }
 }

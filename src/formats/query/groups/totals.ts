@@ -140,7 +140,7 @@ class Sums implements Totals {
     const text = String(operand);
     if (text !== lastAddend.text) lastAddend = addendOf(text);
     const { units, scale, isShort, infinite } = lastAddend;
-    const rest = this.#whole(group);
+    const rest = this.#flushToRest(group);
     rest.add(units, scale);
     rest.infinite += infinite;
     cells[at + 2]! += 1;
@@ -175,13 +175,13 @@ class Sums implements Totals {
   }
 
   stateOf(group: number): string {
-    const { units, scale, infinite } = this.#whole(group);
+    const { units, scale, infinite } = this.#flushToRest(group);
     return `${this.#cells[3 * group + 2]} ${units} ${scale} ${infinite}`;
   }
 
   merge(group: number, state: string): number {
     const [, count, units, scale, infinite] = /^(\d{1,15}) (-?\d{1,900}) (\d{1,3}) (0|NaN|-?Infinity)$/.exec(state)!;
-    const rest = this.#whole(group);
+    const rest = this.#flushToRest(group);
     this.#cells[3 * group + 2]! += Number(count);
     rest.add(BigInt(units!), Number(scale));
     rest.infinite += Number(infinite);
@@ -193,7 +193,7 @@ class Sums implements Totals {
   }
 
   textOf(group: number): string {
-    const { units, scale, infinite } = this.#whole(group);
+    const { units, scale, infinite } = this.#flushToRest(group);
     if (infinite !== 0) return valueTextOf(String(infinite).replace('Infinity', '1e99999'));
     if (!this.#isAverage) return valueTextOf(`${units}e-${scale}`);
     if (this.isEmpty(group)) return nullValue;
@@ -205,7 +205,7 @@ class Sums implements Totals {
   }
 
   /** Moves the units of the group's double into its `Rest`, and returns that `Rest`, which then holds the whole sum. */
-  #whole(group: number): Rest {
+  #flushToRest(group: number): Rest {
     const [cells, at] = [this.#cells, 3 * group];
     const rest = getOrAdd(this.#rests, group, () => new Rest());
     if (cells[at] !== 0) rest.add(BigInt(cells[at]!), powersOfTen.indexOf(cells[at + 1]!));

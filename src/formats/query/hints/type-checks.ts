@@ -51,7 +51,9 @@ export function textTimeCheck({ path: { name: field }, json }: FieldFilter): Typ
   return (document, at) => {
     if (timeMarkAt(document, at) > 0) return true;
     const value = Number.isNaN(momentAt(document, at)) ? '' : stringAt(document, at);
-    const bound = dateAndClock.test(value) ? bounds.find((each) => mannerOf(each) !== mannerOf(value)) : undefined;
+    const bound = dateAndClock.test(value)
+      ? bounds.find((each) => separatorAndZoneOf(each) !== separatorAndZoneOf(value))
+      : undefined;
     if (bound === undefined) return false;
     const message = `${shown(field)} holds text such as ${shown(value)}, so it was compared with ${shown(bound)} as text, not as a time. Write the bound with the same separator and zone, or give the field the type time in the table's setting "types".`;
     return { code: 'time_as_text', field, message };
@@ -67,7 +69,7 @@ function boundsIn(json: string): string[] {
 }
 
 /** Returns a time's separator and its offset from UTC. Two times compare correctly as texts only if they agree in both. */
-function mannerOf(time: string): string {
+function separatorAndZoneOf(time: string): string {
   const [, separator, zone = ''] = dateAndClock.exec(time)!;
   return separator + (/[1-9]/.test(zone) ? zone.replaceAll(':', '').padEnd(7, '0') : '');
 }

@@ -46,7 +46,8 @@ export class FieldType implements ValueType {
     const converted = this.#converted;
     const to = converted.bytes;
     converted.end = isText ? this.#writeUsual(bytes, at + 1, end - 1, to) : this.#writeUsual(bytes, at, end, to);
-    if (converted.end === 0) converted.end = to.write(this.#unusual(bytes.toString('latin1', at, end)) ?? '', 'latin1');
+    if (converted.end === 0)
+      converted.end = to.write(this.#convertUnusual(bytes.toString('latin1', at, end)) ?? '', 'latin1');
     // Some readers look one byte beyond the end.
     to[converted.end] = 0;
     converted.isTyped = this.isTime || document.isTyped;
@@ -72,7 +73,7 @@ export class FieldType implements ValueType {
   }
 
   /** Converts a spelling that `#writeUsual` cannot read. Returns undefined if the value does not fit the type. The value may be damaged JSON. */
-  #unusual(json: string): string | undefined {
+  #convertUnusual(json: string): string | undefined {
     // Only escapes of ASCII characters are decoded. No valid time or number contains a quote, so the patterns below refuse any escape that is left.
     const text = json
       .replace(/^"(.*)"$/, '$1')

@@ -116,7 +116,7 @@ function stretchesIn(
   const isInOrder = sortedBy !== undefined && index.paths[fixed]?.name === sortedBy;
   if (conditions.some(({ ranges }) => areTooMany(ranges))) conditions = [];
   if (fixed === 0 && conditions.length === 0 && !isInOrder) return undefined;
-  const hasOnlyMatches = isExact && areUsed(all, index, fixed, conditions);
+  const hasOnlyMatches = isExact && coversAllConditions(all, index, fixed, conditions);
   const endsWithSort = isInOrder && fixed + 1 === index.paths.length;
   const stretches: Stretch[] = [];
   const push = (from: string, to: string, sortedAfter: string | undefined, isSingle: boolean): void => {
@@ -135,7 +135,7 @@ function stretchesIn(
     }
   };
   const ranges = conditions.map((condition) => condition.ranges);
-  add(sections.single, ranges.length === 0 ? undefined : ranges.reduce(common));
+  add(sections.single, ranges.length === 0 ? undefined : ranges.reduce(intersection));
   // Rows with arrays use only the first condition's ranges, because each condition may hold for a different item.
   add(sections.several, ranges[0]);
   push(sections.unindexed, unindexedEnd, undefined, false);
@@ -146,7 +146,12 @@ function stretchesIn(
  * Whether the stretches express all conditions in full. The first `fixed` fields must have one condition each, and `next` has those of the following
  * field.
  */
-function areUsed(all: readonly Condition[], { paths }: FieldIndex, fixed: number, next: readonly Condition[]): boolean {
+function coversAllConditions(
+  all: readonly Condition[],
+  { paths }: FieldIndex,
+  fixed: number,
+  next: readonly Condition[],
+): boolean {
   const isUsed = (condition: Condition): boolean => {
     const { name } = condition.path;
     if (condition.ranges.some(([from, to]) => from.length >= textBytesMax || to.length >= textBytesMax)) return false;
@@ -157,7 +162,7 @@ function areUsed(all: readonly Condition[], { paths }: FieldIndex, fixed: number
   return all.every(isUsed);
 }
 
-function common(these: readonly TextRange[], those: readonly TextRange[]): readonly TextRange[] {
+function intersection(these: readonly TextRange[], those: readonly TextRange[]): readonly TextRange[] {
   const ranges = new Map<string, TextRange>();
   for (const [ownFrom, ownTo] of these) {
     for (const [otherFrom, otherTo] of those) {
