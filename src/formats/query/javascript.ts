@@ -147,7 +147,10 @@ export function warnOfOption(method: string, options: unknown, name: string, adv
   process.emitWarning(text, { code: 'BITACORA_UNKNOWN_OPTION' });
 }
 
-/** Like `JSON.parse`, but a number that JavaScript would round becomes a string. An integer stays a number only if JavaScript would write the same one again. */
+/**
+ * Works like `JSON.parse`, but a number that JavaScript would round becomes a string. An integer stays a number only if JavaScript would
+ * write the same one again.
+ */
 export function parseExactly(text: string): unknown {
   return parseNumbersAsText(text, (number) => (/^-?\d+$/.test(number) ? isRounded(number) : !fitsFloat(number, 64)));
 }
