@@ -27,12 +27,15 @@ export class ConsistentReads {
     this.#options = options;
   }
 
-  /** Whether there is nothing to wait for. */
+  /** Whether this node has already reached the session's positions, so that the read need not wait. */
   isReached(session: Extract<Consistency, { level: 'session' }>): boolean {
     return this.#missing(this.#targetsOf(session)).length === 0;
   }
 
-  /** Rejects with `position_not_reached`, `log_unavailable` or `quota_exceeded` if that takes too long. `only`: the one partition that counts. */
+  /**
+   * Waits until memory meets the consistency level. Rejects with `position_not_reached`, `log_unavailable` or `quota_exceeded` if
+   * that takes too long. If `only` is set, a linearizable read waits for that partition alone.
+   */
   async reach(consistency: Consistency, only?: number): Promise<void> {
     if (consistency.level === 'local') return;
     const { log, replica, clock, readTimeoutMs } = this.#options;
@@ -90,7 +93,7 @@ export class ConsistentReads {
     const ends = await withDeadline(this.#ends.answer, timeoutMs, clock);
     if (ends === undefined) return;
     const lost = [...positions].filter(([partition, seen]) => seen > (ends[partition] ?? 0));
-    // If this node has applied more than there is, it has not noticed the change itself yet.
+    // If this node has applied more records than the partition has, the node has not yet noticed that the topic has changed.
     const isLost = ([partition]: Target): boolean => (ends[partition] ?? 0) >= replica.position(partition);
     const latePartitions = new Set(late.map(([partition]) => partition));
     const first = lost.find((each) => isLost(each) && latePartitions.has(each[0]));
@@ -104,14 +107,13 @@ export class ConsistentReads {
   }
 
   /**
-   * How far this node has to be for a client that has seen these positions: in every partition, because the key may have a record in any. A
-   * node that is still reading a compacted topic does not have the state at its position (see `LookupRace`), so it first reads on to the
-   * end that it knows.
+   * Returns the positions that this node must reach for a session. All partitions count, because the key may have a record in any of them. A node that is
+   * still reading a compacted topic does not have the state at its position (see `LookupRace`), so it must also reach the last known end.
    */
   #targetsOf({ positions }: { readonly positions: ReadonlyMap<number, number> }): readonly Target[] {
     const { replica } = this.#options;
     return [...positions].map(([partition, position]) => {
-      // A client that has seen nothing of the partition takes what there is.
+      // A client that has seen nothing of the partition accepts any state of it.
       if (position === 0 || replica.isCaughtUp(partition)) return [partition, position];
       return [partition, Math.max(position, replica.end(partition))];
     });
@@ -141,7 +143,7 @@ export class ConsistentReads {
   }
 }
 
-/** Throws while memory is empty, or has a snapshot that may be of another topic than Kafka has now. */
+/** Throws `log_unavailable` until the node has opened the topic, also while it serves a snapshot that Kafka has not confirmed yet. */
 export function checkTopic(replica: Replica): void {
   if (replica.partitions === undefined || replica.staleMs !== undefined) throw notYet(replica, 'log_unavailable');
 }

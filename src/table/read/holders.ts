@@ -14,14 +14,14 @@ export interface HoldersOptions extends Pick<ReplicaParts, 'replica' | 'homes' |
   readonly peers: Pick<Peers, 'timeoutMs' | 'holders' | 'recheck'>;
 }
 
-/** A node that keeps the whole table has no holders. */
+/** The parts that reads use. `holders` is undefined on a node that keeps the whole table. */
 export type HolderParts = ReplicaParts & { readonly holders?: Holders | undefined };
 
-/** What one node has answered for these partitions, or why no node has. */
+/** One node's answer for some partitions, or the error that says why no node has answered for them. */
 interface Share<T> {
   readonly partitions: readonly number[];
   readonly answer: T | BitacoraError;
-  /** undefined: no node has answered. */
+  /** The node that answered, or undefined if none did. */
   readonly holder?: Holder;
 }
 
@@ -32,35 +32,35 @@ type AskHolder<T> = (holder: Holder, partitions: readonly number[]) => Asking<T>
 /** A question to one node that is under way. */
 interface Asking<T> {
   readonly answer: Promise<T | BitacoraError | undefined>;
-  /** Whether a late answer is worth waiting for, without asking another node. */
+  /** Resolves to true if the node is still working on the question, so that no other node needs to be asked. */
   isAtWork(): Promise<boolean>;
 }
 
-/** What nodes have under some keys. */
+/** The copies of some keys, collected from the holders of their partitions. */
 interface HeldCopies {
-  /** By key. */
+  /** For each requested key, in order: its copies, or the error that kept them from being read. */
   readonly copies: readonly (KeyCopy[] | BitacoraError)[];
-  /** By partition: the applied position of the node that answered, and whether that was this one. */
+  /** Maps each partition to the applied position of the node that answered for it, and to whether that node is this one. */
   readonly places: ReadonlyMap<number, { readonly position: number; readonly isOwn: boolean }>;
-  /** How many partitions the topic has, as far as these nodes know. */
+  /** The highest number of partitions that an answering node has reported. */
   readonly partitions: number;
 }
 
-/** Most requests between nodes have one key. */
+/** The limits on the keys in one question to another node. Most questions have one key. */
 const [questionKeysMax, questionBytesMax] = [1_000, 512 * 1024];
 const retryEveryMs = 50;
-/** A node that runs a query gets at least this long to show that it is well. */
+/** A node that runs a query gets at least this long to answer a probe. */
 const probeTimeoutMsMin = 1_000;
 
 /** Finds nodes that together keep some partitions, and asks them. */
 export class Holders {
-  /** This node. */
+  /** The holder that stands for this node itself. */
   self: Holder | undefined;
   readonly #options: HoldersOptions;
-  /** By partition: the end of the last write that this node's reads have to show. */
+  /** Maps each partition to the offset after the last write that this node's reads must show. */
   #written = new Map<number, number>();
   #writtenTo: object | undefined;
-  /** By partition, as other nodes have said last. This node does not read who owns a partition that it does not keep. */
+  /** The owner of each partition, as other nodes last reported it. This node does not read the owner records of partitions that it does not keep. */
   readonly #owners = new Map<number, string | undefined>();
 
   constructor(options: HoldersOptions) {
@@ -89,7 +89,7 @@ export class Holders {
     return this.#divide(this.all, []).lacking[0];
   }
 
-  /** The copies of each key in partitions that this node does not keep, at least up to `positions`. Rejects if no node can say. */
+  /** Returns each key's copies in the partitions that this node does not keep, read at `positions` or later. Rejects if no holder answers. */
   async elsewhere(
     keys: readonly Buffer[],
     { withValues, positions }: { withValues?: boolean; positions?: readonly number[] | undefined } = {},
@@ -103,17 +103,17 @@ export class Holders {
     return copies.map(orThrow);
   }
 
-  /** The owner of a partition that this node does not keep, `host:port`; undefined: not known. */
+  /** Returns the `host:port` of the owner of a partition that this node does not keep, or undefined if the owner is unknown. */
   ownerOf(partition: number): string | undefined {
     return this.#owners.get(partition);
   }
 
-  /** Asks who owns the partition now. */
+  /** Asks a holder for the partition's current owner, which `ownerOf` then returns. */
   async findOwner(partition: number, timeoutMs: number): Promise<void> {
     await this.ask([partition], { consistency: { level: 'linearizable' }, timeoutMs }, (send) => send({}));
   }
 
-  /** Whether reads at this node see a write to a partition that it does not keep. They do from then on. */
+  /** Waits until a holder of the partition has reached `position`. Returns true if one did in time; later reads at this node then include that position. */
   async reaches(partition: number, position: number, timeoutMs: number): Promise<boolean> {
     const consistency = { level: 'session', positions: new Map([[partition, position]]) } as const;
     const { topic } = this.#options.replica;
@@ -126,14 +126,14 @@ export class Holders {
     return true;
   }
 
-  /** The copies of the keys in these partitions. `homes`: the only partition that each key can be in. */
+  /** Returns the copies of the keys in `how.partitions`. If `how.homes` is set, each key is looked for in its home only. */
   async copies(
     keys: readonly Buffer[],
     how: {
       readonly partitions: readonly number[];
       readonly homes?: readonly number[] | undefined;
       readonly consistency: Consistency;
-      /** Keys beyond this many bytes of values from one node get `answer_too_large`. Absent or 0: no values are asked for. */
+      /** Once one node has sent this many bytes of values, further keys get `answer_too_large`. If the limit is absent or 0, no values are requested. */
       readonly valueBytesMax?: number;
     },
   ): Promise<HeldCopies> {
@@ -194,7 +194,7 @@ export class Holders {
       throw new BitacoraError('not_caught_up', 'The node is opening the topic. Try again later.');
     const startedMs = clock.monotonicMs();
     const deadlineMs = startedMs + timeoutMs;
-    // What a local read cannot have now, it does not wait for.
+    // A local read retries only briefly, instead of waiting until its deadline.
     const retryUntilMs = consistency.level === 'local' ? startedMs + 2 * peers.timeoutMs : deadlineMs;
     const leftMs = () => Math.max(1, Math.ceil(deadlineMs - clock.monotonicMs()));
     const probeMs = Math.max(peers.timeoutMs, probeTimeoutMsMin);
@@ -208,7 +208,7 @@ export class Holders {
           for (const [i, owner] of answer.owners.entries()) this.#owners.set(part[i]!, owner);
         return answer;
       };
-      // A query may take as long at any node. An empty question shows whether this one responds and has reached the positions.
+      // A slow query would be just as slow at another node. An empty question shows whether this holder responds and has reached the positions.
       const isAtWork = async (): Promise<boolean> =>
         isQuery && isSound(await withDeadline(send({ timeoutMs: probeMs }), probeMs, clock));
       return { answer: ask(send, part), isAtWork };
@@ -228,7 +228,9 @@ export class Holders {
     }
   }
 
-  /** Even a request whose time is over waits as long as a healthy node may take, so that no such node is reported as away. */
+  /**
+   * Returns the timeout for a question. Even after the request's deadline, it is long enough for a healthy node, so that no healthy node is reported as down.
+   */
   #timeFor({ deadline }: Consistency): number {
     const { readTimeoutMs, peers } = this.#options;
     return Math.min(readTimeoutMs, Math.max(deadline?.leftMs ?? readTimeoutMs, 2 * peers.timeoutMs));
@@ -239,7 +241,7 @@ export class Holders {
     return peers.holders?.(replica.topic?.topic ?? '') ?? [];
   }
 
-  /** For these partitions only. Local reads show what was written through this node, whichever node answers. */
+  /** Restricts the consistency to the partitions. It adds the writes made through this node, so that local reads show them whichever node answers. */
   #narrowed(consistency: Consistency, partitions: readonly number[]): Consistency {
     if (consistency.level === 'linearizable') return consistency;
     const seen = consistency.level === 'session' ? consistency.positions : new Map<number, number>();
@@ -252,7 +254,7 @@ export class Holders {
     return positions.size === 0 ? { level: 'local' } : { level: 'session', positions };
   }
 
-  /** If a node is late, the next one is asked too, and the first final answer counts. */
+  /** Divides the partitions among their holders and asks each. If a holder is late, another is asked too, and the first final answer counts. */
   async #spread<T>(
     partitions: readonly number[],
     ask: AskHolder<T>,
@@ -288,7 +290,7 @@ export class Holders {
     }
   }
 
-  /** Gives each partition to a node that keeps it, with as few nodes as a simple search finds. */
+  /** Assigns each partition to a node that keeps it, choosing greedily to use few nodes. `lacking` lists the partitions that are left over. */
   #divide(partitions: readonly number[], tried: readonly Holder[]) {
     const own = this.self !== undefined && this.#options.replica.hasCaughtUp ? [this.self] : [];
     const holders = [...own, ...this.#others].filter((holder) => !holder.isLeftAlone && !tried.includes(holder));

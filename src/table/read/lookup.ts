@@ -12,63 +12,63 @@ export interface LocalView {
   readonly partitions: number;
   /** The applied position. */
   readonly position: (partition: number) => number;
-  /** Where the partition ended when this node last heard, and never below its position. */
+  /** Returns the partition's last known end, which is never below the applied position. */
   readonly end: (partition: number) => number;
   readonly isCaughtUp: (partition: number) => boolean;
-  /** Decides what has expired, in milliseconds since the epoch. */
+  /** The time by which values count as expired, in milliseconds since the epoch. */
   readonly nowMs: number;
 }
 
 export type LookupOutcome =
   /** Kafka delivered the key, value or tombstone: the store has the answer. */
   | { readonly kind: 'log' }
-  /** The key had this value at `position` of the value's partition, by a peer. */
+  /** A peer reported that the key had this value at `position` of the value's partition. */
   | { readonly kind: 'found'; readonly position: number; readonly value: StoredValue }
-  /** There was no value at `position` of the key's home, by a peer or this node itself. */
+  /** A peer or this node itself found no value at `position` of the key's home. */
   | { readonly kind: 'absent'; readonly position: number; readonly source: 'peer' | 'log' }
   /**
-   * Not knowing is not absence. No peer that knows answered in time, and this node is still reading. `shown`: a peer has a value
-   * from beyond the end of the partition that this node has heard of, and Kafka did not say whether the partition goes that far.
+   * No peer gave a usable answer in time, and this node cannot tell whether the key exists. `shown` is true if a peer has a value from
+   * beyond the last known end of its partition, and Kafka did not confirm that the partition goes that far.
    */
   | { readonly kind: 'unknown'; readonly shown: boolean };
 
-/** Answers that were not used, by reason. */
+/** Counts the answers of peers that were not used, by reason. */
 class DroppedAnswers {
-  /** From a peer that is behind this node. */
+  /** The peer is behind this node. */
   stale = 0;
-  /** At a position that the partition does not have. */
+  /** The answer names a position that the partition does not have. */
   forged = 0;
-  /** Ahead of what this node has heard of the partition's end, while Kafka could not be asked. */
+  /** The answer is from beyond the last known end of the partition, and Kafka did not confirm it. */
   unverified = 0;
-  /** A value whose record this node has read past without finding it: a later record has replaced it. */
+  /** This node has read past the value's record without finding it, so a later record has replaced the value. */
   contradicted = 0;
-  /** "Not found" from a peer that is still reading. */
+  /** The peer answered "not found" while it was still reading the topic. */
   unread = 0;
 }
 
 /** An answer from beyond the end that this node has heard of. */
 interface Ahead {
   readonly answer: PeerAnswer;
-  /** Whether Kafka was asked about it: not yet, just now, or in vain. */
+  /** The state of the request to Kafka for the partition's end: not sent yet, under way, or failed. */
   inquiry: 'none' | 'open' | 'failed';
 }
 
-/** The state of the key at exactly these positions, by an answer from within the topic. */
+/** The state of the key at exactly these positions, taken from an answer that lies within the known ends of the topic. */
 type State = Omit<PeerAnswer, 'caughtUp'>;
 
 /**
- * One look-up of a key that is not in memory: peers answer, Kafka delivers records, deadlines pass, in any order. A pure state
- * machine: its owner reports each event, with what this node knows at that moment, and looks at `outcome`, which never changes
- * once it is set. The rules are those of ADR 5:
+ * Decides one look-up of a key that is not in memory. Answers of peers, records from Kafka and the deadline may come in any
+ * order. This is a pure state machine: the caller reports each event, with what this node knows at that moment, and then checks
+ * `outcome`, which never changes once it is set. The rules are those of ADR 5:
  *
  * - Kafka wins over every peer.
  * - A value is judged in its own partition. "Not found" is judged in the key's home, and in every partition that this node has yet to read.
- * - An answer counts by the position at which it tells the state of the key. One from below this node's own position is dropped,
- *   because this node's memory is the state at a later one. Of the others the highest counts, "not found" like a value. Between values of
- *   different partitions the timestamp decides, as in the store.
- * - An answer at the known ends of all partitions ends the wait. One from beyond the end is not believed before Kafka has said where
- *   the partition ends now: a peer that still holds a topic that was recreated is far ahead of it. Until then, and for good if
- *   Kafka does not say, a value from there keeps any "not found" from below its record from being the answer.
+ * - An answer is ranked by the position at which it gives the key's state. An answer from below this node's position is
+ *   dropped, because this node's memory is newer. Among the rest, the highest position wins, for "not found" as for a value.
+ *   Between values of different partitions the timestamp decides, as in the store.
+ * - An answer at the known ends of all partitions ends the wait. An answer from beyond a known end is trusted only after Kafka
+ *   has confirmed that end, because a peer that still holds a deleted topic of the same name is far ahead. While a value is
+ *   unconfirmed, no "not found" from below its record can be the outcome.
  * - A node that has read a part of a compacted topic does not have the state at its position: a record that it should have found
  *   may have been compacted away because of a later one that it has yet to read. So its "not found" says nothing, and its value is the
  *   state right behind the value's record. For the same reason a value is dropped if this node has read past its record.
@@ -78,14 +78,14 @@ export class LookupRace {
   readonly dropped = new DroppedAnswers();
   readonly #home: number;
   readonly #pending: Set<string>;
-  /** What Kafka said, by partition. */
+  /** The ends that Kafka has reported, by partition. */
   readonly #ends = new Map<number, number>();
   /** The partition that Kafka is asked about. */
   #asked: number | undefined;
   #states: State[] = [];
   #ahead: Ahead[] = [];
 
-  /** `home` is where a key is judged that nobody has. */
+  /** `home` is the partition in which an answer of "not found" is judged. */
   constructor(peers: Iterable<string>, home: number, here: LocalView) {
     this.#pending = new Set(peers);
     this.#home = home;
@@ -93,8 +93,8 @@ export class LookupRace {
   }
 
   /**
-   * The partition of which an answer waits for Kafka to say where it ends. Then call `endAsked`, and `endIs` or `endUnknown`. There is one
-   * question at a time, and it judges only answers that came before it was sent.
+   * The partition whose end Kafka must report before a waiting answer can be judged. The caller then calls `endAsked`, and later `endIs` or
+   * `endUnknown`. Only one request is under way at a time, and it judges only the answers that came before it was sent.
    */
   get wantedEnd(): number | undefined {
     if (this.outcome !== undefined || this.#asked !== undefined) return undefined;
@@ -116,7 +116,7 @@ export class LookupRace {
     if (this.outcome === undefined && this.#pending.delete(peer)) this.#decide(here, false);
   }
 
-  /** Kafka is asked for `wantedEnd`. */
+  /** Notes that the caller is asking Kafka for the end of the partition `wantedEnd`. */
   endAsked(): void {
     this.#asked = this.wantedEnd;
     for (const waiting of this.#ahead) if (this.#partitionOf(waiting.answer) === this.#asked) waiting.inquiry = 'open';
@@ -136,7 +136,7 @@ export class LookupRace {
     this.#decide(here, false);
   }
 
-  /** Kafka did not say. */
+  /** Notes that Kafka did not report the end of the partition. */
   endUnknown(here: LocalView): void {
     this.#asked = undefined;
     if (this.outcome !== undefined) return;
@@ -154,7 +154,7 @@ export class LookupRace {
     if (this.outcome === undefined) this.#decide(here, true);
   }
 
-  /** This node drops what it has read, so positions mean nothing any more. */
+  /** Ends the look-up without a result, because this node is clearing its memory and positions can no longer be compared. */
   abandon(): void {
     this.outcome ??= { kind: 'unknown', shown: false };
   }
@@ -179,7 +179,7 @@ export class LookupRace {
     this.#states = this.#states.filter((state) => !this.#isPassed(state, here));
   }
 
-  /** Whether this node knows better; then the answer is counted as dropped. */
+  /** Returns true, and counts the answer as dropped, if this node has already read past it. */
   #isPassed(state: State, here: LocalView): boolean {
     const { value } = state;
     const isBehind = (partition: number): boolean => positionIn(state, partition) < here.position(partition);
@@ -214,7 +214,7 @@ export class LookupRace {
     } else this.outcome = { kind: 'unknown', shown: shown.length > 0 };
   }
 
-  /** Whether nobody can know more: peer and this node together have read all that is known of the topic. */
+  /** Whether the peer and this node together have read every partition to its known end, so that no answer can be newer. */
   #isAtEnds(state: State, here: LocalView): boolean {
     const own = this.#partitionOf(state);
     return isInEvery(here, (partition) => {
@@ -230,7 +230,7 @@ export class LookupRace {
     const partition = this.#partitionOf(a.value === undefined ? b : a);
     const [inA, inB] = [positionIn(a, partition), positionIn(b, partition)];
     if (inA !== inB) return inA > inB;
-    // At the same position a value counts more: it proves that it was there.
+    // At the same position, a value beats "not found", because the value proves that its record exists.
     return (a.value?.offset ?? -1) > (b.value?.offset ?? -1);
   }
 }
@@ -251,7 +251,7 @@ function stateOf({ positions, caughtUp, value }: PeerAnswer): State {
   return { positions: behind, value };
 }
 
-/** When peers are asked for a key that is not in memory: `behind` means while this node has not caught up in its partition. */
+/** Says when peers are asked for a key that is not in memory. `behind` asks them only until this node has caught up. */
 export type MissLookupPolicy = 'always' | 'behind' | 'never';
 
 export interface LookupsOptions extends Pick<ReplicaParts, 'store' | 'log' | 'replica' | 'clock' | 'metrics'> {
@@ -261,7 +261,7 @@ export interface LookupsOptions extends Pick<ReplicaParts, 'store' | 'log' | 're
 
 const outcomeNames = { log: 'log_won', found: 'hit', absent: 'not_found', unknown: 'unknown' } as const;
 
-/** What this node's memory says of a key: `known` by `Store.look`. */
+/** Makes a `Reading` from this node's memory. `known` is the result of `Store.look` for the key. */
 export function readingOf(known: ReturnType<Store['look']>, home: number, replica: Replica): Reading {
   const found = typeof known === 'number' ? undefined : known;
   const partition = found?.partition ?? (known as number | undefined) ?? home;
@@ -296,8 +296,8 @@ export class Lookups {
   }
 
   /**
-   * undefined if no peer is to be asked: then only this node's memory counts. Rejects with `not_caught_up` if nobody who knows
-   * answered in time.
+   * Asks the peers for the key. Returns undefined if no peer is to be asked; this node's memory then decides. Rejects with
+   * `not_caught_up` if no usable answer came in time.
    */
   find(key: Buffer, home: number): Promise<Reading> | undefined {
     const { policy, peers, replica } = this.#options;

@@ -6,11 +6,11 @@ import { type Deadline, waitMsOf } from '../consistency.ts';
 import type { ReplicaParts } from '../replica/replica.ts';
 import { notCaughtUp } from './lookup.ts';
 
-/** Entries in one response. */
+/** The most entries in one response. */
 export const scanLimitMax = 10_000;
-/** A page of this size takes a millisecond or two, with what a front end makes of it. */
+/** A page of this size takes a millisecond or two, including the time to encode it for the client. */
 export const pageEntriesMax = 500;
-/** Bytes of keys and values in one response, which has to wait in memory for a slow client. */
+/** The most bytes of keys and values in one response. A response stays in memory until a slow client has read it. */
 const responseBytesMax = 1024 * 1024;
 /** A response ends after this many pages, even if most entries were expired or deleted. */
 const responsePagesMax = 64;
@@ -49,7 +49,7 @@ export class Scan {
     return withDeadline(sorting, waitMsOf(deadline, readTimeoutMs), clock);
   }
 
-  /** The applied position of each partition: what was scanned so far is not newer. */
+  /** The applied position of each partition. No entry scanned so far is newer than these positions. */
   get positions(): readonly number[] {
     return [...this.options.replica.positions];
   }
@@ -59,7 +59,7 @@ export class Scan {
     return undefined;
   }
 
-  /** A page as `Store.scan` returns it, of some hundred entries at most: it may have fewer than `limit` and not be the last. */
+  /** Returns the next page, as `Store.scan` does, with at most `pageEntriesMax` entries. A page with fewer than `limit` entries need not be the last. */
   page(range: KeyRange): ScanPage {
     const limit = Math.min(range.limit, pageEntriesMax);
     this.check();
@@ -67,8 +67,8 @@ export class Scan {
   }
 
   /**
-   * The pages of one response, each in a turn of the event loop of its own, until there are `limit` entries or the response is large
-   * enough. The last page says where to continue. Only the first one has the deadline, because a slow client delays the others.
+   * Yields the pages of one response, one per turn of the event loop, until there are `limit` entries or the response is large enough. The last page
+   * says where to continue. The deadline applies only to the first page, because a slow client delays the later ones.
    */
   async *pages(range: KeyRange, deadline?: Deadline): AsyncGenerator<ScanPage, void, undefined> {
     let { after, limit } = range;
@@ -86,7 +86,7 @@ export class Scan {
     }
   }
 
-  /** All pages of the range, each in a turn of its own. */
+  /** Yields all pages of the range, one per turn of the event loop. */
   async *all(range: Omit<KeyRange, 'limit' | 'after'>): AsyncGenerator<ScanPage['entries'], void, undefined> {
     let after: Buffer | undefined;
     do {

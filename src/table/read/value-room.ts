@@ -1,13 +1,16 @@
 import { BitacoraError } from '../../runtime/errors.ts';
 import type { Reading } from '../peers.ts';
 
-/** Limits the values of one response. The first value always fits. After one that does not, none does: the client continues from there. */
+/**
+ * Limits the bytes of values in one response. The first value always fits. Once a value is refused, all later ones are too, and
+ * the client requests them again.
+ */
 export class ValueRoom {
   readonly #bytesMax: number;
   #bytes = 0;
   #refusal: BitacoraError | undefined;
 
-  /** With 0, the values are not sent, so all of them fit. */
+  /** A `bytesMax` of 0 means that values are not sent, so all of them fit. */
   constructor(bytesMax: number) {
     this.#bytesMax = bytesMax === 0 ? Number.POSITIVE_INFINITY : bytesMax;
   }

@@ -7,9 +7,9 @@ import { Stretches } from './stretches.ts';
 
 /** Which records a table keeps. */
 export interface WindowLimits {
-  /** undefined: of any age. */
+  /** The greatest age of a kept record, or undefined to keep records of any age. */
   readonly sinceMs: number | undefined;
-  /** undefined: an equal part of half of the node's memory. */
+  /** The table's memory limit. If it is undefined, the table gets an equal share of half of the node's memory. */
   readonly bytesMax: number | undefined;
 }
 
@@ -20,32 +20,32 @@ export interface RecordWindowOptions extends WindowLimits {
   readonly clock: Clock;
 }
 
-/** Dropping records takes a pass through all of them, so many go at once: this part of the memory, or of `since`. */
+/** Dropping records takes a pass through all of them, so many are dropped at once: this fraction of the memory, or of the time span `since`. */
 const [droppedMemory, droppedTime] = [0.1, 0.01];
 const stretchesPerWindow = 2_048;
 const stretchesPerPartition = 16;
 const stretchBytesMin = 1_024;
-/** Reading on is cheaper than a search for a later start, unless this many times more is left than fits. */
+/** A start skips ahead only if the unread records are this many times more than fit into memory. Below that, reading on is cheaper than the search. */
 const skipFactor = 2;
 const searchStepsMax = 24;
 
 /**
- * Decides where a table of records begins in each partition, and knows from when it is complete. To the follower, that looks like
- * retention. See docs/adr/0033-tables-of-records.md.
+ * Decides where a table of records begins in each partition, and tracks the time since which the table is complete. The follower sees a
+ * later beginning as if Kafka's retention had deleted the records. See docs/adr/0033-tables-of-records.md.
  */
 export class RecordWindow {
   readonly #options: RecordWindowOptions;
-  /** `clear` replaces them, by which an answer about an earlier topic of this name is recognized. */
+  /** `clear` replaces this object, which lets `#raise` recognize a late answer about an earlier topic of the same name. */
   #stretches = new Stretches();
-  /** By partition, memory needs nothing before this offset. */
+  /** The first offset of each partition that the table keeps. */
   #floors: number[] = [];
-  /** By partition, where Kafka's records began when it was last asked. */
+  /** The earliest offset of each partition when Kafka was last asked. */
   #earliest: readonly number[] = [];
   /** All records before the floors are older than this. */
   #completeMs = Number.NEGATIVE_INFINITY;
-  /** When `since` last moved the floors, and for how many partitions. */
+  /** The time at which `since` last moved the floors, and the number of partitions at that time. */
   #aged: { readonly atMs: number; readonly partitions: number } | undefined;
-  /** How many offsets fit into memory, while a start should skip ahead. */
+  /** The number of offsets that fit into memory. It is set only while the first read of the topic should skip ahead. */
   #fitting: number | undefined;
   #hasSkipped = false;
 
@@ -53,7 +53,7 @@ export class RecordWindow {
     this.#options = options;
   }
 
-  /** The table has every record of the topic with this time or a later one. `beginning`: it has all. */
+  /** The time since which the table has every record of the topic, or `beginning` if the table has all records. */
   get completeSince(): string {
     const isCut = this.#floors.some((floor, partition) => floor > (this.#earliest[partition] ?? 0));
     return isCut ? new Date(Math.min(Math.max(0, this.#completeMs), 8.64e15)).toISOString() : 'beginning';
@@ -78,7 +78,7 @@ export class RecordWindow {
     return memory?.shareOf(store, bytesMax) ?? bytesMax ?? Number.POSITIVE_INFINITY;
   }
 
-  /** The partitions as the table sees them. Rejects as `Log.ends` does. */
+  /** Returns the ends of the partitions, with `earliest` raised to where the table begins. Rejects as `Log.ends` does. */
   async narrow(ends: readonly PartitionEnds[]): Promise<readonly PartitionEnds[]> {
     const { sinceMs, clock } = this.#options;
     const [nowMs, aged] = [clock.nowMs(), this.#aged];
@@ -105,7 +105,10 @@ export class RecordWindow {
     this.#stretches.add(records, Math.max(stretchBytesMin, this.#bytesMax / stretches));
   }
 
-  /** Where the partitions have to begin for memory to be enough. undefined: it is. The caller must drop what lies before. */
+  /**
+   * Returns the offsets at which the partitions must begin for the table to fit, or undefined if it fits already. The caller must
+   * drop the records before them.
+   */
   overflow({ logStarts, positions, hasCaughtUp, progress }: Lineage): readonly number[] | undefined {
     if (!this.isFull) return undefined;
     const [usedBytes, bytesMax, stretches] = [bytesOf([this.#options.store]), this.#bytesMax, this.#stretches];
@@ -130,7 +133,7 @@ export class RecordWindow {
     this.#stretches.dropBefore(starts);
   }
 
-  /** Memory is empty, and the topic may be another one. */
+  /** Forgets all state. Call it when memory is cleared, because the topic may have been replaced. */
   clear(): void {
     this.#stretches = new Stretches();
     this.#floors = [];
@@ -139,8 +142,8 @@ export class RecordWindow {
   }
 
   /**
-   * Moves the floors to the first records since a time. One record that is dated ahead can make that time far too late, so each partition
-   * keeps at least its part of `keptOffsets`. Returns false if memory was cleared meanwhile.
+   * Moves the floors to the first records since `time`. A single record with a future timestamp can make that time far too late, so
+   * each partition keeps at least its share of `keptOffsets`. Returns false if memory was cleared meanwhile.
    */
   async #raise(ends: readonly PartitionEnds[], time: () => Promise<number>, keptOffsets = 0): Promise<boolean> {
     const stretches = this.#stretches;
@@ -156,7 +159,7 @@ export class RecordWindow {
     return true;
   }
 
-  /** A late time since which the topic has at least `count` offsets. */
+  /** Searches for a recent time since which the topic has at least `count` offsets. */
   async #timeOfNewest(ends: readonly PartitionEnds[], count: number): Promise<number> {
     let [low, high] = [Math.max(0, this.#completeMs), this.#options.clock.nowMs()];
     for (let step = 0; step < searchStepsMax && high - low > 1; step += 1) {

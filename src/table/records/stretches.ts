@@ -3,23 +3,23 @@ import type { RecordHeaders, RecordSlices } from '../../kafka/log.ts';
 
 /** Consecutive records of one partition, which leave memory together. */
 export interface Stretch {
-  /** The offset after the last one. */
+  /** The offset after the stretch's last record. */
   end: number;
   bytes: number;
   oldestMs: number;
   newestMs: number;
 }
 
-/** About what the store needs for a row, besides its bytes. */
+/** The approximate overhead of a row in the store, besides its key, value and headers. */
 const rowBytes = headBytes + 64;
 
 /** Knows roughly how large and how old the records in memory are. */
 export class Stretches {
-  /** By partition, the oldest first. */
+  /** The stretches of each partition, oldest first. */
   readonly #all: Stretch[][] = [];
   bytes = 0;
 
-  /** A stretch ends when it has `bytesMax`. */
+  /** Adds the records to the last stretch of their partition, and begins a new stretch whenever that one has reached `bytesMax`. */
   add(records: RecordSlices, bytesMax: number): void {
     const { partition, count, offsets, timestampsMs, keyLengths, valueLengths, headers } = records;
     this.#all[partition] ??= [];
@@ -41,8 +41,8 @@ export class Stretches {
   }
 
   /**
-   * Takes out the first stretch of the partition in which that ends earliest. A record that is dated far ahead must not keep all behind it in
-   * memory, so a stretch ends when the next one begins at the latest. undefined: none is left.
+   * Removes and returns the stretch that ends earliest among the first stretches of all partitions, or undefined if none is left. A stretch counts as
+   * ending no later than the next one begins, so that a record with a future timestamp cannot keep all later records in memory.
    */
   takeOldest(): { readonly partition: number; readonly stretch: Stretch } | undefined {
     let [partition, earliestMs] = [-1, Number.POSITIVE_INFINITY];

@@ -5,7 +5,7 @@ import { contentTypeOf } from '../protocol/records.ts';
 import { type ApplyContext, emptyRecord } from './apply.ts';
 
 const noHeaders = Buffer.alloc(0);
-/** Most rows are put together here. */
+/** A reusable buffer in which rows are assembled, unless they are too large for it. */
 const scratch = Buffer.allocUnsafeSlow(64 * 1024);
 
 /** Makes each record a row of its own, whatever its key, value and headers say. */
@@ -44,7 +44,7 @@ export function applyAsRows({ store, counters, changes }: ApplyContext, slices: 
   }
 }
 
-/** A call of `Buffer.copy` takes as long as some dozen bytes do in a loop. */
+/** Copies short ranges in a loop, because one call of `Buffer.copy` costs as much as looping over a few dozen bytes. */
 function copy(from: Buffer, start: number, length: number, to: Buffer, at: number): void {
   if (length > 48) from.copy(to, at, start, start + length);
   else for (let i = 0; i < length; i += 1) to[at + i] = from[start + i]!;

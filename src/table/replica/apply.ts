@@ -21,28 +21,28 @@ const aheadMsMax = 3_600_000;
 /** How many records to prepare the store for at once. */
 const groupRecords = 256;
 
-/** Most rows are put together with their keys here. */
+/** A reusable buffer in which a row is joined to its key, unless they are too large for it. */
 const scratch = Buffer.allocUnsafeSlow(64 * 1024);
-/** For one character of a string. */
+/** The most UTF-8 bytes that one UTF-16 code unit of a string can take. */
 const utf8BytesMax = 3;
 
-/** What became of the records so far. Each is counted once, except for `undecodable` and `misdated`. */
+/** Counts what became of the records so far. Each record is counted once, and may also count as `undecodable` or `misdated`. */
 export class ApplyCounters {
   applied = 0;
-  /** Not newer than what the store holds under the key: a record that was read twice. */
+  /** Records that were not newer than the stored one, because they were read twice. */
   superseded = 0;
   withoutKey = 0;
   /** Debezium's events for `TRUNCATE`, which have no key. */
   truncations = 0;
-  /** Keys of more than `keyBytesMax` bytes. */
+  /** Records with a key of more than `keyBytesMax` bytes. */
   keyTooLong = 0;
-  /** Headers of more than 256 KiB. */
+  /** Records with headers of more than 256 KiB. */
   headersTooLong = 0;
-  /** Records of Debezium such as heartbeats, which count as tombstones. */
+  /** Debezium records that hold no row, such as heartbeats. They are applied as tombstones. */
   notRows = 0;
   /** Records whose row a table with `keep: rows` could not decode. */
   undecodable = 0;
-  /** Dated more than an hour ahead. */
+  /** Records with a timestamp more than an hour in the future. */
   misdated = 0;
   /** Values that were dropped because Kafka had deleted their records. */
   vanished = 0;
@@ -54,7 +54,7 @@ export interface ApplyContext extends Authorship {
   readonly store: Store;
   readonly homes: Homes;
   readonly partitions: number;
-  /** false: only records that nodes write for each other count. */
+  /** False if the node does not keep the partition. It then applies only the records that nodes write for each other. */
   readonly isKept?: boolean;
   readonly decoding?: Decoding | undefined;
   readonly counters: ApplyCounters;
@@ -62,13 +62,13 @@ export interface ApplyContext extends Authorship {
   readonly overruns?: Overruns | undefined;
   readonly unavailable?: UnavailableColumns | undefined;
   readonly topicId?: string | undefined;
-  /** undefined: nobody watches the table. */
+  /** This is undefined while nobody watches the table. */
   readonly changes?: Changes | undefined;
 }
 
 /**
- * Applies records to the store. Every node comes to the same result, because only the records and the store count; `nowMs` dates
- * tombstones.
+ * Applies records to the store. Every node comes to the same result, because the result depends only on the records and the
+ * store. `nowMs` is noted as the time at which tombstones were applied.
  */
 export function applyRecords(context: ApplyContext, slices: RecordSlices, nowMs: number): void {
   const { store, homes, partitions, isKept = true, decoding, counters, firstRecords, changes } = context;
@@ -131,7 +131,7 @@ export function applyRecords(context: ApplyContext, slices: RecordSlices, nowMs:
     record.contentType = contentType;
     const row = valueLengths[i]! < 0 ? 'deletion' : decoding === undefined ? 'row' : decoded(context, decoding, record);
     if (typeof row === 'object') keepRow(record, row, counters);
-    // Compaction keeps such a record in place of earlier ones, so it must replace them here too.
+    // A record without a row replaces the key's earlier records in Kafka's compaction, so it must replace them here too.
     const isDeletion = row === 'deletion' || row === 'other';
     if (isFirstWatched) firstRecords.applied(record);
     if (valueLengths[i]! < 0 && headers !== undefined) {
@@ -150,7 +150,7 @@ export function applyRecords(context: ApplyContext, slices: RecordSlices, nowMs:
   store.listeners.endBatch();
 }
 
-/** Returns what the record's value is, and counts the columns that it lacks. */
+/** Decodes the record's value to its row or its kind, and counts the columns that have Debezium's placeholder. */
 function decoded({ unavailable }: ApplyContext, decoding: Decoding, record: RecordView): KeptRow | RecordKind {
   const value = record.buffer.subarray(record.valueStart, record.valueEnd);
   const row = decoding.rowOf(value, record.contentType);
@@ -167,7 +167,7 @@ function isTruncation(decoding: Decoding | undefined, slices: RecordSlices, i: n
   return decoding.isTruncation(slices.buffer.subarray(start, start + length), headers && contentTypeOf(headers));
 }
 
-/** Makes the record one that has only its row. */
+/** Replaces the record's value with its decoded row. */
 function keepRow(record: RecordView, { value, note }: KeptRow, counters: ApplyCounters): void {
   const { buffer, keyStart, keyEnd } = record;
   const keyLength = keyEnd - keyStart;
@@ -195,7 +195,7 @@ function touchGroup(store: Store, slices: RecordSlices, first: number, hashes: I
   store.touch(hashes, groupCount);
 }
 
-/** A literal, because V8 is slower to fill an object that was made by spreading another. */
+/** Returns a blank record. It is written as a literal, because V8 is slower to fill an object that was made by spreading another. */
 export function emptyRecord(buffer: Buffer, partition: number): RecordView {
   return {
     buffer,

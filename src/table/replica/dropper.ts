@@ -38,7 +38,7 @@ export class Dropper {
     void this.moveStarts(() => window.overflow(lineage), lineage);
   }
 
-  /** Runs one at a time, since a table of records also drops some by itself. `choose` returns where the partitions are to begin. */
+  /** Drops the records before the offsets that `choose` returns. Calls run one at a time, because both Kafka's retention and `trim` can cause them. */
   moveStarts(choose: () => readonly number[] | undefined, lineage: Lineage): Promise<void> {
     const { window, changes, waits, look } = this.#parts;
     const drop = async (): Promise<void> => {
@@ -46,7 +46,7 @@ export class Dropper {
       if (chosen === undefined) return;
       const starts = lineage.logStarts.map((start, partition) => Math.max(start, chosen[partition] ?? 0));
       if (starts.every((start, partition) => start === lineage.logStarts[partition])) return;
-      // Whoever waits for records must not take those that were deleted unread for applied.
+      // Records that were deleted before this node read them must not count as applied, so the waits for offsets fail.
       if (starts.some((start, partition) => start > lineage.positions[partition]!)) waits.abandon();
       changes.beginRemovals(starts);
       if (!(await this.drop(starts))) return;

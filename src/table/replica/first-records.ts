@@ -1,13 +1,13 @@
 import type { RecordView } from '../../store/store.ts';
 
-/** Maps the keys of an owner's batch to the offsets of their first records meanwhile. A key without a record has an infinite offset. */
+/** Maps each key of an owner's batch to the offset of its first record since the watch began, or to infinity if it has had none. */
 export type KeyWatch = Map<string, number>;
 
 /** Shows the owner of a partition whether another producer has written a key between an operation and the append of its batch. */
 export class FirstRecords {
   readonly #byPartition = new Map<number, KeyWatch>();
 
-  /** Replaces the partition's earlier watch; undefined ends it. */
+  /** Sets the partition's watch, in place of any earlier one. Pass undefined to end the watch. */
   watch(partition: number, watch: KeyWatch | undefined): void {
     if (watch === undefined) this.#byPartition.delete(partition);
     else this.#byPartition.set(partition, watch);

@@ -11,7 +11,7 @@ interface Wait {
 export class OffsetWaits {
   readonly #clock: Clock;
   readonly #deadlines: DeadlineTimer;
-  /** By partition, lowest position first. */
+  /** The waits of each partition, lowest position first. */
   readonly #waits = new Map<number, Wait[]>();
   #count = 0;
 
@@ -40,7 +40,7 @@ export class OffsetWaits {
     if (reached > 0) this.#finish(waits.splice(0, reached), true);
   }
 
-  /** Positions mean nothing any more. */
+  /** Ends all waits with false. Call it when the awaited positions are no longer valid. */
   abandon(): void {
     for (const waits of this.#waits.values()) this.#finish(waits.splice(0), false);
   }

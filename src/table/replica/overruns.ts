@@ -6,7 +6,10 @@ import { type Version, versionOf } from '../protocol/operation.ts';
 /** A record of another producer that came just before the tombstone of an expired value, and so has to be written again. */
 export interface Overrun extends Version {
   readonly key: Buffer;
-  /** The offset of the owner's record that has taken its place, or its own if the tombstone has another spelling of the key. */
+  /**
+   * The offset of the owner's record that replaced the overrun record. If the tombstone has another spelling of the key, this is
+   * the overrun record's own offset.
+   */
   readonly by: number;
 }
 
@@ -14,18 +17,18 @@ type Saved = readonly [key: string, partition: number, offset: number, by: numbe
 
 /** Allows for about 20,000 overruns with short keys. A snapshot's summary has room for all of them. */
 const bytesMax = 4 * 1024 * 1024;
-/** An overrun takes this much besides its key. */
+/** The bytes of memory that an overrun takes besides its key. */
 const entryBytes = 200;
 
 /** The overruns that no node has restored yet. Every node that applies the records finds the same ones. See docs/adr/0040-expiry.md. */
 export class Overruns {
-  /** This is undefined if the process does not write. */
+  /** Writes the overrun records again. It is undefined if the process does not write. */
   restorer: (Pick<ExpiredValues, 'ended'> & { restore(open: readonly Overrun[]): void }) | undefined;
   /** Whether overruns were found since the last `review`. */
   hasNew = false;
   readonly #store: Pick<Store, 'copies'>;
   readonly #logger: Logger;
-  /** By the version of the overrun record, the oldest first. */
+  /** The overruns, oldest first, keyed by the version of the overrun record. */
   readonly #all = new Map<string, Overrun>();
   #bytes = 0;
 
@@ -34,7 +37,7 @@ export class Overruns {
     this.#logger = logger;
   }
 
-  /** Looks at the record that a tombstone replaces. Call it before the store gets the tombstone. */
+  /** Notes an overrun if the tombstone replaces a record that its writer had not read. Call it before the store gets the tombstone. */
   applying(key: Buffer, tombstone: Version, { ended, readTo, isFollowed }: Ending): void {
     const { partition } = tombstone;
     const before = tombstone.offset > readTo ? this.#copyIn(partition, key) : undefined;
@@ -44,14 +47,14 @@ export class Overruns {
     this.add({ key: Buffer.from(key), partition, offset: before.offset, by: tombstone.offset + Number(isFollowed) });
   }
 
-  /** Has the open overruns restored. Call it only when the node has caught up, since a restore may be among the unread records. */
+  /** Passes the open overruns to the restorer. Call it only when the node has caught up, since a restore may be among the unread records. */
   review(): void {
     this.hasNew = false;
     const open = this.#open();
     if (open.length > 0) this.restorer?.restore(open);
   }
 
-  /** Whether the key has had no record in the partition after the owner's. */
+  /** Whether the overrun still needs a restore: it is known, and its key has no record in the partition after the offset `by`. */
   isOpen(overrun: Overrun): boolean {
     const last = this.#copyIn(overrun.partition, overrun.key);
     return this.#all.get(versionOf(overrun)) === overrun && last !== undefined && last.offset <= overrun.by;
@@ -68,7 +71,7 @@ export class Overruns {
     this.#bytes = 0;
   }
 
-  /** Returns the text for a snapshot, whose entries have only the tombstones. Returns undefined if there are no overruns. */
+  /** Returns the open overruns as text for a snapshot, or undefined if there are none. The snapshot's entries have only the tombstones that replaced them. */
   toText(): string | undefined {
     const records = this.#open().map(
       ({ key, partition, offset, by }): Saved => [key.toString('base64'), partition, offset, by],

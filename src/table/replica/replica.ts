@@ -39,32 +39,32 @@ export interface ReplicaOptions
     Pick<TopicMemory, 'prepare'>,
     Pick<ChangesOptions, 'recentBytesMax'>,
     Authorship {
-  /** Absent: every start reads the whole topic. */
+  /** Without these options, every start reads the whole topic. */
   readonly snapshots?: SnapshotOptions | undefined;
   readonly homes: Homes;
-  /** By default, a topic whose values would vanish is refused. */
+  /** Says whether to accept a topic whose retention deletes values. By default, such a topic is refused. */
   readonly retention?: RetentionRule | undefined;
-  /** A topic that cannot be used as it is, or does not exist, is waited for. Else that is fatal at the start. */
+  /** If true, the node waits for a topic that is missing or unusable. Otherwise such a topic is a fatal error at the start. */
   readonly waitsForTopic?: boolean;
-  /** A node that is further behind Kafka is not ready. */
+  /** A node that lags behind Kafka by more than this is not ready. */
   readonly readyLagMaxMs: number;
-  /** Whether a node is ready that has nothing but its snapshot, because Kafka has not answered since the start. */
+  /** Whether the node counts as ready while it serves only its snapshot, because Kafka has not answered since the start. */
   readonly readyFromSnapshot?: boolean;
-  /** The table has been given up, because the node's tables take more than `memory` allows. */
+  /** Called when the table has been given up, because the node's tables take more than `memory` allows. */
   readonly onMemoryFull?: (() => void) | undefined;
   /** Set for a table of records. */
   readonly window?: RecordWindow | undefined;
-  /** For readers of the store in other threads. */
+  /** Lets other threads read the store. */
   readonly share?: Share | undefined;
-  /** The table cannot be served: the topic is not fit for it, or memory is full. */
+  /** Called when the table cannot be served, because the topic is unusable or memory is full. */
   readonly onFatal: (error: FatalError) => void;
 }
 
 export interface ReplicaStatus extends FollowerStatus {
   readonly ready: boolean;
-  /** undefined: not decided yet, or the table has no snapshots. */
+  /** This is undefined if the table has no snapshots, or if the node has not decided yet where to start. */
   readonly startedFrom: StartedFrom | undefined;
-  /** Keys with records in several partitions. */
+  /** The number of keys with records in several partitions. */
   readonly splitKeys: number;
   readonly skipped?: Skipped;
 }
@@ -75,16 +75,16 @@ export type ReplicaParts = Basics & { readonly replica: Replica; readonly homes:
 /** The jobs that differ between a table of keys and a table of records. */
 interface Upkeep extends Pick<FollowerOptions, 'narrow'>, Pick<TopicMemory, 'prepare'> {
   apply(context: ApplyContext, records: RecordSlices, nowMs: number): void;
-  /** Takes one step of the work at intervals. Returns true at the end of a pass. */
+  /** Takes one step of the periodic sweep. Returns true at the end of a pass. */
   sweep(lineage: Lineage | undefined): boolean;
-  /** Absent: other threads cannot read the table. */
+  /** This is absent if other threads cannot read the table. */
   readonly share?: Share | undefined;
 }
 
 const closed = 'the table was closed';
 const waitsForSchema = 'the node reads no further until the schema registry returns the schema of a record';
 const sweepEveryMs = 2_000;
-/** In each round: fifty thousand entries a second can go, and ten million keys are swept in about three minutes. */
+/** The most sweep steps in one round. At this rate, fifty thousand entries a second can be dropped, and ten million keys are swept in about three minutes. */
 const sweepsPerRound = 200;
 
 /** Keeps the store equal to the topic: applies records, drops what has expired or what Kafka has deleted, orders the keys, and writes snapshots. */
@@ -93,7 +93,7 @@ export class Replica implements Service {
   readonly kind: TableKind;
   readonly changes: Changes;
   readonly sweeper: Sweeper;
-  /** Writes tombstones for expired values; undefined: they are only dropped from memory. */
+  /** Writes tombstones for expired values. If it is undefined, expired values are only dropped from memory. */
   expired: Pick<ExpiredValues, 'found'> | undefined;
   /** Called whenever memory has come to hold the whole topic, or a snapshot that is served in its place. */
   onComplete: (() => void) | undefined;
@@ -118,7 +118,7 @@ export class Replica implements Service {
   readonly #stopping = new AbortController();
   #hasFailed = false;
   #schemaDelay: string | undefined;
-  /** A schema has changed by which records were decoded, since memory was last empty. */
+  /** Whether a schema that was used to decode records has changed since memory was last empty. */
   #isOutdated = false;
   #sweeping: Promise<void> = Promise.resolve();
 
@@ -161,7 +161,7 @@ export class Replica implements Service {
       resume: (opening, signal) => this.#resume(opening, signal),
       resumeEarly: async (signal) => {
         const early = await this.#snapshots?.resumeEarly(signal);
-        // Once the follower has taken it.
+        // Sorting waits for one turn of the event loop, so that the follower has taken over the snapshot's positions.
         if (early !== undefined) this.sorting = yieldToEventLoop().then(() => this.#orderKeys());
         return early;
       },
@@ -180,7 +180,7 @@ export class Replica implements Service {
       caughtUp: () => {
         // The schema may have changed while the snapshot was read.
         if (this.#isOutdated) this.#readAgain();
-        // A snapshot was written without regard to the present limit.
+        // The snapshot may have been written under a higher memory limit.
         this.#checkMemory(this.#follower.lineage!);
         if (homes.objection !== undefined) logger.warn(homes.objection);
         this.#logLosses(this.#follower.lineage!);
@@ -266,7 +266,7 @@ export class Replica implements Service {
     this.#giveUp(closed);
   }
 
-  /** With an error, watches end with it and other threads stop reading. undefined undoes that. */
+  /** Ends all watches with the error, and stops other threads from reading. Passing undefined allows both again. */
   withdraw(error: BitacoraError | undefined): void {
     this.changes.withdraw(error);
     if (error !== undefined) this.#options.share?.close();
@@ -281,12 +281,12 @@ export class Replica implements Service {
     return this.#hasFailed || this.#stopping.signal.aborted;
   }
 
-  /** Partitions of the topic; undefined until Kafka has answered. */
+  /** The number of partitions of the topic, or undefined until Kafka has answered. */
   get partitions(): number | undefined {
     return this.#follower.lineage?.positions.length;
   }
 
-  /** By partition, the next offset to apply. The array changes as records are applied. */
+  /** The next offset to apply in each partition. The array changes as records are applied. */
   get positions(): readonly number[] {
     return this.#follower.lineage?.positions ?? [];
   }
@@ -296,13 +296,13 @@ export class Replica implements Service {
     return this.#follower.lineage?.hasCaughtUp ?? false;
   }
 
-  /** How old memory is, if it is what a snapshot had because Kafka has not answered since the start; else undefined. */
+  /** The age of the data while the node serves a snapshot because Kafka has not answered since the start. Otherwise it is undefined. */
   get staleMs(): number | undefined {
     const { isEarly, lineage } = this.#follower;
     return isEarly ? Math.max(0, this.#options.clock.nowMs() - lineage!.caughtUpAtMs) : undefined;
   }
 
-  /** Somebody has seen partitions that this node does not read yet. */
+  /** Makes the follower check the topic now, for example because a client has seen partitions that this node does not read yet. */
   look(): void {
     this.#follower.look();
   }
@@ -327,12 +327,12 @@ export class Replica implements Service {
     return this.#follower.lineage?.topic;
   }
 
-  /** Names what is in memory, for other nodes. */
+  /** Identifies the topic and the form in which memory keeps its values. Nodes compare this name before they use each other's answers. */
   get memoryName(): string | undefined {
     return this.topic && this.#memoryPrefix + topicName(this.topic);
   }
 
-  /** Why writes are refused, for a person; undefined when they are not. */
+  /** The reason why writes are refused, as text for users, or undefined if they are accepted. */
   get refusal(): string | undefined {
     return this.#follower.refusal;
   }
@@ -400,7 +400,10 @@ export class Replica implements Service {
     if (lineage.hasCaughtUp && overruns.hasNew) overruns.review();
   }
 
-  /** Memory has only a tombstone of a delete event, and maybe only the rows of other records, so the records have to come from Kafka again. */
+  /**
+   * Reads the topic again after a schema has changed. Memory cannot be decoded anew, because it keeps only tombstones of delete
+   * events, and maybe only the rows of other records.
+   */
   #readAgain(): void {
     this.#isOutdated = true;
     this.#snapshots?.giveUp();
@@ -408,7 +411,7 @@ export class Replica implements Service {
     this.#follower.look();
   }
 
-  /** The snapshot may have records that Kafka has deleted since. They go before the node serves it as current. */
+  /** Resumes from the snapshot. Records that Kafka has deleted since are dropped before the node serves the snapshot as current. */
   async #resume(opening: Opening, signal: AbortSignal): Promise<ResumePoint | undefined> {
     const resumed = await this.#snapshots?.resume(opening, signal);
     if (resumed === undefined) return undefined;
@@ -419,7 +422,7 @@ export class Replica implements Service {
     return resumed;
   }
 
-  /** Step by step beside everything else: ten million keys take some seconds. */
+  /** Sorts the keys in small steps, so that other work goes on. Ten million keys take a few seconds. */
   async #orderKeys(): Promise<void> {
     const { lineage } = this.#follower;
     const { store } = this.#options;
@@ -451,9 +454,9 @@ export class Replica implements Service {
 
   #snapshotSource(): Lineage | undefined {
     const { lineage, refusal } = this.#follower;
-    // While the topic is not what it should be, nobody knows what memory is worth.
+    // While the topic is unusable or has lost records, memory may be wrong and must not be saved.
     if (!lineage?.hasCaughtUp || lineage.loss !== undefined || refusal !== undefined) return undefined;
-    // The next look at the topic finds that out too; until then, memory must not be written down as complete.
+    // If Kafka has deleted unread records, memory is incomplete and must not be saved. The follower notices that too at its next check.
     return lineage.cutOff(lineage.positions) === undefined ? lineage : undefined;
   }
 

@@ -13,21 +13,21 @@ export interface NodeNow {
   readonly ends: readonly PartitionEnds[];
   /** Whether the store keeps its keys in order. */
   readonly ordered: boolean;
-  /** Which partitions the node keeps; undefined: all. */
+  /** Names the partitions that the node keeps. It is undefined if the node keeps all. */
   readonly coverage?: string | undefined;
   readonly nowMs: number;
 }
 
 export interface Refusal {
   readonly code: 'no_topic_id' | 'absent' | 'unsound' | 'other_topic' | 'other_settings' | 'not_in_log' | 'too_old';
-  /** For a person. */
+  /** The reason as text for users. */
   readonly reason: string;
 }
 
 /**
- * Why a node may not resume from a snapshot; undefined when the snapshot and the topic from its positions on make the same map as
- * the whole topic. Whether the records below were replaced since, the reader finds out by their leader epoch. A snapshot without a topic id
- * must also pass `unrecognized`.
+ * Returns why a node may not resume from a snapshot. Returns undefined if the snapshot plus the later records give the same
+ * table as reading the whole topic. The reader checks separately, by leader epoch, whether the records before the snapshot's
+ * positions were replaced. A snapshot without a topic id must also pass `unrecognized`.
  */
 export function refusalOf(header: SnapshotHeader, summary: SnapshotSummary, now: NodeNow): Refusal | undefined {
   const { topic, ends, ordered, coverage, nowMs } = now;
@@ -50,14 +50,14 @@ export function refusalOf(header: SnapshotHeader, summary: SnapshotSummary, now:
   let isWritten = false;
   for (const { partition, earliest, end } of ends) {
     if (partition >= header.positions.length) {
-      // It was added since.
+      // The partition was added after the snapshot.
       isWritten ||= end > earliest;
       continue;
     }
     const position = header.positions[partition];
     const knownTo = summary.knownTo[partition];
     const logStart = header.logStarts[partition];
-    // The node drops what is before a later beginning. With an earlier one, the snapshot lacks records.
+    // If the partition now begins later, the node drops the records before that. If it begins earlier, the snapshot lacks records.
     if (logStart === undefined || logStart > earliest) {
       const reason = `partition ${partition} began at offset ${logStart} in the snapshot, and now begins at ${earliest}`;
       return { code: 'not_in_log', reason };
@@ -72,7 +72,7 @@ export function refusalOf(header: SnapshotHeader, summary: SnapshotSummary, now:
   return isWritten ? tooOld(header, topic.deleteRetentionMs, nowMs) : undefined;
 }
 
-/** Asks Kafka whether a snapshot without a topic id was made of this topic; undefined: it was, or it has an id. */
+/** Asks Kafka whether a snapshot without a topic id was made from this topic. Returns undefined if it was, or if the snapshot has a topic id. */
 export async function unrecognized(header: SnapshotHeader, log: Log): Promise<Refusal | undefined> {
   const found = header.topicId === undefined ? await recognize(header.landmarks, log) : 'same';
   if (found === 'same') return undefined;
@@ -81,12 +81,12 @@ export async function unrecognized(header: SnapshotHeader, log: Log): Promise<Re
   return { code: 'no_topic_id', reason };
 }
 
-/** Adds the `TableKind.settings` to the partitions that a node keeps. */
+/** Returns the coverage that a snapshot records: the partitions that the node keeps, followed by the `TableKind.settings`. */
 export function snapshotCoverage(coverage: string | undefined, settings: readonly string[]): string | undefined {
   return settings.length === 0 ? coverage : [coverage ?? whole, ...settings].join(' and ');
 }
 
-/** Whether records were decoded by other schemas than `now` would use. undefined: they were not. */
+/** Returns a refusal if the snapshot's records may have been decoded with other schemas than `now` would use. */
 export async function otherSchemas(
   { schemas: then }: SnapshotSummary,
   now: Format['schemas'],
@@ -96,23 +96,23 @@ export async function otherSchemas(
   return { code: 'other_settings', reason };
 }
 
-/** A node that keeps other partitions than the one that wrote the snapshot would lack some keys. */
+/** Returns a refusal if the snapshot was written by a node with other partitions or settings, since keys could be missing or differ. */
 export function otherCoverage({ coverage: then = whole }: SnapshotHeader, now = whole): Refusal | undefined {
   if (then === now) return undefined;
   return { code: 'other_settings', reason: `the snapshot is of a node with ${then}, and this one has ${now}` };
 }
 
-/** Whether the snapshot is of a node with the same settings, even if its version has made rows by other rules. */
+/** Whether the snapshot was written with the same settings, ignoring the versions of the rules by which rows are made. */
 export function hasSameSettings({ coverage: then = whole }: SnapshotHeader, now = whole): boolean {
   const ruleVersions = / \((?:paths|columns) \d+\)/g;
   return then.replace(ruleVersions, '') === now.replace(ruleVersions, '');
 }
 
-/** Whether tombstones that were written since the snapshot may be gone already. */
+/** Returns a refusal if Kafka may already have removed tombstones that were written after the snapshot. */
 export function tooOld(header: SnapshotHeader, deleteRetentionMs: number, nowMs: number): Refusal | undefined {
   const ageMs = nowMs - header.caughtUpAtMs;
   if (ageMs < 0) return { code: 'too_old', reason: 'the snapshot is from the future: a clock was set back' };
-  // Kafka decides when a tombstone goes by the setting at its first compaction, which may have been raised since.
+  // Kafka fixes a tombstone's lifetime at its first compaction. The setting may have been raised since, so the lower value counts.
   const retentionMs = Math.min(deleteRetentionMs, header.deleteRetentionMs);
   if (tombstonesLast(ageMs, retentionMs)) return undefined;
   const reason =

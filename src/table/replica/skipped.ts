@@ -34,24 +34,24 @@ const reasons = {
 
 type Reason = keyof typeof reasons;
 
-/** A reason without records is absent. */
+/** The number of skipped records for each reason. Reasons without records are left out. */
 export type SkippedCounts = Readonly<Partial<Record<Reason, number>>>;
 
 /** The records that a table lacks, in numbers and in words. */
 export interface Skipped extends SkippedCounts {
-  /** Such as "1,707 records without a key". */
+  /** The counts as text, such as "1,707 records without a key". */
   readonly summary: string;
   readonly advice: string;
 }
 
 const names = Object.keys(reasons) as Reason[];
-/** The log tells of a reason again when it has this many times more records. */
+/** A reason is logged again when its count has grown by this factor. */
 const growthToLog = 10;
 
-/** Counts the records that were skipped since the beginning of the topic. The counters of a process know neither snapshots nor a new start. */
+/** Counts the records skipped since the beginning of the topic. `ApplyCounters` alone cannot: they omit a snapshot's counts and are not reset by a rebuild. */
 export class SkippedRecords {
   readonly #counters: ApplyCounters;
-  /** Added to the counters. */
+  /** The amounts to add to the process's counters to get the counts since the beginning of the topic. */
   readonly #corrections: Partial<Record<Reason, number>> = {};
   #logged: SkippedCounts = {};
 
@@ -59,13 +59,13 @@ export class SkippedRecords {
     this.#counters = counters;
   }
 
-  /** Counts on from the numbers in a snapshot, or from zero. */
+  /** Restarts the counts at the numbers from a snapshot, or at zero. */
   restart(counts: SkippedCounts = {}): void {
     for (const name of names) this.#corrections[name] = (counts[name] ?? 0) - this.#counters[name];
     this.#logged = {};
   }
 
-  /** undefined: no record was skipped. */
+  /** The counts by reason, or undefined if no record was skipped. */
   get counts(): SkippedCounts | undefined {
     const all = names.map((name) => [name, this.#counters[name] + (this.#corrections[name] ?? 0)] as const);
     const found = all.filter(([, count]) => count > 0);
@@ -89,14 +89,14 @@ export class SkippedRecords {
     };
   }
 
-  /** Logs the first record of each reason, and after that only much larger numbers. */
+  /** Logs a summary when a reason first occurs, and again whenever its count has grown by `growthToLog`. */
   log(logger: Logger, topic: string): void {
     const { counts = {} } = this;
     const grown = names.filter((name) => (counts[name] ?? -1) >= growthToLog * (this.#logged[name] ?? 0));
     if (grown.length === 0) return;
     const { summary, advice } = this.status!;
     this.#logged = counts;
-    // A connector that works well writes records without a row.
+    // Records without a row are normal for a healthy connector, so they alone cause no warning.
     const level = grown.every((name) => name === 'notRows') ? 'info' : 'warn';
     logger[level](`skipped ${summary} in topic "${topic}". ${advice}`);
   }

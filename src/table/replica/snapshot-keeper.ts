@@ -34,38 +34,38 @@ export interface SnapshotKeeperOptions extends SnapshotOptions, Pick<Basics, 'lo
   readonly skipped: SkippedRecords;
   readonly unavailable?: UnavailableColumns;
   readonly overruns: Overruns;
-  /** What is in memory; undefined while it is not complete. */
+  /** Returns the topic and positions of the data in memory, or undefined while that data is incomplete. */
   readonly source: () => Lineage | undefined;
-  /** Which partitions the node keeps; undefined: all. */
+  /** Names the partitions that the node keeps. It is undefined if the node keeps all. */
   readonly coverage?: string | undefined;
-  /** The schemas that decide what is in memory; undefined: none do. */
+  /** The schemas with which the records in memory were decoded, or undefined if memory depends on none. */
   readonly schemas?: Format['schemas'];
 }
 
 /** Where the content of memory came from at the start. */
 export type StartedFrom =
   | { readonly place: 'snapshot'; readonly keys: number }
-  /** The beginning of the topic; `because` says why not from a snapshot. */
+  /** The node read the topic from its beginning. `because` says why it used no snapshot. */
   | { readonly place: 'beginning'; readonly because: string };
 
-/** Where to continue, and where the partitions began for the snapshot. */
+/** The point from which to continue reading, and the start of each partition when the snapshot was written. */
 export interface Resumed extends ResumePoint {
   readonly logStarts: readonly number[];
 }
 
 type Restored = Pick<SnapshotReader, 'header' | 'summary'>;
 
-/** Of a topic that is known from a snapshot only. */
+/** Placeholder settings for a topic that is known only from a snapshot. */
 const unknownSettings = { cleanupPolicy: undefined, maxMessageBytes: 0, minInsyncReplicas: 1, replicationFactor: 1 };
 
 /** A node that stops gives up its last snapshot after this time. */
 const lastWriteMsMax = 12_000;
-/** While nothing is written, a snapshot is renewed after this part of the tombstones' retention, before it is too old. */
+/** If the topic gets no records, the snapshot is renewed after this fraction of the tombstones' retention, so that it never becomes too old to use. */
 const refreshPart = 0.25;
 
 /** Resumes from the last snapshot at the start, and writes a new one at intervals. */
 export class SnapshotKeeper {
-  /** undefined until that is decided. */
+  /** Where memory was filled from, or undefined until that is decided. */
   startedFrom: StartedFrom | undefined;
   readonly #options: SnapshotKeeperOptions;
   readonly #stopping = new AbortController();
@@ -75,7 +75,7 @@ export class SnapshotKeeper {
   #idle: Promise<void> = Promise.resolve();
   #done: Promise<void> = Promise.resolve();
   #saved: Pick<SnapshotHeader, 'topicId' | 'positions' | 'logStarts' | 'caughtUpAtMs'> | undefined;
-  /** In memory since before Kafka answered. */
+  /** The snapshot that `resumeEarly` loaded before Kafka answered. */
   #early: Restored | undefined;
   #isDistrusted = false;
   #outcome: Refusal['code'] | 'resumed' | undefined;
@@ -88,7 +88,7 @@ export class SnapshotKeeper {
     this.#register(options.metrics);
   }
 
-  /** Fills the store from the snapshot if it may be used. undefined: everything has to be read. */
+  /** Fills the store from the snapshot if it may be used. Returns undefined if the whole topic has to be read. */
   async resume({ topic, ends }: Opening, signal: AbortSignal): Promise<Resumed | undefined> {
     const { ordered } = this.#options.file;
     const { log, coverage, schemas, clock } = this.#options;
@@ -110,8 +110,8 @@ export class SnapshotKeeper {
   }
 
   /**
-   * Fills the store from the snapshot while Kafka cannot say yet whether it may be used, unless it is too old for that. `resume` finds out
-   * later. Returns what the topic looked like.
+   * Fills the store from the snapshot before Kafka has answered, unless the snapshot is too old or has other settings or schemas.
+   * `resume` later checks it against the topic. Returns the topic as the snapshot describes it.
    */
   async resumeEarly(signal: AbortSignal): Promise<(Opening & { readonly resumed: ResumePoint }) | undefined> {
     const { coverage, schemas, clock, logger } = this.#options;
@@ -134,7 +134,7 @@ export class SnapshotKeeper {
     };
   }
 
-  /** What a person can do if the topic is gone and the snapshot still has its values; undefined: there is nothing to lose. */
+  /** Returns advice for the user if the missing topic still has values in the snapshot. Returns undefined if there is nothing to lose. */
   async whyNotCreate(): Promise<string | undefined> {
     const { path } = this.#options.file;
     return this.#look(async ({ header, summary }) => {
@@ -147,14 +147,14 @@ export class SnapshotKeeper {
     });
   }
 
-  /** The topic is read from its beginning. If the snapshot has records that the topic does not have, it is moved aside. */
+  /** Call this when the topic is read from its beginning. A snapshot with records that the topic lacks is moved aside. */
   startOver(opening: Opening): void {
     const { file, log, coverage, logger } = this.#options;
     this.#idle = this.#idle.then(async () => {
       const isDistrusted = this.#isDistrusted;
       this.#isDistrusted = false;
       await this.#look(async (snapshot) => {
-        // Of partitions that this node no longer keeps, nothing can be said.
+        // A snapshot with other settings may cover partitions that this node no longer keeps, so it cannot be compared with the topic.
         if (hasSameSettings(snapshot.header, coverage) && (await isAhead(snapshot, opening, log))) {
           const path = await file.moveAside(snapshot);
           const advice = hasOnlyRows(coverage)
@@ -166,7 +166,7 @@ export class SnapshotKeeper {
     });
   }
 
-  /** undefined if there is no snapshot or it cannot be used. */
+  /** Opens the snapshot and passes it to `use`. Returns undefined if there is no snapshot or it cannot be used. */
   async #look<T>(use: (snapshot: SnapshotReader) => Promise<T>): Promise<T | undefined> {
     let snapshot: SnapshotReader | undefined;
     try {
@@ -180,7 +180,7 @@ export class SnapshotKeeper {
     }
   }
 
-  /** Reads the snapshot into the store unless `refuse` objects. undefined if `signal` was aborted. */
+  /** Reads the snapshot into the store unless `refuse` returns a refusal. Returns undefined if `signal` was aborted. */
   async #restore(
     refuse: (found: Restored) => Promise<Refusal | undefined> | Refusal | undefined,
     signal: AbortSignal,
@@ -227,7 +227,7 @@ export class SnapshotKeeper {
     this.#done = this.#writeAtIntervals();
   }
 
-  /** Writes a last snapshot, if there is time. Nothing may be applied any more. */
+  /** Writes a last snapshot, if there is time. The caller must have stopped applying records. */
   async stop(): Promise<void> {
     this.#stopping.abort();
     this.#writing.abort();
@@ -241,7 +241,7 @@ export class SnapshotKeeper {
     this.#options.logger.warn('final snapshot timed out; keeping the previous one');
   }
 
-  /** Memory cannot be trusted any more. The snapshot under way is given up, and the previous one stays. */
+  /** Aborts the snapshot that is being written, because memory can no longer be trusted. The previous snapshot stays. */
   giveUp(): void {
     this.#writing.abort();
   }
@@ -274,11 +274,11 @@ export class SnapshotKeeper {
     // Values that Kafka has deleted must leave the disk too.
     if (logStarts.some((start, partition) => start !== saved.logStarts[partition])) return true;
     const ageMs = clock.nowMs() - saved.caughtUpAtMs;
-    // A negative age: the clock was set back.
+    // A negative age means that the clock was set back.
     return ageMs < 0 || (caughtUpAtMs > saved.caughtUpAtMs && ageMs > deleteRetentionMs * refreshPart);
   }
 
-  /** Never rejects. */
+  /** Writes a snapshot if one is due. Never rejects. */
   async #write(): Promise<void> {
     const source = this.#options.source();
     if (this.#isLate || source === undefined || !this.#isDue(source)) return;
@@ -287,7 +287,7 @@ export class SnapshotKeeper {
     const { file, homes, coverage, schemas, clock, logger } = this.#options;
     const { deleteRetentionMs, logStarts, caughtUpAtMs, landmarksText: landmarks } = source;
     const { topic, topicId, clusterId } = source.topic;
-    // Taken before the first entry: a restart reads again what is applied from now on.
+    // The positions are taken before the first entry is written, so a restart reads again whatever is applied during the write.
     const positions = [...source.positions];
     const startedMs = clock.monotonicMs();
     const saved = { topicId, positions, logStarts, caughtUpAtMs };
@@ -311,7 +311,7 @@ export class SnapshotKeeper {
     });
     try {
       const { bytes, keys } = await file.write({ ...about, createdAtMs: clock.nowMs() }, reach, signal);
-      // Given up just after it was in place: it may be removed.
+      // The write was aborted just after the file was in place. The file may be removed, so it does not count as saved.
       if (signal.aborted) return;
       const durationMs = clock.monotonicMs() - startedMs;
       this.#saved = saved;
@@ -356,7 +356,7 @@ async function isAhead({ header, summary }: Restored, { topic, ends }: Opening, 
   return (await unrecognized(header, log))?.code === 'other_topic';
 }
 
-/** Partitions that were added since are read from their beginning. */
+/** Returns where to continue reading after the snapshot. Partitions that were added since are read from their beginning. */
 function resumePoint({ header, summary }: Restored, ends: readonly PartitionEnds[]): Resumed {
   const from = ends.map(({ partition, earliest }) => ({
     offset: header.positions[partition] ?? earliest,

@@ -4,9 +4,9 @@ import type { Basics } from '../parts.ts';
 import type { Changes } from '../watch/changes.ts';
 import type { Overruns } from './overruns.ts';
 
-/** Entries looked at without a turn of the event loop: one or two milliseconds if all of them are dropped. */
+/** The entries that one step examines. A step takes one or two milliseconds if it drops all of them. */
 const sweepEntries = 500;
-/** The clocks of nodes and producers may differ by so much. */
+/** The greatest difference that is assumed between the clocks of nodes and producers. */
 const clocksDifferMsMax = 60_000;
 /** After this time, expired values are dropped without a tombstone. If no node could write tombstones, memory would fill up otherwise. */
 const expiredKeptMs = 3_600_000;
@@ -18,11 +18,11 @@ interface SweeperParts extends Pick<Basics, 'store' | 'clock'> {
 
 /** Drops expired values and old tombstones, in passes through the store. */
 export class Sweeper {
-  /** The values that will expire, and the sum of their times to live, as of the last whole pass. */
+  /** The number of values that will expire, and the sum of their times to live, as of the last whole pass. */
   expiring = { values: 0, ttlMs: 0 };
   readonly #parts: SweeperParts;
   #startedMs: number | undefined;
-  /** When this pass began, and the one before. */
+  /** `#passMs` is the time at which this pass began, and `#formerPassMs` the time at which the previous pass began. */
   #passMs: number;
   #formerPassMs = Number.NEGATIVE_INFINITY;
   #expiringSoFar = { values: 0, ttlMs: 0 };
@@ -33,20 +33,20 @@ export class Sweeper {
   }
 
   /**
-   * Takes one step, and returns true at the end of a pass. What this node has yet to read may hold older records of the keys in other
-   * partitions, so it first has to catch up with the time at which they went.
+   * Takes one step, and returns true at the end of a pass. A deleted key is dropped only once the node has caught up with the
+   * time of its deletion, because unread records of other partitions may hold older values of the key.
    */
   step(lineage: Lineage | undefined, deleter: Pick<ExpiredValues, 'found'> | undefined): boolean {
     const { store, clock, changes, overruns } = this.#parts;
     this.#startedMs ??= clock.monotonicMs();
     if (!lineage?.hasCaughtUp) return true;
     const nowMs = clock.nowMs();
-    // Count from the start at the earliest, so that nodes can also delete values that expired long ago.
+    // No value is given up until the node has run for `expiredKeptMs`, so that values that expired long ago also get tombstones.
     const isNew = clock.monotonicMs() - this.#startedMs < expiredKeptMs;
     let givenUpMs = isNew ? Number.NEGATIVE_INFINITY : nowMs - expiredKeptMs;
     if (deleter === undefined) givenUpMs = Number.POSITIVE_INFINITY;
     const found: ExpiredValues['found'] = (key, value, id) => {
-      // Until somebody deletes it, each pass finds the value again.
+      // Each pass finds the value again until it is deleted, so only recent expiries are reported.
       if (value.expiresAtMs >= this.#formerPassMs) changes.expired(key, id);
       deleter?.found(key, value, id);
     };

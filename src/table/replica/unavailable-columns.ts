@@ -18,7 +18,7 @@ export class UnavailableColumns {
     return this.#counts.size === 0 ? undefined : Object.fromEntries(this.#counts);
   }
 
-  /** Counts on from the numbers in a snapshot, or from zero. */
+  /** Restarts the counts at the numbers from a snapshot, or at zero. */
   restart(counts: Readonly<Record<string, number>> = {}): void {
     this.#counts = new Map(Object.entries(counts));
   }
@@ -40,7 +40,7 @@ export class UnavailableColumns {
     }
   }
 
-  /** Returns a hint for each such column by which the query filters, sorts or groups. */
+  /** Returns a hint for each column that had placeholders and by which the query filters, sorts or groups. */
   hints({ filter, grouping, order }: Query): { code: 'value_unavailable'; field: string; message: string }[] {
     if (this.#counts.size === 0) return [];
     const paths = [

@@ -6,7 +6,7 @@ import { contentTypeOf } from '../protocol/records.ts';
 
 const retryMs = 1_000;
 
-/** Confluent's id has 4 bytes. Where those are zero, Apicurio's has 4 more. */
+/** Returns the length of the prefix that names a value's schema. Confluent's id has 4 bytes. If those are zero, the id is Apicurio's, with 4 more. */
 function framingBytes(buffer: Buffer, start: number, length: number): number {
   if (buffer[start] !== 0 || length < 5) return Math.min(length, framingBytesMax);
   return Math.min(length, buffer.readInt32BE(start + 1) === 0 ? 9 : 5);
@@ -20,8 +20,8 @@ export interface SchemaWait {
 }
 
 /**
- * Gets the schemas of the records' values, without which nobody can tell a delete event from a row, or decode that. It waits for as long as
- * the registry is down, or until `signal` is aborted. It does not wait for a schema that the registry says it does not have.
+ * Fetches the schemas of the records' values, which are needed to tell a delete event from a row and to decode the row. It waits as long as the
+ * registry is down, or until `signal` is aborted. It does not wait for a schema that the registry reports as missing.
  */
 export function awaitValueSchemas(
   format: Format,
@@ -40,7 +40,7 @@ export function awaitValueSchemas(
     const framing = buffer.toString('latin1', start, start + framingBytes(buffer, start, valueLengths[i]!));
     lacking.set(`${contentType} ${framing}`, [framing, contentType]);
   }
-  // The format `registry` reads these with the latest schema of the subject.
+  // The format `registry` reads values without a schema id with the latest schema of the subject.
   if (hasUnframed) lacking.set('', ['', undefined]);
   const missing = () => [...lacking.values()].filter((each) => format.lacksSchema?.(...each));
   if (missing().length === 0) return undefined;

@@ -13,7 +13,7 @@ import { inSlices } from '../slices.ts';
 import type { Table } from '../table.ts';
 import { View } from '../view.ts';
 
-/** Values in one answer to another node, unless a single one is larger. */
+/** The most bytes of values in one answer to another node, unless a single value is larger. */
 const heldBytesMax = 4 * 1024 * 1024;
 
 /** Answers another node from memory. It never asks others in turn. */
@@ -59,7 +59,7 @@ export async function answerFromMemory(table: Table, question: HolderQuestion): 
     const best = bestOf(held);
     bytes += best?.found?.latin1.length ?? 0;
     if (bytes > heldBytesMax && copies.length > 0) break;
-    // No other value can count.
+    // Only the best copy can win at the asking node, so the other copies are sent without their values.
     copies.push(held.map((copy) => (copy === best ? copy : { ...copy, found: undefined })));
   }
   return {
@@ -81,7 +81,7 @@ async function matchesOf(table: Table, question: HolderQuestion, deadline: Deadl
   ];
   const all = firstPartitions(table.replica.partitions!);
   const isAll = all.every((each) => !table.shard!.holds(each) || partitions.includes(each));
-  // The sender may ask for a client with prefixes.
+  // The sender may be asking on behalf of a client whose token is limited to key prefixes.
   const view = isAll ? View.ofKeys(prefixes) : View.ofKeys(prefixes).inPartitions(partitions);
   const asked = parseQuery({ ...texts, group, count: texts.count && group === undefined });
   const query = view.ask(queryAt(typedQuery(asked, table.format.value.types), nowMs ?? table.clock.nowMs()));
@@ -101,7 +101,7 @@ async function matchesOf(table: Table, question: HolderQuestion, deadline: Deadl
   return { keys: entries.map(([key]) => key), matches };
 }
 
-/** The node that asks merges the states of all groups. */
+/** Ends a grouped query with the unfinished state of each group, because the asking node merges the states from all nodes. */
 const asStates: GroupsEnd = async (_query, groups, facts) => {
   const states = await inSlices([...groups.counts.keys()], async (group) => groups.stateOf(group));
   return { ...facts, entries: [], after: undefined, count: undefined, groups: states, passedOver: groups.passedOver };

@@ -15,24 +15,24 @@ export interface ShardGuardParts extends Pick<ReplicaParts, 'replica' | 'clock' 
 }
 
 const keysPerQuestion = 500;
-/** The sweep offers a copy again in its next pass if there was no room for it. */
+/** Limits the memory of the offered copies. The sweep offers a copy again in its next pass if there was no room for it. */
 const offeredBytesMax = 8 * 1024 * 1024;
 /** An offered copy takes about this much memory besides its key. */
 const copyBytes = 250;
 const hidingMax = 100_000;
 const askAgainMs = 60_000;
-/** If the user has promised that keys are only in their homes, a node that is away holds memory back for this long. */
+/** If keys are only in their homes, dead copies are dropped anyway once other nodes have not answered for this long. */
 const unansweredMsMax = 3_600_000;
 
 /** Keeps a tombstone or an expired value in memory while it hides a value at another node. See docs/adr/0019-tables-larger-than-one-node.md. */
 export class ShardGuard implements DropGuard {
   readonly #parts: ShardGuardParts;
-  /** Names the copies that are waiting, asked for, or allowed to go. */
+  /** The versions of the copies that wait for a question, are being asked about, or may be dropped. */
   #offered = new Set<string>();
   #offeredBytes = 0;
   #waiting: DeadCopy[] = [];
   #allowed: DeadCopy[] = [];
-  /** Names the copies that have to stay, so that not every pass of the sweep asks for them. */
+  /** The versions of the copies that hide a value and must stay. They are remembered so that not every pass of the sweep asks about them. */
   readonly #hiding = new Set<string>();
   #hidingSinceMs = 0;
   #unansweredSinceMs: number | undefined;
@@ -77,7 +77,7 @@ export class ShardGuard implements DropGuard {
     this.#offeredBytes -= copyBytes + copy.key.length;
   }
 
-  /** Never rejects. */
+  /** Asks the other nodes about all waiting copies. Never rejects. */
   async #askAll(): Promise<void> {
     this.#isAsking = true;
     // The store must not be read inside its sweep.
@@ -124,7 +124,7 @@ export class ShardGuard implements DropGuard {
     const positions = new Map([...held.places].map(([partition, { position }]) => [partition, position]));
     // With a deadline, a node whose keys wait for their schema fails instead of leaving them out.
     const session = timed({ level: 'session', positions }, this.#parts);
-    // Any answer shows this node whether others have keys with a schema, of which its plain keys may be spellings.
+    // Any answer tells this node whether other nodes have keys with a schema. If they do, this node's plain keys may be spellings of those keys.
     if (finder?.isPlain) await finder.gather!([], keys.slice(0, 1), session);
     const spellings = finder?.haveSpellings ? await finder.spellingsEverywhere(keys, session) : [];
     return copies.map((copy, i) => {

@@ -8,10 +8,10 @@ import type { KeyFinder } from '../keys/key-finder.ts';
 import type { Lookup } from '../keys/row.ts';
 import type { Holders } from '../read/holders.ts';
 
-/** Of texts and keys in one question, so that the spellings fit into the answer. */
+/** The most texts, and the most keys, in one question. The limit lets their spellings fit into the answer. */
 const askedMax = 100;
 
-/** Finds what the texts and keys may mean at nodes that together keep all partitions: each spelling may be in another. */
+/** Collects the stored spellings of the texts and keys from nodes that together keep all partitions, because each spelling may be in a different partition. */
 export async function gatherKeys(
   holders: Holders,
   finder: KeyFinder,
@@ -21,9 +21,9 @@ export async function gatherKeys(
 ): Promise<Lookup> {
   const partitions = holders.all;
   const { values } = finder;
-  // A key in plain text has a value only at nodes that have met a schema, so it is also asked for as text and as bytes.
+  // Only nodes that have seen a schema can decode a plain-text key to a value, so such a key is asked for both as text and as bytes.
   const texts = values.takesText && given.length === 0 ? keys.filter((key) => !values.mayHaveValue(key)) : given;
-  // A node of release 0.1.0 names no spellings, but knows these bytes. With `auto`, a text may be a key as it is.
+  // A node of release 0.1.0 returns no spellings, so the given bytes are candidates too. With the format `auto`, a text may itself be a stored key.
   const candidates = new Map([...keys, ...texts].map((key) => [key.toString('latin1'), key]));
   const named: Buffer[] = [];
   const needsAllKeys = consistency.level !== 'local' && consistency.deadline !== undefined;
@@ -38,14 +38,14 @@ export async function gatherKeys(
     const text = (await finder.valueOf(key)) === undefined ? key : Buffer.from(values.textOf(key));
     candidates.set(text.toString('latin1'), text);
   }
-  // No stored key is empty or longer than that, but a text may be.
+  // A text may be empty or longer than `keyBytesMax`, but no stored key is.
   const asked = [...candidates.values()].filter(({ length }) => length > 0 && length <= keyBytesMax);
   const { copies } = await holders.copies(asked, { partitions, consistency });
   const stored = copies.flatMap((each, i): Spelled[] => {
     const bestFirst = orThrow(each).toSorted((a, b) => (beats(a, b) ? -1 : 1));
     return bestFirst.length === 0 ? [] : [spelledOf(asked[i]!, bestFirst)];
   });
-  // The example of another node may have no record any more.
+  // An example key from another node may no longer have a record, so the schema is learned from all keys that the nodes named.
   if (values.takesText && !values.hasAny) await finder.placesOf(named);
   await finder.placesOf(stored.map(({ key }) => key));
   const byKey = new Map(stored.map((each) => [each.key.toString('latin1'), each]));
@@ -53,7 +53,7 @@ export async function gatherKeys(
   let version: number | undefined;
   return {
     spellings(value) {
-      // The place of a key changes when this node meets its fields in another order, which may be after the answers came.
+      // A key's place in the sort order changes when this node sees its fields in another order. That may happen after the answers came.
       if (version !== finder.placesVersion) {
         version = finder.placesVersion;
         byPlace.clear();

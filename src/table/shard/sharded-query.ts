@@ -25,14 +25,14 @@ interface Candidate extends Place {
 
 type Question = Omit<HolderQuery, 'where' | 'prefixes'>;
 
-/** Groups fetch the values of so many matches at a time. */
+/** A grouped query fetches the values of this many matches at a time. */
 const valuesPerRead = 500;
 const byKey = new Order([]);
 
 /** Answers a query with the help of nodes that together keep all partitions. */
 export class ShardedQuery {
   readonly #format: RowFormat;
-  /** undefined: a key has one spelling. */
+  /** This is undefined if each key has only one spelling. */
   readonly #finder: KeyFinder | undefined;
   readonly #query: ViewedQuery;
   readonly #deadline: Deadline;
@@ -40,7 +40,7 @@ export class ShardedQuery {
   /** Whether each row is at one node only, so that their results add up. */
   readonly #areApart: boolean;
   readonly #indexes = new Set<string>();
-  /** The first round waits for what the client has asked for, and the others for what that round has seen. */
+  /** The first round of questions uses the client's consistency. Later rounds wait for the positions that earlier rounds have seen. */
   #consistency: Consistency;
   #examined = 0;
   #notJson = 0;
@@ -60,7 +60,9 @@ export class ShardedQuery {
     return { index, examined: this.#examined, notJson: this.#notJson, positions: this.#session.positions };
   }
 
-  /** A candidate may turn out to have a newer record at another node, so it asks for further ones until the page is full. */
+  /**
+   * Returns one page of matches. A candidate may turn out to have a newer record at another node, so further candidates are requested until the page is full.
+   */
   async page(): Promise<QueryResult> {
     const { order, limit, texts } = this.#query;
     const matches: [key: Buffer, value: StoredValue][] = [];
@@ -75,7 +77,7 @@ export class ShardedQuery {
     do {
       const question = { sort: texts.sort, limit: asked, after: after && order.format(after) };
       const answer = await this.#candidates(question).catch((error: unknown) => {
-        // The rounds so far make a short page, from which the client can go on.
+        // If a later round times out, the earlier rounds make a short page, from which the client can continue.
         if (after === this.#query.after || !hasCode(error, 'query_too_slow')) throw error;
       });
       if (answer === undefined) break;
@@ -88,7 +90,7 @@ export class ShardedQuery {
           version = this.#finder?.placesVersion;
           [rows, row] = [new Set(matches.map(([each]) => rowOf(each))), rowOf(key)];
         }
-        // Beyond the end, other rows may be missing.
+        // A row that sorts after `end` is skipped, because rows before it may not have been fetched yet.
         if (rows.has(row) || (end !== undefined && order.placeOf(document, keyText).text > end.text)) continue;
         rows.add(row);
         sink.add(matches.push([key, value]) - 1, document, { keyText });
@@ -154,7 +156,7 @@ export class ShardedQuery {
     return sink.result(this.#facts);
   }
 
-  /** In the order of their keys, and up to `count` at a time. A key comes once for each node at which it matches. */
+  /** Yields all candidates in the order of their keys, up to `count` at a time. A key comes once for each node at which it matches. */
   async *#allCandidates(count: number): AsyncGenerator<readonly Candidate[], void> {
     const { timeoutMs } = this.#deadline;
     let after: string | undefined;
@@ -169,7 +171,7 @@ export class ShardedQuery {
     } while (after !== undefined);
   }
 
-  /** The candidates whose value, as it counts in all partitions, matches. */
+  /** Yields the candidates whose latest value across all partitions matches the filter. */
   async *#matching(candidates: readonly Candidate[]): AsyncGenerator<[Candidate, StoredValue, Document], void> {
     const { filter } = this.#query;
     const { key: keyFormat, value: format } = this.#format;
@@ -226,7 +228,7 @@ export class ShardedQuery {
     });
   }
 
-  /** What counts for each candidate in all partitions. Those without a value, and older spellings, are left out. */
+  /** Returns each candidate with its latest value across all partitions. Candidates without a value, and older spellings, are left out. */
   async #values(candidates: readonly Candidate[], valueBytesMax: number): Promise<[Candidate, StoredValue][]> {
     const keysOf = (some: readonly Candidate[]): Buffer[] => some.map(({ key }) => key);
     const spellings = await this.#finder?.spellingsEverywhere(keysOf(candidates), this.#consistency);

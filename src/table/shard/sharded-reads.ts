@@ -8,7 +8,7 @@ import { firstPartitions, type Holders, type HoldersOptions, type Send } from '.
 
 export type ShardParts = HoldersOptions & { readonly holders: Holders };
 
-/** Reads each key at the nodes that may have records of it. `count`: how many partitions the topic has. */
+/** Reads each key at the nodes that may have records of it. `count` is the number of partitions of the topic. */
 export async function readShards(
   parts: ShardParts,
   keys: readonly Buffer[],
@@ -34,7 +34,7 @@ export async function readShards(
   });
 }
 
-/** The rounds of one scan or query through all partitions. It notes how far the nodes were, so that no later round sees an older state. */
+/** Runs the rounds of questions of one scan or query. It notes the positions of the answers, so that no later round sees an older state. */
 export class ShardSession {
   deadline: Deadline | undefined;
   readonly #parts: ShardParts;
@@ -63,7 +63,7 @@ export class ShardSession {
     });
   }
 
-  /** The value of each key as it counts in all partitions. */
+  /** Returns the latest value of each key across all partitions. */
   async values(keys: readonly Buffer[], valueBytesMax?: number): Promise<(StoredValue | undefined)[]> {
     return (await readShards(this.#parts, keys, this.consistency, valueBytesMax)).map((reading) => {
       const { partition, position, found } = orThrow(reading);
@@ -75,7 +75,7 @@ export class ShardSession {
 
 type Answered = { readonly partitions: readonly number[]; readonly answer: HolderAnswer };
 
-/** Makes one page of the pages of several nodes, in the order of `text`. `ends`: where those pages end after which more follows. */
+/** Merges the pages of several nodes into one, ordered by `text`. `ends` has the end of each page that is not its node's last. */
 export function mergePages<T extends { readonly text: string }, End extends { readonly text: string }>(
   items: readonly T[],
   ends: readonly End[],
@@ -83,7 +83,7 @@ export function mergePages<T extends { readonly text: string }, End extends { re
 ): { readonly items: readonly T[]; readonly end: T | End | undefined } {
   const byText = (a: T | End, b: T | End): number => (a.text < b.text ? -1 : a.text > b.text ? 1 : 0);
   const sorted = items.toSorted(byText);
-  // Beyond the first end of a node's page, its keys would be missing.
+  // The merged page stops at the earliest end of a node's page, because that node's later keys have not been fetched.
   const [end] = [...ends, ...(sorted.length > limit ? [sorted[limit - 1]!] : [])].sort(byText);
   return { items: sorted.filter(({ text }) => end === undefined || text <= end.text), end };
 }

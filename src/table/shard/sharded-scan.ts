@@ -8,9 +8,9 @@ import { mergePages, type ShardParts, ShardSession } from './sharded-reads.ts';
 /** Finds the keys of each page at nodes that keep all partitions, then reads each key, because it may have newer records elsewhere. */
 export class ShardedScan extends Scan {
   readonly #session: ShardSession;
-  /** Starts the time of a page. A scan may go on for longer than one request. */
+  /** Returns the consistency with a new deadline. Each page gets its own, because a scan may last longer than one request. */
   readonly #begin: () => Consistency;
-  /** undefined: keys are bytes. */
+  /** This is undefined if keys are plain bytes. */
   readonly #finder: KeyFinder | undefined;
   #page: ScanPage | undefined;
 
@@ -41,14 +41,14 @@ export class ShardedScan extends Scan {
         ? counting.filter((key) => beginsWith(key, prefix))
         : keys.filter((key, i) => key.equals(counting[i]!));
     }
-    // Also if the caller wants keys only: the rest of an entry comes with its value.
+    // Values are read even if the caller wants only keys, because an entry's metadata comes with its value.
     const values = await session.values(keys);
     this.#page = { entries: values.flatMap((found, i) => (found ? [[keys[i]!, found] as const] : [])), after };
   }
 
   async #keysIn(range: KeyRange, consistency: Consistency): Promise<{ keys: Buffer[]; after: Buffer | undefined }> {
     const finder = range.byValue ? this.#finder : undefined;
-    // Other nodes could only say that they cannot answer.
+    // Invalid bounds are refused here, because other nodes could only report that they cannot answer.
     for (const text of [range.from, range.to]) if (text !== undefined) finder?.values.bound(text);
     const [version, orders] = [finder?.placesVersion, finder?.values.orders.all];
     const shares = await this.#session.ask({ consistency }, (send) =>
@@ -58,7 +58,7 @@ export class ShardedScan extends Scan {
     const keys = shares.flatMap(({ answer }) => answer.keys);
     const both = [...keys, ...shares.flatMap(({ answer }) => answer.after ?? [])];
     const texts = await finder?.placesOf(both);
-    // The nodes have compared fields in different orders, or only some of them have met a schema.
+    // The order of keys has changed, so ask again: the nodes compared fields in different orders, or only some of them had seen a schema.
     if (version !== finder?.placesVersion) return this.#keysIn(range, consistency);
     const placed = both.map((key, i) => ({ key, text: texts?.[i] ?? key.toString('latin1') }));
     const distinct = new Map(placed.slice(0, keys.length).map((each) => [each.text, each]));

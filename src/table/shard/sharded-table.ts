@@ -19,8 +19,8 @@ import { readShards, type ShardParts } from './sharded-reads.ts';
 import { ShardedScan } from './sharded-scan.ts';
 
 /**
- * A node that has just started is not ready before it knows who keeps the rest. It waits for longer only if it cannot meet other nodes,
- * because the first node is alone.
+ * A new node waits this long to find holders of all other partitions, and then reports ready anyway, because the first node of
+ * a cluster is alone. It waits longer only while something keeps it from finding other nodes.
  */
 const meetingMs = 10_000;
 
@@ -32,7 +32,7 @@ export class ShardedTable extends Table {
   #hasMet = false;
 
   constructor(parts: TableParts & ShardParts) {
-    // A missing key is asked for where it can be, and not at any node.
+    // Missing keys are requested from the holders of their partitions, so the look-up at all peers is turned off.
     super({ ...parts, missLookup: 'never' });
     this.#own = parts;
     const { shard, holders, clock } = parts;
@@ -69,12 +69,12 @@ export class ShardedTable extends Table {
     return reading.then((found) => (replica.partitions === partitions ? found : this.#readOne(key, consistency)));
   }
 
-  /** The value may be at another node. */
+  /** Always returns undefined, because the value may be at another node. */
   override view(): undefined {
     return undefined;
   }
 
-  /** Each node answers for up to a thousand keys from one state. */
+  /** Reads many keys. Each node answers for up to a thousand keys from one state of its memory. */
   override async readMany(keys: readonly Buffer[], consistency: Consistency, valueBytesMax: number): Promise<Readings> {
     const refusals = await Promise.all(keys.map((key) => errorAsAnswer(() => this.check(key))));
     const isSound = (_: Buffer, i: number) => typeof refusals[i] === 'number';

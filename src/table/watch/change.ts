@@ -6,7 +6,7 @@ import type { WatchPosition } from './watch-position.ts';
 /** The new state of a key, and the position after the change. */
 export interface Change extends KeyState {
   readonly position: WatchPosition;
-  /** For a live query, if it is known which value the watcher had before. */
+  /** The key's values before and after the change. It is set for a live query, if the value that the watcher had before is known. */
   readonly transition?: Transition | undefined;
   /** The value, if it matches a live query. */
   readonly match?: Decoded;
@@ -27,17 +27,17 @@ export type WatchedKeys = (
   | { readonly key: Buffer; readonly others?: readonly Buffer[] }
   | { readonly prefix: Buffer }
 ) & {
-  /** Set if keys outside of these may spell the same rows. Returns all spellings of a key's row; none if it has one. */
+  /** Returns all spellings of a key's row, or none if the row has only one. It is set if unwatched keys may spell the same rows as watched keys. */
   readonly spellingsOf?: ((key: Buffer) => readonly Spelled[]) | undefined;
 };
 
-/** The keys in their order, or the prefix, with one character for each byte. */
+/** Returns the watched keys in sorted order, or the prefix, as strings with one character for each byte. */
 export function namesOf(keys: WatchedKeys): readonly string[] {
   if ('prefix' in keys) return [keys.prefix.toString('latin1')];
   return [...new Set([keys.key, ...(keys.others ?? [])].map((key) => key.toString('latin1')))].sort();
 }
 
-/** With `upTo`, matches only keys up to this one. */
+/** Returns a test for whether a key is watched. With `upTo`, keys that sort after `upTo` do not match. */
 export function matcher(keys: WatchedKeys, upTo?: Buffer): (name: string) => boolean {
   const last = upTo?.toString('latin1');
   const wanted = namesOf(keys);

@@ -27,11 +27,11 @@ interface SharedPage {
 }
 
 const defaultRecentBytesMax = 8 * 1024 * 1024;
-/** How long to keep recent changes without watchers: those that reconnect do so within this time. */
+/** How long to keep recent changes after the last watcher has left, so that watchers can reconnect. */
 const keptWithoutWatchersMs = 120_000;
-/** Enough for watchers that keep up with each other. */
+/** The most pages in the cache of shared pages. Watchers that keep pace with each other need no more. */
 const sharedPagesMax = 32;
-/** A page of a live query that compares with constants mostly has one change. */
+/** The number of live queries that are woken in one turn. It can be high, because a query that compares with constants mostly gets one change per page. */
 const interestedPerTurn = 256;
 
 /**
@@ -40,7 +40,7 @@ const interestedPerTurn = 256;
  * that has changed. See docs/adr/0017-watches-without-state.md.
  */
 export class Changes {
-  /** The spellings of a key, whose watchers are woken with it. If it returns undefined, all watchers are. */
+  /** Returns the spellings of a key, whose watchers are woken when the key changes. If it returns undefined, all watchers are woken. */
   spellingsOf: ((key: Buffer) => readonly { readonly key: Buffer }[] | undefined) | undefined;
   readonly positions: Positions;
   readonly #options: ChangesOptions;
@@ -56,7 +56,7 @@ export class Changes {
     if (name === undefined) this.#interested.wakeAll(this.#beforeNext());
     else if (this.#interested.has(name)) this.#interested.wake(name, this.#beforeNext());
   });
-  /** The last pages, newest first: ten thousand watchers of the same keys get the same ones. */
+  /** Caches the latest pages, newest first, because thousands of watchers of the same keys get the same pages. */
   readonly #sharedPages: SharedPage[] = [];
 
   constructor(options: ChangesOptions) {
@@ -76,13 +76,13 @@ export class Changes {
     return this.#waits.size > 0 || this.#interested.size > 0;
   }
 
-  /** What `applied` needs to know of the key from before the record. It has the value only while there are live queries. */
+  /** Returns the key's state before a record is applied, to be passed to `applied`. It includes the value only while there are live queries. */
   before(key: Buffer, nowMs: number): Version | KeyState | undefined {
     const { store } = this.#options;
     return this.#interests.size > 0 ? store.state(key, Number.NEGATIVE_INFINITY) : store.copies(key, nowMs)[0];
   }
 
-  /** The store has applied the record. */
+  /** Records the change and wakes its watchers. Call it after the store has applied the record. */
   applied(key: Buffer, { partition, offset }: Version, former: Version | KeyState | undefined): void {
     const formerState = former !== undefined && 'record' in former ? former : undefined;
     const before = formerState?.record ?? (former as Version | undefined);
@@ -90,7 +90,7 @@ export class Changes {
     const state = store.state(key, clock.nowMs())!;
     // The record may be older than the key's copy in another partition.
     const isSame = before?.partition === state.record.partition && before.offset === state.record.offset;
-    // It may still be a change for a watcher from a node that has records which this one has dropped.
+    // A record that changes nothing here may still be news to a watcher that comes from a node with records which this node has dropped.
     if (isSame && !lineage()!.logStarts.some((start) => start > 0)) return;
     const name = key.toString('latin1');
     if (!isSame) this.#tell(name, state.record);
@@ -104,7 +104,7 @@ export class Changes {
     }
     let transition: Transition | undefined;
     if (this.#interests.size > 0) {
-      // Memory may have dropped an expired value before its tombstone came, and nobody knows then which queries had it.
+      // If memory dropped an expired value before its tombstone came, it is unknown which live queries matched that value.
       const isFormerLost =
         formerState === undefined &&
         state.gone === 'expired' &&
@@ -128,14 +128,14 @@ export class Changes {
     this.#interested.wakeAll(outcome);
   }
 
-  /** The value has expired. Its tombstone follows, unless no node can write one. */
+  /** Tells the listeners that the key's value has expired. Its tombstone follows, unless no node can write one. */
   expired(key: Buffer, id: number): void {
     const { listeners } = this.#options.store;
     if (listeners.withChanged.length > 0) this.#tell(key.toString('latin1'), undefined);
     for (const listener of listeners.with.expired) listener.expired(key, id);
   }
 
-  /** Memory is about to drop the records before `starts`. */
+  /** Call this before memory drops the records before `starts`. */
   beginRemovals(starts: readonly number[]): void {
     if (this.#options.onlyGrows) return;
     const { logStarts, positions } = this.#options.lineage()!;
@@ -146,14 +146,14 @@ export class Changes {
     }
   }
 
-  /** Memory has dropped a record that Kafka has deleted. */
+  /** Notes that memory has dropped a record that Kafka has deleted. */
   removed(key: Buffer, record: StoredValue, isIdle: boolean): void {
     const name = key.toString('latin1');
     this.#removals.add({ name, record, isIdle });
     if (!isIdle) this.#tell(name, undefined);
   }
 
-  /** Memory has dropped all that Kafka has deleted. */
+  /** Wakes all watchers. Call it when memory has dropped all records that Kafka has deleted. */
   endRemovals(): void {
     this.#removals.end([...(this.#options.lineage()?.positions ?? [])]);
     this.#lastBase = undefined;
@@ -217,7 +217,7 @@ export class Changes {
     return this.#lastBase!;
   }
 
-  /** Synchronous, so that memory does not change meanwhile. */
+  /** Returns the next page without waiting. It is synchronous, so that memory cannot change while the page is made. */
   #page(after: WatchRequest['after'], selection: Selection): ChangePage {
     const now = this.positions.now(this.positions.caughtUp());
     this.#usedAtMs = this.#options.clock.monotonicMs();
@@ -228,7 +228,7 @@ export class Changes {
     return withRemovals(this.#options, this.#removals, page, after, now, selection);
   }
 
-  /** The changes that records have made. */
+  /** Returns the next page of the changes that records have made, without the removals by Kafka's retention. */
   #recordsPage(after: WatchRequest['after'], now: WatchPosition, selection: Selection): ChangePage {
     if (after === 'now') return { changes: [], position: now, isCurrent: true };
     const walkFrom = (from: WatchPosition) => walkPage(this.#options, this.#recent, from, now, selection);

@@ -5,7 +5,7 @@ import type { Path, Visitor } from '../../formats/query/path.ts';
 import { textAt } from '../../formats/query/value-text.ts';
 import { getOrAdd } from '../../runtime/maps.ts';
 
-/** The search for each field may pass over the whole value. A change waits for searches through this many bytes at most. */
+/** Limits the bytes that are searched for one change. The search for each field may pass over the whole value. */
 const searchedBytesMax = 2 * 1024 * 1024;
 /** No constant of a filter has a longer sort text. */
 const textLengthMax = 4 * filterLimits.bytes;
@@ -30,13 +30,15 @@ export interface Entered<Posting> {
   leave(): void;
 }
 
-/** Leads from a document to the filters that it may match. It has one posting for each field and constant that some filter needs. */
+/**
+ * Finds the filters that a document may match. It has one posting (an entry that the caller defines) for each pair of field and constant that a filter needs.
+ */
 export class ConstantIndex<Posting> {
   readonly #fields = new Map<string, Field<Posting>>();
   readonly #newPosting: () => Posting;
   readonly #found: (posting: Posting) => void;
 
-  /** `found` runs in the middle of a search, so it must not try a filter. It may get a posting twice. */
+  /** `found` is called in the middle of a search, so it must not evaluate a filter. It may get the same posting twice. */
   constructor(newPosting: () => Posting, found: (posting: Posting) => void) {
     this.#newPosting = newPosting;
     this.#found = found;
@@ -50,7 +52,7 @@ export class ConstantIndex<Posting> {
     for (const { byText } of this.#fields.values()) for (const { posting } of byText.values()) yield posting;
   }
 
-  /** undefined: the filter needs no constant, so any document may match it. */
+  /** Adds the filter to the index. Returns undefined if the filter needs no constant, so that any document may match it. */
   enter(filter: Clause): Entered<Posting> | undefined {
     const points = this.#pointsOf(filter);
     if (points === undefined) return undefined;
@@ -72,7 +74,10 @@ export class ConstantIndex<Posting> {
     }
   }
 
-  /** A match has one of these points. Of several such lists, it takes the one that the fewest filters share, which is likely the most selective. */
+  /**
+   * Returns points of which every match has at least one. If several lists qualify, it takes the one that the fewest filters
+   * share, as likely the most selective.
+   */
   #pointsOf({ conditions, alternatives }: Clause): readonly Point[] | undefined {
     const choices: (readonly Point[])[] = [];
     for (const { path, points } of conditions) if (points?.length) choices.push(points.map((text) => [path, text]));

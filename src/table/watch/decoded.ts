@@ -21,7 +21,10 @@ export class Decoded {
     return this.#document;
   }
 
-  /** Like `document`, but it may not be JSON, and is valid only until the next call. This spares values that concern nobody a copy and a check. */
+  /**
+   * Like `document`, but the result is not checked to be JSON and is valid only until the next call. This saves a copy and a
+   * check for values that no query wants.
+   */
   peek(reader: DocumentReader): Document | NoDocument {
     const { latin1, contentType } = this.stored;
     if (latin1.length > scratch.length) return this.document(reader);
@@ -30,7 +33,7 @@ export class Decoded {
     return document;
   }
 
-  /** The JSON that clients get. The value must have matched. */
+  /** Returns the JSON that clients get. Call it only for a value that has matched a filter. */
   json(format: Format, fields?: Projection): string {
     this.#json ??= shownJson(format, this.stored, undefined);
     return fields?.of(this.#json, isDecoded(format, this.stored)) ?? this.#json;
@@ -39,11 +42,11 @@ export class Decoded {
 
 /** The values of a key before and after a change. */
 export interface Transition {
-  /** undefined: the key had none. One that has expired counts, because a watcher keeps it until it gets an event. */
+  /** The value before the change, or undefined if the key had none. An expired value counts, because a watcher keeps it until it gets an event. */
   readonly former: Decoded | undefined;
-  /** undefined: the key has none, or nobody has decoded it. */
+  /** The value after the change. It is undefined if the key has no value, or if the value has not been decoded. */
   readonly value: Decoded | undefined;
 }
 
-/** For the entries that exist when a watch begins. */
+/** The transition of an entry that already exists when a watch begins. */
 export const firstSight: Transition = { former: undefined, value: undefined };

@@ -4,7 +4,7 @@ import { ConstantIndex } from './constant-index.ts';
 import type { Decoded, Transition } from './decoded.ts';
 import type { WatchFilter } from './watch-filter.ts';
 
-/** With more lists, it is cheaper to merge them once than to look into each for every change. */
+/** An interest with more lists than this is merged into one list, which is cheaper than searching each list for every change. */
 const listsMax = 16;
 
 /** The recent changes whose former or new value has one constant in one field. */
@@ -23,9 +23,9 @@ export interface Interest {
   readonly lists: readonly (readonly number[])[];
 }
 
-/** The live queries of a table by the constants that they compare with, so that a change finds its watchers and a watcher its changes. */
+/** Indexes a table's live queries by the constants that they compare with, so that a change finds its watchers and a watcher finds its changes. */
 export class Interests {
-  /** undefined: the filter needs no constant, so any change may concern it. */
+  /** Maps each live query to its interest, or to undefined if its filter needs no constant, so that any change may concern it. */
   readonly #queries = new Map<WatchFilter, Interest | undefined>();
   readonly #constants = new ConstantIndex<Posting>(
     () => ({ name: String(this.#names++), numbers: [] }),
@@ -35,14 +35,14 @@ export class Interests {
       this.#wake(name);
     },
   );
-  /** Changes that could not be decoded when they came. */
+  /** The numbers of the changes that could not be decoded when they came, and so may concern any query. */
   readonly #unsorted: number[] = [];
   readonly #wake: (name: string | undefined) => void;
   #reader: DocumentReader | undefined;
   #names = 0;
   #number = 0;
 
-  /** `wake` gets the name of each posting that `add` adds to, or undefined for all. */
+  /** `add` calls `wake` with the name of each posting that gets the change, or with undefined to wake all watchers. */
   constructor(wake: (name: string | undefined) => void) {
     this.#wake = wake;
   }
@@ -52,7 +52,7 @@ export class Interests {
     return this.#queries.size;
   }
 
-  /** Enters the query if it is new. `next` is the number that the next change will have. */
+  /** Returns the query's interest, and registers the query if it is new. `next` is the number that the next change will have. */
   of(query: WatchFilter, next: number): Interest | undefined {
     const known = this.#queries.get(query);
     if (known !== undefined || this.#queries.has(query) || query.signal.aborted) return known;
@@ -72,7 +72,7 @@ export class Interests {
     return interest;
   }
 
-  /** Notes a change. Without a transition, it concerns all. */
+  /** Adds a change to the postings of its old and new values. A change without a transition concerns all queries. */
   add(number: number, transition: Transition | undefined): void {
     if (this.#constants.isEmpty) return;
     this.#number = number;
@@ -93,7 +93,7 @@ export class Interests {
     for (const { numbers } of this.#constants.postings()) drop(numbers);
   }
 
-  /** Returns false if the value's schema is not here. */
+  /** Adds the current change to the postings of the value's constants. Returns false if the value's schema has not been fetched yet. */
   #post(value: Decoded | undefined): boolean {
     const document = value?.peek(this.#reader!);
     if (typeof document !== 'object') return document !== 'lacking';
@@ -102,7 +102,7 @@ export class Interests {
   }
 }
 
-/** The same interest for the changes from `from` on that exist now, with few lists. */
+/** Merges the interest's lists into one if there are many. A merged list covers only the changes that exist now, from the number `from` on. */
 export function merged(interest: Interest, from: number): Interest {
   if (interest.lists.length <= listsMax) return interest;
   const all = new Set<number>();
@@ -111,7 +111,7 @@ export function merged(interest: Interest, from: number): Interest {
   return { ...interest, lists: [[...all].sort((a, b) => a - b)] };
 }
 
-/** The number of the first change from `from` on that may concern the query; infinite: there is none yet. */
+/** Returns the number of the first change from `from` on that may concern the query, or infinity if there is none yet. */
 export function nextOfInterest({ since, lists }: Interest, from: number): number {
   if (from < since) return from;
   let next = Number.POSITIVE_INFINITY;

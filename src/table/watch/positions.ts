@@ -9,11 +9,11 @@ import { tombstonesLast } from '../protocol/records.ts';
 import { type WatchPosition, withStarts } from './watch-position.ts';
 
 export interface PositionsOptions extends Pick<Basics, 'store' | 'clock'> {
-  /** Rows never change, and watchers are not told of those that leave. */
+  /** True if rows never change. Watchers are then not told of rows that leave the table. */
   readonly onlyGrows?: boolean;
-  /** The topic and positions of what is in memory; undefined while they are unknown. */
+  /** Returns the topic and positions of the data in memory, or undefined while they are unknown. */
   readonly lineage: () => Lineage | undefined;
-  /** Which partitions are in memory; undefined: all. Only nodes with the same ones can continue a watch. */
+  /** Names the partitions in memory, or is undefined for all. A watch can continue only at a node with the same partitions. */
   readonly coverage?: string | undefined;
   /** See `Keeper.settings`. A watcher's rows from a node with other settings have other fields. */
   readonly kept?: string | undefined;
@@ -21,7 +21,7 @@ export interface PositionsOptions extends Pick<Basics, 'store' | 'clock'> {
 
 /** Makes the positions of watchers, and judges whether this node can continue from one. */
 export class Positions {
-  /** When the topic was last found to be another one or to have lost records. Older positions are not valid. */
+  /** The time at which the node last found that the topic was recreated or had lost records. Older positions are not valid. */
   clearedAtMs = Number.NEGATIVE_INFINITY;
   /** Set while clients may not watch: watches end with this error. */
   withdrawal: BitacoraError | undefined;
@@ -53,7 +53,7 @@ export class Positions {
     throw gone(`the topic was recreated or has lost records${other}`);
   }
 
-  /** Throws `position_gone` if changes since the position may be missing. `isRecent`: the recent changes reach back to it. */
+  /** Throws `position_gone` if changes since the position may be missing. `isRecent` says that the recent changes reach back to the position. */
   check(position: WatchPosition, now: WatchPosition, isRecent: boolean): void {
     this.recognize(position);
     const { timeMs, seen, walk } = position;
@@ -73,7 +73,7 @@ export class Positions {
     }
   }
 
-  /** Without a topic id, other nodes cannot recognize the topic, so the name is random. */
+  /** Returns the short name by which positions identify the topic. Without a topic id, other nodes cannot recognize the topic, so the name is random. */
   #nameOf(topic: TopicDescription): string {
     return getOrAdd(this.#topicNames, topic, () => {
       const { coverage = '', kept = '' } = this.#options;

@@ -15,7 +15,7 @@ export interface Selection {
   readonly limit: number;
   /** The watcher has a live query, so changes come with their transitions. */
   readonly isLive: boolean;
-  /** undefined: any value may concern the watcher. */
+  /** The changes that may concern the watcher's query, or undefined if any change may. */
   readonly interest: Interest | undefined;
 }
 
@@ -26,21 +26,21 @@ const changeBytes = 400;
 const transitionBytes = 400;
 
 /**
- * A change in the order in which this node applied it. There may be fifty thousand in a second, and the garbage collector copies each one, so they are
- * small: the key and the position are made for those who ask.
+ * One of the recent changes. There may be fifty thousand in a second, and the garbage collector copies each one, so the object
+ * is small: the key's buffer and the position are made only on demand.
  */
 export class Recorded implements Version {
   /** The key, one character for each byte. */
   readonly name: string;
   readonly record: StoredValue;
   readonly gone: KeyState['gone'];
-  /** The record that caused the change. */
+  /** The partition and offset of the record that caused the change. */
   readonly partition: number;
   readonly offset: number;
   readonly bytes: number;
-  /** Only while there are live queries. */
+  /** The values before and after the change. They are kept only while there are live queries. */
   readonly transition: Transition | undefined;
-  /** Before all records that were applied together with this one. */
+  /** The position before the batch of records in which this change was applied. */
   readonly #base: WatchPosition;
   #position: WatchPosition | undefined;
 
@@ -64,7 +64,7 @@ export class Recorded implements Version {
     this.#base = base;
   }
 
-  /** Always the same object, by which watchers share pages. */
+  /** The position after the change. It is always the same object, because shared pages are found by the identity of their position. */
   get position(): WatchPosition {
     if (this.#position !== undefined) return this.#position;
     const { topic, timeMs, starts } = this.#base;
@@ -98,7 +98,7 @@ export class Recorded implements Version {
 
 /** The last changes of a table, in the order in which they were applied. Each has a number, which is one more than that of the one before. */
 export class RecentChanges {
-  /** No change is missing since these positions. */
+  /** The list has every change since these positions. */
   since: readonly number[] = [];
   bytes = 0;
   /** The number of the oldest change. */
@@ -119,7 +119,7 @@ export class RecentChanges {
     this.bytes += change.bytes;
   }
 
-  /** Drops a quarter at once, which is cheaper than one by one. */
+  /** Drops the oldest quarter of the changes at once, which is cheaper than dropping them one by one. */
   trim(): void {
     const dropped = this.#changes.splice(0, Math.ceil(this.#changes.length / 4));
     this.first += dropped.length;
@@ -181,11 +181,11 @@ export class RecentChanges {
 interface Mixed {
   last: Recorded;
   lastNew: Recorded | undefined;
-  /** The index of the last change that the watcher has seen; -1: none. */
+  /** The index of the last change that the watcher has seen, or -1 if it has seen none. */
   lastSeen: number;
 }
 
-/** `first` is the index of the first of these changes among all recent ones. */
+/** Groups the changes by key. `first` is the index of `changes[0]` among all recent changes. */
 function mixedChanges(changes: Recorded[], first: number, isNew: (change: Recorded) => boolean): Map<string, Mixed> {
   const byName = new Map<string, Mixed>();
   for (const [i, change] of changes.entries()) {

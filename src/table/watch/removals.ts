@@ -5,13 +5,13 @@ import type { StoredValue } from '../../store/store.ts';
 export interface Removal {
   /** The key, one character for each byte. */
   readonly name: string;
-  /** Without its value. */
+  /** The record, without its value. */
   readonly record: StoredValue;
-  /** A tombstone that hid nothing here. At a node that dropped it later, it may have hidden a record that came since. */
+  /** True for a tombstone that hid no value at this node. At a node that dropped it later, it may have hidden a record that came in between. */
   readonly isIdle?: boolean;
 }
 
-/** The removals between two starts of one partition, in the order of their offsets. */
+/** The removals caused by one move of a partition's start, from `from` to `to`, in the order of their offsets. */
 interface Run {
   readonly partition: number;
   readonly from: number;
@@ -27,14 +27,14 @@ const defaultBytesMax = 16 * 1024 * 1024;
 const removalBytes = 140;
 
 /**
- * The keys that were dropped most recently because Kafka deleted their records, for watchers. No record tells of that, so a watcher's
- * position says up to which start of each partition it has been told. See docs/adr/0024-retention.md.
+ * Remembers, for watchers, the keys that were recently dropped because Kafka deleted their records. No record announces such a removal, so a
+ * watcher's position includes the start of each partition up to which the watcher has been told. See docs/adr/0024-retention.md.
  */
 export class Removals {
   readonly #bytesMax: number;
-  /** The oldest first. */
+  /** The finished runs, oldest first. */
   #runs: Run[] = [];
-  /** By partition, what is being dropped now. A partition is missing if it has too many removals to keep. */
+  /** The unfinished run of each partition. A partition is left out if it has too many removals to keep. */
   readonly #open = new Map<number, Run>();
   #bytes = 0;
 
@@ -42,7 +42,7 @@ export class Removals {
     this.#bytesMax = bytesMax;
   }
 
-  /** The start of the partition moves, and `add` is about to be called for all that memory loses by that. */
+  /** Begins a run, because the partition's start moves. Call `add` next for each record that memory drops as a result. */
   begin(partition: number, from: number, to: number): void {
     this.#open.set(partition, { partition, from, to, removals: [], bytes: 0, seen: [] });
   }
@@ -58,7 +58,7 @@ export class Removals {
     this.#open.delete(run.partition);
   }
 
-  /** All removals since `begin` have been added. */
+  /** Finishes the open runs. Call it when all removals since `begin` have been added. */
   end(seen: readonly number[] = []): void {
     for (const run of this.#open.values()) {
       run.seen = seen;
@@ -72,8 +72,8 @@ export class Removals {
   }
 
   /**
-   * The starts from which to tell a watcher. Records that it has yet to see may have been hidden here by ones that were dropped later, so
-   * it gets those removals although another node has told it of them.
+   * Returns the starts from which a watcher must be told of removals. They may be earlier than the watcher's own: a removed record may have hidden
+   * records that the watcher has yet to see, so the watcher gets that removal again even if another node has reported it.
    */
   untold(starts: readonly number[], seen: readonly number[]): readonly number[] {
     let untold = starts;

@@ -14,7 +14,7 @@ interface Waiting {
   end(): void;
 }
 
-/** The waiting watchers by key and prefix, so that a change finds its watchers without a search through all. */
+/** Indexes the waiting watchers by key and prefix, so that a change finds its watchers without a search through all of them. */
 export class WaitingWatchers {
   size = 0;
   readonly #byKey = new Map<string, Set<Waiting>>();
@@ -22,7 +22,7 @@ export class WaitingWatchers {
   /** How many prefixes have each length. */
   readonly #prefixLengths = new Map<number, number>();
   readonly #woken: Waiting[] = [];
-  /** A listener for each wait would take longer than everything else in it. */
+  /** Groups the waits by their abort signal, because adding a listener for each wait would cost more than the rest of the wait. */
   readonly #bySignal = new WeakMap<AbortSignal, Set<Waiting>>();
   readonly #wokenPerTurn: number;
 
@@ -98,14 +98,14 @@ export class WaitingWatchers {
     this.size -= group.size;
     const isIdle = this.#woken.length === 0;
     for (const waiting of group) {
-      // Another of its keys may have woken it before.
+      // A watcher of several keys may already have been woken by another key.
       if (waiting.outcome === undefined) this.#woken.push(waiting);
       if (outcome === 'cleared' || waiting.outcome === undefined) waiting.outcome = outcome;
     }
     if (isIdle) void this.#endInTurns();
   }
 
-  /** Each watcher makes and sends a page, so all at once would block the event loop. */
+  /** Ends the woken waits, a few per turn. Each watcher makes and sends a page, so ending all at once would block the event loop. */
   async #endInTurns(): Promise<void> {
     while (this.#woken.length > 0) {
       await nextTurn();

@@ -11,7 +11,7 @@ import { type Walk, type WatchPosition, withStarts } from './watch-position.ts';
 
 type Parts = Pick<Basics, 'store' | 'clock'>;
 
-/** A page passes over this many removals of other keys, in less than a millisecond. */
+/** A page skips at most this many removals of unwatched keys, which takes less than a millisecond. */
 const passedRemovalsMax = 10_000;
 const nothing = Buffer.alloc(0);
 
@@ -20,8 +20,8 @@ export function newWalk(since: Walk['since']): Walk {
 }
 
 /**
- * Returns the next keys of the store in order, preceded by new changes to keys that the walk has passed. If the watcher is so slow that these
- * changes are no longer kept, a second walk follows the first.
+ * Returns the next page of a walk, which sends all keys of the store in order. New changes to keys that the walk has passed come
+ * first. If the watcher is so slow that these changes are no longer kept, a second walk follows the first.
  */
 export function walkPage(
   { store, clock }: Parts,
@@ -49,7 +49,7 @@ export function walkPage(
   const changesIn = ({ prefix, to }: Pick<KeyRange, 'prefix' | 'to'>): ChangedKeys => {
     const [range, nowMs] = [{ prefix, to, after, limit: limit - changes.length }, clock.nowMs()];
     if (since === undefined || keys.spellingsOf === undefined) return store.changes(range, since, nowMs);
-    // A key has also changed if one of its spellings has, to which the walk may not come.
+    // A key also counts as changed if one of its spellings has changed, because the walk may not visit that spelling.
     const hasChanged = ({ key }: { key: Buffer }): boolean =>
       store.copies(key, nowMs).some(({ partition, offset }) => offset >= (since[partition] ?? 0));
     const all = store.changes(range, [], nowMs);
@@ -87,7 +87,7 @@ export function withRemovals(
   const starts = now.starts!;
   const known = typeof after === 'string' ? starts : removals.untold(after.starts ?? [], after.seen);
   if (known === starts) return pageWithStarts(page, starts);
-  // A watcher that is ahead may get values from this node that it has to lose again.
+  // A watcher that knows later starts than this node may get values here whose removal it must hear of again, so the lower start counts.
   const told = starts.map((start, partition) => Math.min(start, known[partition] ?? 0));
   if (told.every((start, partition) => start === starts[partition])) return pageWithStarts(page, starts);
   if (!removals.hasAll(told, starts))
@@ -111,7 +111,7 @@ export function withRemovals(
   return { changes, position: now, isCurrent: true };
 }
 
-/** Names each field, because a spread is slow and a walk does this for every key. */
+/** Builds a change field by field, because a spread is slow and a walk does this for every key. */
 function changeOf({ key, record, gone }: KeyState, position: WatchPosition, transition?: Transition): Change {
   return transition === undefined ? { key, record, gone, position } : { key, record, gone, position, transition };
 }

@@ -10,11 +10,11 @@ import type { WatchPosition } from './watch-position.ts';
 
 export interface WatchRequest {
   readonly keys: WatchedKeys;
-  /** `start`: all keys that have a value, then changes. `now`: only changes from now on. */
+  /** Where to continue. `start` sends all keys that have a value, and then changes. `now` sends only the changes from now on. */
   readonly after: WatchPosition | 'start' | 'now';
-  /** Only values that match count. */
+  /** The filter of a live query. Only values that match it count. */
   readonly query?: WatchFilter | undefined;
-  /** With `query`: a change may concern it whatever its own values are. */
+  /** If true, every change may concern `query`, whatever the change's own values are. */
   readonly needsAll?: boolean;
   /** The most changes in a page. */
   readonly limit: number;
@@ -24,7 +24,7 @@ export interface WatchRequest {
   readonly signal?: AbortSignal | undefined;
 }
 
-/** One change may wake hundreds of watchers at once. With values of this size, each waits for a turn of its own. */
+/** A watcher waits for a new turn of the event loop before it filters a value of this size, because one change may wake hundreds of watchers at once. */
 const largeValueBytes = 64 * 1024;
 
 /** The filter of one watcher, for all of its requests. */
@@ -48,7 +48,7 @@ export class WatchFilter {
 
 export type Watch = (request: WatchRequest) => Promise<ChangePage>;
 
-/** Returns the next changes that `select` makes of those of `watch`, and goes on waiting while it makes none. */
+/** Calls `watch` and passes its changes through `select`. It keeps watching until `select` returns a change or the wait is over. */
 export async function watchSelected(
   watch: Watch,
   request: WatchRequest,
@@ -67,7 +67,7 @@ export async function watchSelected(
   }
 }
 
-/** Turns changes that may concern the filter into the changes of what it matches. */
+/** Turns changes of keys into changes of the query's result. A key whose value no longer matches is reported as deleted. */
 export async function changesOfMatches(query: WatchFilter, all: readonly Change[]): Promise<Change[]> {
   const changes: Change[] = [];
   const pace = paced();
@@ -91,7 +91,7 @@ export async function changesOfMatches(query: WatchFilter, all: readonly Change[
   return changes;
 }
 
-/** Most values need no promise. */
+/** Tests the value against the query. It returns a promise only if it has to wait, which is rare. */
 function matches(query: WatchFilter, key: Buffer, value: Decoded): boolean | Promise<boolean> {
   const document = value.document(query.reader);
   if (document === 'lacking') return awaitSchema(query.format, value.stored).then(() => matches(query, key, value));

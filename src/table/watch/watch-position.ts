@@ -4,22 +4,22 @@ import { BitacoraError } from '../../runtime/errors.ts';
 export interface WatchPosition {
   /** Identifies the topic, also among topics of the same name. */
   readonly topic: string;
-  /** When the watcher had seen the whole topic, in milliseconds since the epoch. Everything that it has missed is younger. */
+  /** The last time at which the watcher had seen the whole topic, in milliseconds since the epoch. Every change that it has missed is newer. */
   readonly timeMs: number;
   /** By partition, the next offset that the watcher has not seen. */
   readonly seen: readonly number[];
-  /** By partition: the watcher knows that Kafka has deleted the records before this offset. undefined: 0 for all. */
+  /** For each partition, the offset before which the watcher knows that Kafka has deleted the records. If this is undefined, all starts are 0. */
   readonly starts?: readonly number[] | undefined;
   /** Set while the watcher gets all keys in order. `seen` then holds only for keys up to `after`. */
   readonly walk?: Walk | undefined;
 }
 
 export interface Walk {
-  /** The last key sent; empty: none yet. */
+  /** The last key that was sent. It is empty before the first key. */
   readonly after: Buffer;
-  /** What the watcher has seen of the keys after `after`; undefined: nothing. */
+  /** The positions up to which the watcher has seen the keys after `after`, or undefined if it has seen none of them. */
   readonly since: readonly number[] | undefined;
-  /** Where the node was when it sent the last keys, if that is beyond `seen`. A node that has not got there would send older states. */
+  /** The node's positions when it sent the last keys, if they are beyond `seen`. A node that has not reached them would send older states. */
   readonly reached?: readonly number[] | undefined;
 }
 
@@ -27,7 +27,9 @@ export interface Walk {
 const partitionsMax = 100_000;
 const separator = '~';
 
-/** Short enough for a header. Numbers are in base 36. The starts follow the time, where nodes that do not know them ignore them. */
+/**
+ * Formats a position as text that is short enough for a header. Numbers are in base 36. The starts are appended to the time, where older nodes ignore them.
+ */
 export function formatWatchPosition({ topic, timeMs, seen, starts, walk }: WatchPosition): string {
   const time = starts === undefined ? timeMs.toString(36) : vectorText([timeMs, ...starts]);
   const fields = [topic, time, vectorText(seen)];
@@ -36,7 +38,7 @@ export function formatWatchPosition({ topic, timeMs, seen, starts, walk }: Watch
   return fields.join(separator);
 }
 
-/** Throws `parameter_invalid`. */
+/** Parses the text that `formatWatchPosition` makes. Throws `parameter_invalid` if it is malformed. */
 export function parseWatchPosition(text: string): WatchPosition {
   const [topic = '', time = '', seen = '', after, since = '', reached, ...rest] = text.split(separator, 7);
   const isSound = /^[\w-]{1,64}$/.test(topic) && /^[\w-]*$/.test(after ?? '') && rest.length === 0;
@@ -52,14 +54,14 @@ export function parseWatchPosition(text: string): WatchPosition {
   return { ...position, walk };
 }
 
-/** Returns the same object if it has these starts, because watchers share pages by it. */
+/** Returns the position with these starts. If it has them already, the same object is returned, because shared pages are found by its identity. */
 export function withStarts(position: WatchPosition, starts: WatchPosition['starts']): WatchPosition {
   if (position.starts === starts) return position;
   const { topic, timeMs, seen, walk } = position;
   return { topic, timeMs, seen, starts, walk };
 }
 
-/** Each change of a walk repeats the walk's position, so that must not have more partitions than the topic. */
+/** Cuts a client's position to the topic's number of partitions, because each change of a walk repeats the position. */
 export function withinPartitions(position: WatchPosition, partitions: number): WatchPosition {
   const { seen, walk } = position;
   const cut = walk && {

@@ -16,7 +16,7 @@ export class Admission {
     this.#parts = parts;
   }
 
-  /** Throws unless the table takes writes. Returns the deadline of one that begins now. A write that was held keeps its own, `notAfterMs`. */
+  /** Throws unless the table takes writes. Returns the deadline of a write that begins now, or `notAfterMs` for a write that was held and begins again. */
   begin(notAfterMs?: number): number {
     const { refuseWrites, replica, clock, writeTimeoutMs } = this.#parts;
     checkTakesWrites(replica.kind);
@@ -40,12 +40,14 @@ export class Admission {
   /** Whether `hold` would make a write wait. */
   get isHeld(): boolean {
     const held = this.#parts.holdWrites?.();
-    // Each write reports that failure itself.
+    // A rejection is ignored here, because each held write reports it.
     held?.catch(() => {});
     return held !== undefined;
   }
 
-  /** Resolves when the hold on a write ends, or rejects shortly before its deadline. With less time, a sure failure would often become an unknown outcome. */
+  /**
+   * Resolves when the hold on a write ends, or rejects shortly before the write's deadline. A write sent any later would often end with an unknown outcome.
+   */
   async released(held: Promise<void>, deadlineMs: number): Promise<void> {
     const { clock } = this.#parts;
     const waitMs = 0.9 * (deadlineMs - clock.monotonicMs());
@@ -57,7 +59,7 @@ export class Admission {
     throw new BitacoraError('log_unavailable', detail);
   }
 
-  /** Runs work that waits for one hold at most, and passes it the deadline. */
+  /** Admits a write, waits for one hold at most, and then calls `work` with the deadline. */
   async admit<T>(work: (deadlineMs: number) => Promise<T>): Promise<T> {
     const deadlineMs = this.begin();
     const held = this.hold(deadlineMs);
@@ -65,7 +67,7 @@ export class Admission {
     return work(this.begin(deadlineMs));
   }
 
-  /** Returns the key's home. Throws if this node cannot make the write now, whoever owns that partition. `roomBytes` are known to be free. */
+  /** Returns the key's home. Throws if this node cannot make the write now, whoever owns that partition. `roomBytes` is memory that is known to be free. */
   homeFor({ key, value }: KeyWrite, roomBytes = 0): number {
     const { replica, homes, holders, memory } = this.#parts;
     const home = homes.of(key, replica.partitions!);

@@ -6,13 +6,13 @@ import type { WriteParts } from './parts.ts';
 
 // Once Kafka has acknowledged a write, the node waits until its own reads see it, and completes a deletion.
 
-/** `applied`: resolve when this node's own reads see the write. `logged`: when Kafka has it. */
+/** Says when a write resolves: `applied` when this node's own reads see it, and `logged` as soon as Kafka has it. */
 export type Wait = 'applied' | 'logged';
 
 interface Visibility {
   /** Whether this node's own reads see the write already. */
   readonly applied: boolean;
-  /** If `applied` is false for longer: why, as text for users. */
+  /** The reason, as text for users, if the node cannot apply the write soon. */
   readonly reason?: string;
 }
 
@@ -26,7 +26,7 @@ export type Executed<Result> = Outcome<Result> & Visibility;
 type Records = readonly WrittenRecord[];
 type Soon<T> = T | Promise<T>;
 
-/** How things stood when a write began. */
+/** The state of the table when a write began. */
 export interface Start {
   readonly deadlineMs: number;
   readonly topic: WriteParts['replica']['topic'];
@@ -45,7 +45,7 @@ export function startAt({ replica }: WriteParts, partition: number, deadlineMs: 
   return { deadlineMs, topic: replica.topic, partition, position: replica.position(partition), author };
 }
 
-/** Returns a promise only if something is left to do. Most records are applied when Kafka acknowledges them. */
+/** Finishes a write that Kafka has acknowledged. Returns a promise only if work is left; most records are already applied by then. */
 export function afterAppend(parts: WriteParts, records: Records, wait: Wait, start: Start): Soon<Visibility> {
   const { replica, holders } = parts;
   const last = records.at(-1);
@@ -60,7 +60,7 @@ export function afterAppend(parts: WriteParts, records: Records, wait: Wait, sta
   return isApplied && isClean ? visible : awaitApplied(parts, records, wait, start);
 }
 
-/** The write has succeeded, whatever happens here. */
+/** Waits until the records are applied, and deletes older copies of deleted keys. Kafka has the write already, whatever happens here. */
 async function awaitApplied(parts: WriteParts, records: Records, wait: Wait, start: Start): Promise<Visibility> {
   const { replica, holders, clock } = parts;
   const { partition, offset } = records.at(-1)!;
@@ -72,7 +72,7 @@ async function awaitApplied(parts: WriteParts, records: Records, wait: Wait, sta
   else if (!applied && reason === undefined && wait === 'applied' && replica.isCaughtUp(partition)) {
     applied = await replica.reaches(partition, offset + 1, leftMs);
   }
-  // This comes last: the node may have read newer records of the key by now.
+  // The clean-up comes last, because the node may have read newer records of the key by now.
   for (const record of records) if (record.isDeletion) await cleanUp(parts, record, start.author);
   return reason === undefined ? { applied } : { applied, reason };
 }

@@ -27,13 +27,13 @@ interface Terms {
   readonly writesOldRecords: boolean;
 }
 
-/** If a generation is pending for longer, the node that began it has probably died, and others finish it. */
+/** If a generation stays pending for longer than this, the node that began it has probably died, and other nodes finish it. */
 const pendingMs = 4_000;
 const pendingMsPerPartition = 50;
 
 /**
- * Makes sure that all nodes write each key to the same partition, and tells who owns it. The agreement lives in the side topic. A record
- * of release 0.1.0 in the table's own topic overrides it. See docs/adr/0018-conditional-writes.md.
+ * Makes sure that all nodes write each key to the same partition, and tracks the owner of each partition. The agreement is stored in the side
+ * topic. A record of release 0.1.0 in the table's own topic overrides it. See docs/adr/0018-conditional-writes.md.
  */
 export class Agreement {
   readonly #options: WriteParts & { readonly side: SideTopic };
@@ -51,12 +51,12 @@ export class Agreement {
     return this.#side()?.active;
   }
 
-  /** A key whose spelling all nodes give to new keys. undefined: each spells them like the newest key that it has. */
+  /** An example key whose spelling all nodes use for new keys. If it is undefined, each node spells new keys like the newest key that it has. */
   get spelling(): Buffer | undefined {
     return this.#side()?.spelling;
   }
 
-  /** Proposes the spelling of this key, unless there is an agreement, or none can be kept. */
+  /** Proposes this key's spelling for all new keys, unless a spelling is agreed already or the side topic cannot be used. */
   async agreeOnSpelling(example: Buffer): Promise<void> {
     const { side, replica } = this.#options;
     await this.refresh();
@@ -65,7 +65,7 @@ export class Agreement {
     await side.append(spellingRecord(topicId, side.former?.of(topicId)?.spelling ?? example));
   }
 
-  /** The same object as long as nothing changes that owners depend on. undefined: they must wait for `settle`. */
+  /** An object whose identity changes whenever anything changes that owners depend on. While it is undefined, owners must wait for `settle`. */
   get terms(): object | undefined {
     const { homes, replica, side } = this.#options;
     const old = homes.records.homes;
@@ -79,7 +79,7 @@ export class Agreement {
     return this.#terms;
   }
 
-  /** Why owners write records of their own into the table's topic, with the cure, as text for users; undefined if they do not. */
+  /** Says why owners write old records into the table's topic and how to stop that, as text for users. It is undefined if they write none. */
   get whyOldRecords(): string | undefined {
     const { topic, peers, side } = this.#options;
     const node = peers?.oldNode(topic);
@@ -103,14 +103,14 @@ export class Agreement {
     return this.#settling.join(() => this.#settle());
   }
 
-  /** Waits until the node has applied all that owners wrote under the generation before. */
+  /** Waits until the node has applied everything that owners wrote under the previous generation of the agreement. */
   async reachMarkers(): Promise<void> {
     const { shard } = this.#options;
     for (const [partition, end] of (this.active?.markers ?? []).entries())
       if (shard?.reads(partition) ?? true) await this.#reach(partition, end);
   }
 
-  /** Tells other nodes that this one owns the partition. Returns the offset after what this has written to the partition. */
+  /** Tells other nodes that this one owns the partition. Returns the offset after the fence, or after the old record if one had to be written. */
   async announce(partition: number, epoch: Epoch): Promise<number> {
     const { side, replica, peers } = this.#options;
     const owner = { producerId: epoch.producerId, producerEpoch: epoch.producerEpoch, node: peers?.ownId ?? '' };
@@ -119,13 +119,13 @@ export class Agreement {
     return epoch.end;
   }
 
-  /** Moves to other homes while nodes run. If another node begins the same at that moment, the first one counts. */
+  /** Changes the agreement to other homes while nodes run. If another node begins a change at the same moment, the first proposal wins. */
   async move(homes: AgreedHomes): Promise<void> {
     await this.#propose('pending', { ...homes, generation: (this.active?.generation ?? 0) + 1 });
     await this.#activate();
   }
 
-  /** This is no getter, because V8 is slow to call a private one, and each write comes here. */
+  /** Returns this table's records in the side topic. It is a method, because V8 is slow to call a private getter and every write calls it. */
   #side(): TableSide | undefined {
     const { side, replica } = this.#options;
     return side.records.of(replica.topic?.topicId);
@@ -145,12 +145,12 @@ export class Agreement {
     if (!replica.hasCaughtUp) throw notCaughtUp('It cannot own a partition yet.');
     const { active } = this;
     if (active !== undefined && active.partitions > replica.partitions!) {
-      // Without ids, the agreement may be that of a deleted topic of the same name.
+      // Without topic ids, the agreement may belong to a deleted topic of the same name.
       const { topicId, partitions = active.partitions } = (await log.describe()) ?? {};
       if (topicId !== undefined || partitions >= active.partitions) return replica.look();
       return this.#propose('active', { ...homes.proposal(partitions), generation: active.generation + 1 });
     }
-    // An agreement sends plain writes through owners too, so they would all fail if there can be none.
+    // Once there is an agreement, plain writes go through owners too. They would all fail if Kafka allows no take-over, so that is checked first.
     if (homes.agreed === undefined) await log.checkTakeOver();
     // An old record may have been written just now.
     await this.#reach(0, (await log.latestEnds(0))[0]!);
@@ -165,7 +165,7 @@ export class Agreement {
     return side.append(agreementRecord(replica.topic?.topicId, state, generation));
   }
 
-  /** As release 0.1.0 does it: the owner of partition 0 writes the record, if there is none. */
+  /** Writes the agreement as release 0.1.0 does: this node takes over partition 0 and writes an old record there, unless one exists. */
   async #proposeOld({ partitioner, partitions }: AgreedHomes): Promise<void> {
     const { log, homes } = this.#options;
     const epoch = await log.takeOver(0, this.ownerOf(0)?.producerId);
@@ -199,7 +199,10 @@ export class Agreement {
     if (this.#side()?.pending === pending) await this.#activate();
   }
 
-  /** Fences the owners of all partitions. An owner that takes over after that reads of the pending generation before it writes. */
+  /**
+   * Fences the owners of all partitions, then activates the pending generation. An owner that takes over after the fence reads
+   * that generation before it writes.
+   */
   async #activate(): Promise<void> {
     const { log, clock, writeTimeoutMs } = this.#options;
     const pending = this.#side()?.pending;

@@ -22,16 +22,16 @@ export class Call {
   readonly keys: readonly Buffer[];
   /** About the size of the arguments. */
   readonly bytes: number;
-  /** By the monotonic clock. A ticket may shorten it. */
+  /** The deadline on the monotonic clock. A ticket may shorten it. */
   deadlineMs: number;
   /** The ticket of a forwarded call, as in `OwnerCall`, or undefined if the call needs none. */
   ticket: ShownTicket | null | undefined;
   /** See `KeyWrite`. */
   readonly beatsMs: number | undefined;
   readonly author: string | undefined;
-  /** A plain write that takes this way only to stay behind the table's first calls for its key. */
+  /** True for a plain write that goes through the router only so that it cannot overtake calls for its key that began before the table had owners. */
   onlyFollows = false;
-  /** Later writes of its key need not wait for it, because they make its condition false. */
+  /** True if later writes of the key need not wait for this call, because they make its condition false. */
   mayBeOvertaken = false;
   #names: readonly string[] | undefined;
 
@@ -54,7 +54,7 @@ export class Call {
     return this.#names;
   }
 
-  /** Has the operation prepare for the values. undefined: there is nothing to wait for. */
+  /** Lets the operation fetch what it needs to read the values, such as schemas. Returns undefined if there is nothing to wait for. */
   prepare(values: readonly (StoredValue | undefined)[]): Promise<unknown> | undefined {
     const waits = values.flatMap((found) => (found && this.operation.prepare?.(found)) ?? []);
     return waits.length === 0 ? undefined : Promise.all(waits);
@@ -79,16 +79,16 @@ export class Job implements QueuedWrite {
   state: QueuedWrite['state'] = 'queued';
   /** The agreement by which its keys belong to the partition. */
   readonly terms: object | undefined;
-  /** With SHARD, for each key of the call: its copies in partitions that this node does not keep. */
+  /** With SHARD, this has the copies of each key of the call in the partitions that this node does not keep. */
   readonly elsewhere: readonly (readonly KeyCopy[])[] | undefined;
   readonly isBlind: boolean;
-  // The rest is from its last run.
+  // The fields below are set each time that the job runs.
   result: unknown;
   refusal: BitacoraError | undefined;
-  /** Its records in the batch. */
+  /** The job's records are the `count` records of the batch from the index `first` on. */
   first = 0;
   count = 0;
-  /** Whether it has read a write of the same batch. */
+  /** Whether the job has read a write of the same batch. */
   hasReadPending = false;
   records = noRecords;
   readonly #resolve: Resolve;

@@ -11,7 +11,7 @@ export interface ExpiryOptions extends WriteParts, Pick<Router, 'isInCharge'> {
   readonly expire: (tombstone: OwnedWrite) => Promise<unknown>;
 }
 
-/** A node that has just started does not know its peers yet. */
+/** A new node writes no tombstones for this long, because it does not know its peers yet. */
 const startupGraceMs = 10_000;
 const deletionsMax = 10_000;
 
@@ -41,7 +41,7 @@ export class Expiry implements Pick<ExpiredValues, 'found'> {
       .finally(() => this.#deleting.delete(name));
   };
 
-  /** Writes the tombstones now, for those of the keys whose values have expired, or for all. Returns whether there were any. Never rejects. */
+  /** Writes tombstones now for the expired values among `keys`, or in the whole table if `keys` is absent. Returns whether it found any. Never rejects. */
   async remove(keys?: readonly Buffer[]): Promise<boolean> {
     const { store, peers, clock } = this.#options;
     if (peers?.isClockOff) return false;

@@ -12,7 +12,7 @@ export interface ForwardingOptions extends OwnerParts {
   readonly isCandidate: (peer: Peer, partition: number) => boolean;
 }
 
-/** `unsent`: the peer has written nothing. */
+/** The outcome of a forwarded call. `unsent` means that the peer has written nothing. */
 type Forwarded = CallOutcome | 'unsent';
 
 interface Waiting {
@@ -20,21 +20,21 @@ interface Waiting {
   settle(outcome: Forwarded): void;
 }
 
-/** The most that goes to another node in one request. */
+/** The limits on the keys and bytes in one request to another node. */
 const requestKeysMax = 1_000;
 const requestBytesMax = 1024 * 1024;
 const waitingBytesMax = 64 * 1024 * 1024;
 /** The owner's clock runs at least this fast, compared with the sender's. NTP changes the rate of each by at most 0.05 %. */
 const clockRateMin = 0.999;
-/** With less time left, a sender waits for the deadline, which disturbs no owner. */
+/** With less time left than this, a sender waits for its deadline instead of fencing the owner. */
 const fenceMsMin = 1_000;
 
 /** Sends calls to the owners of partitions. While one request for a partition is in progress, further calls wait and then go together. */
 export class Forwarding {
   readonly #options: ForwardingOptions;
-  /** By partition and node. */
+  /** The waiting calls for each pair of partition and node. */
   readonly #routes = new Map<string, Waiting[]>();
-  /** By partition, the ticket that this node has got from the owner. */
+  /** The ticket that this node has received from the owner of each partition. */
   readonly #tickets = new Map<number, { readonly node: string; readonly ticket: Ticket; readonly gotAtMs: number }>();
   #bytes = 0;
 
@@ -81,7 +81,7 @@ export class Forwarding {
     this.#routes.delete(route);
   }
 
-  /** Returns an outcome for each call. A client that gets an unknown one may write again, so the ticket is revoked first. */
+  /** Sends the calls and returns an outcome for each. If an outcome is unknown, the ticket is revoked first, because the client may then write again. */
   async #request(peer: Peer, partition: number, sent: readonly Waiting[], nowMs: number): Promise<Forwarded[]> {
     const { isCandidate, replica } = this.#options;
     // There is no topic while the node opens it again.
@@ -97,7 +97,10 @@ export class Forwarding {
     return outcomes;
   }
 
-  /** The owner read its clock before this node got the ticket, so its deadline is never later than `deadlineMs`. Returns null if there is no ticket. */
+  /**
+   * Returns the ticket to send, with a deadline on the owner's clock, or null if there is none. The owner read its clock before
+   * this node got the ticket, so that deadline is never later than `deadlineMs`.
+   */
   #ticketFor(partition: number, node: string, deadlineMs: number): ShownTicket | null {
     const held = this.#tickets.get(partition);
     if (held?.node !== node) return null;
@@ -105,7 +108,7 @@ export class Forwarding {
     return { ...ticket, deadlineMs: Math.floor(ticket.issuedAtMs + (deadlineMs - gotAtMs) * clockRateMin) };
   }
 
-  /** Resolves when the owner can no longer put calls with this ticket into a batch that Kafka takes: its epoch or their time has ended. */
+  /** Resolves when the owner can no longer write calls with this ticket, because its epoch has ended or the deadline has passed. */
   async #revoke(partition: number, ticket: Ticket, deadlineMs: number): Promise<void> {
     const { log, agreement, clock } = this.#options;
     const leftMs = (): number => Math.ceil(deadlineMs - clock.monotonicMs());

@@ -4,20 +4,20 @@ import { getOrAdd } from '../../runtime/maps.ts';
 import type { Outcome } from '../protocol/operation.ts';
 import type { Call, Reject, Resolve } from './call.ts';
 
-/** The way to the node that is to run a call. Tries at the same node keep their order. */
+/** One attempt to run a call at a certain node. Attempts at the same node keep their order. */
 export interface Try {
   readonly node: unknown;
   run(call: Call, resolve: Resolve, reject: Reject): void;
 }
 
 export interface LaneOptions {
-  /** undefined: it cannot be tried before `recover` has run. */
+  /** Chooses the node that is to run the call. Returns undefined if `recover` has to run first. */
   plan(call: Call): Try | undefined;
-  /** false: once `recover` has failed, the call stays only behind an earlier one for its keys. */
+  /** Whether the call needs an owner. If not, it keeps waiting after `recover` has failed only if an earlier call for its keys is still waiting. */
   needsOwner(call: Call): boolean;
-  /** Whether a call is tried again after this error. `failingSinceMs` is the time of its first one. */
+  /** Whether to try the call again after this error. `failingSinceMs` is the time of the call's first error. */
   mayRetry(call: Call, error: unknown, failingSinceMs: number): boolean;
-  /** Prepares for more tries, until the deadline of the call. `errors` are those of the failed ones. */
+  /** Prepares for more tries, and gives up at the call's deadline. `errors` has the errors of the failed tries. */
   recover(call: Call, errors: readonly unknown[]): Promise<void>;
   /** Gives the outcome of a call that has left the lane with an error. */
   fail(call: Call, error: unknown): Promise<Outcome>;
@@ -35,19 +35,19 @@ interface Turn {
   isOvertaken?: boolean;
 }
 
-/** Calls whose time ends this soon fail together. */
+/** When `recover` fails, all calls whose deadlines are within this time fail together. */
 const lateWithinMs = 100;
 
 /**
- * Keeps this node's calls for one partition in their order while its owner changes. Calls do not wait for each other as long as they go
- * to the same node. When one has to be tried again, or the node changes, later ones wait until none is under way, and all go on together.
+ * Keeps this node's calls for one partition in order while its owner changes. Calls do not wait for each other as long as they go to the same node. When a
+ * call must be tried again, or the node changes, later calls are held until no call is under way. Then all held calls continue together.
  */
 export class Lane {
   readonly #options: LaneOptions;
   readonly #backoff = new Backoff(2, 100);
   #count = 0;
   #underWay = 0;
-  /** Where the calls that are under way have gone. */
+  /** The node to which the calls that are under way were sent. */
   #node: unknown;
   #held: Turn[] = [];
   /** The held calls that have been tried, by their keys. */
@@ -123,7 +123,7 @@ export class Lane {
     const { clock } = this.#options;
     this.#isResuming = true;
     const errors = this.#held.flatMap(({ error }) => error ?? []);
-    // Without an error too, so that the calls that are held in this turn of the event loop recover together.
+    // This awaits even without an error, so that the calls that are held in this turn of the event loop recover together.
     await (errors.length > 0 ? pause(clock, this.#backoff.nextMs()) : undefined);
     this.#held.sort((a, b) => a.number - b.number);
     for (let isRecovered = false; !isRecovered && this.#held.length > 0; ) isRecovered = await this.#recover(errors);
@@ -138,7 +138,10 @@ export class Lane {
     }
   }
 
-  /** If it fails, so do the held calls; but if only the time of the oldest is over, those that have time left stay. */
+  /**
+   * Runs `recover` and returns whether it succeeded. If it fails, the held calls fail too, unless the oldest call merely ran out
+   * of time: then calls with time left can stay.
+   */
   async #recover(errors: readonly unknown[]): Promise<boolean> {
     const { recover, needsOwner, clock } = this.#options;
     const { call: oldest } = this.#held[0]!;

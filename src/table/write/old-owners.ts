@@ -19,8 +19,9 @@ export interface OldOwner {
 }
 
 /**
- * With SHARD, only nodes of release 0.1.0 may keep a partition during an upgrade. The operation then runs here, and its writes go to the
- * owner on the condition that their keys have not changed. As in that release, the records lose the headers of other producers.
+ * Runs an operation for an owner of release 0.1.0. During an upgrade with SHARD, all holders of a partition may still run that release. The operation runs
+ * here, and its writes go to the owner on the condition that their keys have not changed. As in that release, the records lose the headers of other
+ * producers.
  */
 export async function runForOldOwner(call: Call, owner: OldOwner): Promise<Outcome> {
   for (;;) {

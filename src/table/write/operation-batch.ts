@@ -17,12 +17,12 @@ import { PendingState } from './pending-state.ts';
 import type { PartitionParts, Tenure } from './tenure.ts';
 import { bytesOfHeaders } from './write-checks.ts';
 
-/** Operations that read wait this long for the node to read the partition, and hold up the others meanwhile. */
+/** Operations that read wait at most this long for the node to read the partition. Other operations are held up meanwhile. */
 export const readBackMsMax = 1_000;
 
 /**
- * Runs operations one after the other, and collects their records. No result leaves before Kafka has shown that nobody else has written the keys
- * that it depends on. If the batch follows directly on what the node had applied, nobody has. Otherwise the node reads the gap.
+ * Runs operations one after the other, and collects their records. A result is returned only after Kafka has shown that no other producer wrote the keys that
+ * it depends on. That is certain if the batch lands directly after the last applied record. Otherwise the node reads the records in between.
  */
 export class OperationBatch implements Batch<Job> {
   readonly records: HomeRecord[] = [];
@@ -31,9 +31,9 @@ export class OperationBatch implements Batch<Job> {
   readonly #room: BatchRoom;
   readonly #state: PendingState;
   readonly #canRead: boolean;
-  /** The keys of the operations that read; undefined: there are none. */
+  /** The keys of the operations that read, or undefined if no operation reads. */
   #watch: KeyWatch | undefined;
-  /** The keys of the operations that must wait. Later ones for these keys wait too. */
+  /** The keys of the operations that must wait. Later operations on these keys wait too. */
   readonly #blocked = new Set<string>();
   #bytes = 0;
   #headerBytes = 0;
@@ -93,7 +93,10 @@ export class OperationBatch implements Batch<Job> {
     this.sender.headers.trim();
   }
 
-  /** The node must be able to apply the batch at once, so that no reader sees a part of an operation. */
+  /**
+   * Adds the job's records to the batch's size, and returns whether they fit. The node must be able to apply a batch at once, so
+   * that no reader sees part of an operation.
+   */
   #fits({ first }: Job): boolean {
     const { writes } = this.#state;
     for (let i = first; i < writes.length; i += 1) {
@@ -128,14 +131,14 @@ export class OperationBatch implements Batch<Job> {
         const timestampMs = record.asOfMs ?? logAppendTimeMs ?? record.timestampMs;
         const offset = baseOffset + i;
         records[i - job.first] = { partition, offset, timestampMs, key: record.key, isDeletion: record.value === null };
-        // A counter is likely to change again.
+        // The headers are cached, because a key such as a counter is likely to change again.
         if (write.keepsHeaders && write.headers !== undefined) tenure.headers.set({ partition, offset }, write.headers);
       }
       job.records = records;
     }
   }
 
-  /** Reads what lies between the operations and their batch or, if they wrote nothing, the end of the partition. */
+  /** Checks whether other producers wrote the jobs' keys before the batch landed. If the jobs wrote nothing, it checks up to the end of the partition. */
   async #check(jobs: readonly Job[], appended: AppendedBatch | undefined): Promise<Exceptions<Job>> {
     const { partition, replica, clock } = this.#options;
     let to = appended?.baseOffset;
@@ -153,7 +156,7 @@ export class OperationBatch implements Batch<Job> {
     return this.#judge(jobs, isRead ? to : undefined);
   }
 
-  /** The end of the partition at a moment after the operations ran, at which their keys still belonged to it. */
+  /** Returns the end of the partition at a moment after the operations ran, and makes sure that their keys still belonged to the partition then. */
   async #provenEnd(): Promise<number> {
     const { partition, log, replica, agreement } = this.#options;
     const tenure = this.sender;
@@ -171,7 +174,7 @@ export class OperationBatch implements Batch<Job> {
     return end;
   }
 
-  /** `gapEnd`: the records before it are those of others; undefined: the node could not read them. */
+  /** Decides which jobs must run again or fail. `gapEnd` is the offset up to which other producers wrote, or undefined if the node could not read that far. */
   #judge(jobs: readonly Job[], gapEnd: number | undefined): Exceptions<Job> {
     const doubtful = new Set([...this.#watch!].flatMap(([name, offset]) => (offset < (gapEnd ?? 0) ? [name] : [])));
     const exceptions = new Map<Job, BitacoraError | 'again'>(refusalsOf(jobs));

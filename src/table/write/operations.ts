@@ -22,7 +22,7 @@ export const writeOperation: Operation<WriteGroup, undefined> = {
   bytesOf: (group) => group.reduce((sum, write) => sum + bytesOfWrite(write), 0),
   isBlind: (group) => group.every(({ onlyIf, keepsHeaders }) => onlyIf === undefined && !keepsHeaders),
   keepsHeaders: (group) => group.some(({ keepsHeaders }) => keepsHeaders),
-  // The protocol between nodes has a form of its own for these, and checks it.
+  // Forwarded writes have their own message format between nodes, whose parser has already checked them.
   accepts: Array.isArray,
   run(transaction, group) {
     for (const write of group) requireCondition(transaction, write);
@@ -39,7 +39,7 @@ function bytesOfWrite({ key, value, contentType = '', author = '', headers }: Ke
 
 export interface NewExpiry {
   readonly key: Buffer;
-  /** undefined: never. */
+  /** The new time of expiry, or undefined if the value is never to expire. */
   readonly expiresAtMs: number | undefined;
   readonly onlyIf: Condition | undefined;
   readonly beatsMs?: number | undefined;
@@ -60,7 +60,7 @@ export const expireOperation: Operation<NewExpiry, undefined> = {
   },
 };
 
-/** The value that an operation changes. Throws `key_not_found` or `condition_failed`. */
+/** Returns the current value of a key that an operation is about to change. Throws `key_not_found` or `condition_failed`. */
 export function presentValue(transaction: Transaction, key: Buffer, onlyIf: Condition | undefined): StoredValue {
   const found = transaction.get(key);
   if (found === undefined) throw new BitacoraError('key_not_found', 'No value is stored under this key.');
@@ -78,7 +78,7 @@ function isCondition(value: unknown): value is Condition {
   return value === 'absent' || value === 'present' || (isCount(partition) && isCount(offset));
 }
 
-/** The tombstone of an expired value has the time at which the value expired. */
+/** Whether the write is the tombstone of an expired value. Such a tombstone carries the time at which the value expired. */
 export function isExpiry({ value, expiresAtMs }: KeyWrite): boolean {
   return value === null && expiresAtMs !== undefined;
 }
@@ -92,7 +92,7 @@ function requireCondition(transaction: Transaction, write: OwnedWrite): void {
   if (!isTrue) throw conditionFailed(current);
 }
 
-/** `current` is undefined if the key has no value. */
+/** Whether the key's current version meets the condition. `current` is undefined if the key has no value. */
 function meets(current: Version | undefined, onlyIf: Condition): boolean {
   if (onlyIf === 'absent') return current === undefined;
   return current !== undefined && (onlyIf === 'present' || isVersion(current, onlyIf));

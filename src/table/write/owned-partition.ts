@@ -6,7 +6,9 @@ import { type Call, Job, type Reject, type Resolve } from './call.ts';
 import { OperationBatch, readBackMsMax } from './operation-batch.ts';
 import { type PartitionParts, Tenure } from './tenure.ts';
 
-/** After losing a partition, a node leaves it alone for this long, or two nodes could take it from each other at every write. */
+/**
+ * After losing a partition, a node does not take it back for a random time in this range. Otherwise two nodes could take it from each other at every write.
+ */
 const restMsMin = 100;
 const restMsMax = 1_000;
 
@@ -26,8 +28,9 @@ export class OwnedPartition implements Composer<Job> {
   }
 
   /**
-   * Takes the partition over if necessary. Rejects with `owner_changed` if another node has just done so, with a `NewTicket`, with what the operation throws, with
-   * `condition_unconfirmed` if another producer has written a key at the same moment, and otherwise as `Log.append`.
+   * Runs the call, and takes the partition over if necessary. Rejects with `owner_changed` if another node has just taken it
+   * over, and with `condition_unconfirmed` if another producer wrote a key at the same moment. It can also reject with a
+   * `NewTicket`, with the operation's own error, or as `Log.append` does.
    */
   run(call: Call, known: Pick<Job, 'terms' | 'elsewhere'>, resolve: Resolve, reject: Reject): void {
     const { log, partition } = this.#options;

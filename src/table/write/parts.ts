@@ -4,8 +4,8 @@ import type { HolderParts } from '../read/holders.ts';
 
 /** The parts of a table that its writes use. */
 export interface WriteParts extends Omit<HolderParts, 'format' | 'readTimeoutMs' | 'metrics'>, Authorship {
-  /** Returns why writes are refused for now; undefined: they are not. */
+  /** Returns the error with which writes are refused for now, or undefined if they are accepted. */
   readonly refuseWrites?: (() => BitacoraError | undefined) | undefined;
-  /** Returns what writes have to wait for until `refuseWrites` can tell; undefined: nothing. They fail if it rejects. */
+  /** Returns a promise that writes must await before `refuseWrites` can decide, or undefined if they need not wait. The writes fail if the promise rejects. */
   readonly holdWrites?: (() => Promise<void> | undefined) | undefined;
 }

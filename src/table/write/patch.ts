@@ -10,7 +10,7 @@ export interface Patch extends NewExpiry {
   readonly patch: Buffer;
   /** The `valueReading` of the node that took the request. */
   readonly format: string;
-  /** undefined: the value keeps its expiry. */
+  /** The new time of expiry. If it is undefined, the value keeps its expiry. */
   readonly expiresAtMs: number | undefined;
 }
 
@@ -22,7 +22,7 @@ export function patchOperation(table: TableFormat): Operation<Patch, undefined> 
   const formatsDiffer = `The node that writes to this partition has VALUE_FORMAT=${names.value}, and this one has another${orSchema}. Nothing was written. Give all nodes the same format, or use PUT.`;
   return {
     name: 'patch',
-    // The error for a value that does not fit its schema may show a part of it.
+    // A patch counts as a read, because the error for a value that does not fit its schema may show a part of the value.
     keys: ({ key }) => ({ reads: [key], writes: [key] }),
     keepsHeaders: () => true,
     accepts: (args) => {

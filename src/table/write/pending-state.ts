@@ -46,10 +46,10 @@ export class PendingValue implements StoredValue {
   }
 }
 
-/** The table as the operations of one batch see it: the store, and the writes of those before. It is discarded with its batch. */
+/** The table as the operations of one batch see it: the store plus the writes of earlier operations in the batch. It is discarded with its batch. */
 export class PendingState implements Transaction {
   readonly nowMs: number;
-  /** In order, including those of the running job. */
+  /** The batch's writes in order, including those of the running job. */
   readonly writes: PendingValue[] = [];
   /** The node's position in the partition. The first record gets this offset, unless another producer comes first. */
   readonly from: number;
@@ -71,7 +71,7 @@ export class PendingState implements Transaction {
     this.nowMs = options.clock.nowMs();
   }
 
-  /** Whether the job has the headers that it needs. If not, they are being fetched. */
+  /** Returns whether the record headers that the job needs are at hand, and starts to fetch the missing ones. */
   hasHeadersFor(job: Job): boolean {
     const { operation, args, declared } = job.call;
     if (!operation.keepsHeaders?.(args)) return true;
@@ -79,7 +79,7 @@ export class PendingState implements Transaction {
     return declared.writes.map((key) => this.#headersOf(key)).every((headers) => headers !== undefined);
   }
 
-  /** Notes the result or the refusal in the job, and adds its writes. */
+  /** Runs the job's operation, stores the result or the refusal in the job, and adds its writes to the batch. */
   run(job: Job): void {
     this.#job = job;
     job.first = this.writes.length;
@@ -126,7 +126,7 @@ export class PendingState implements Transaction {
     if (at >= this.#job.call.declared.writes.length) throw new Error('it has not declared that it writes the key');
     const write = given.keepsHeaders ? this.#withHeaders(given) : given;
     const isRestore = write.restoredAsOfMs !== undefined;
-    // The limits are for clients, and the topic has had a restored value before.
+    // A restore is exempt from the limits on clients' writes, because the topic has had its value before.
     if (!isRestore && write.value !== null) {
       checkValueSize(write, valueBytesMax);
       const bytes = write.key.length + write.value.length;
@@ -184,7 +184,7 @@ export class PendingState implements Transaction {
     return pending;
   }
 
-  /** The last record of the key in each partition, the one that counts first. */
+  /** Returns the last record of the key in each partition. The winning copy comes first. */
   #copies(at: number, withValues = false): readonly KeyCopy[] {
     const { call, elsewhere } = this.#job;
     const here = this.#options.store.copies(call.keys[at]!, this.nowMs, withValues);

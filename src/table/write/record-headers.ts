@@ -5,10 +5,10 @@ import { bytesOfHeaders } from './write-checks.ts';
 
 const fetchesMax = 64;
 const keptBytesMax = 8 * 1024 * 1024;
-/** What an entry takes besides its headers. */
+/** The bytes of memory that a cache entry takes besides its headers. */
 const entryBytes = 200;
 
-/** The headers of records that an owner is about to change, or has just written. Memory does not have them, so they come from Kafka. */
+/** Caches the headers of records that an owner is about to change, or has just written. The store keeps no headers, so they are fetched from Kafka. */
 export class RecordHeaders {
   readonly #log: Pick<Log, 'headersAt'>;
   readonly #known = new Map<string, HeaderList | BitacoraError>();
@@ -19,12 +19,12 @@ export class RecordHeaders {
     this.#log = log;
   }
 
-  /** Resolves when the fetches that have begun are over; undefined: there are none. */
+  /** A promise that resolves when the running fetches have ended, or undefined if none is running. */
   get fetching(): Promise<unknown> | undefined {
     return this.#fetches.size === 0 ? undefined : Promise.all(this.#fetches.values());
   }
 
-  /** Returns the headers, or why Kafka did not give them. undefined: they are being fetched. */
+  /** Returns the record's headers, or the error with which their fetch failed. Returns undefined if they have not been fetched yet. */
   of(version: Version): HeaderList | BitacoraError | undefined {
     const name = versionOf(version);
     const known = this.#known.get(name);

@@ -5,20 +5,20 @@ import type { AgreedHomes } from '../protocol/old-records.ts';
 import type { OwnerParts } from './agreement.ts';
 
 export interface RehomeRequest {
-  /** undefined: the one that nodes have agreed on. */
+  /** The partitioner to change to. If it is undefined, the agreed partitioner stays. */
   readonly partitioner?: PartitionerName | undefined;
   /** Write tombstones for the records that nodes have written for each other into the topic. */
   readonly removesOldRecords?: boolean | undefined;
 }
 
 export interface Rehomed {
-  /** undefined: the table had no owners, so nodes follow the topic by themselves. */
+  /** The agreement before the rehome. It is undefined if the table had no owners; nodes then use new partitions without a rehome. */
   readonly before: AgreedHomes | undefined;
   readonly after: AgreedHomes | undefined;
   readonly removedRecords: number;
 }
 
-/** Has all nodes write keys by the topic's present number of partitions. Records stay where they are: the latest one of a key counts. */
+/** Makes all nodes choose homes by the topic's current number of partitions. Existing records stay where they are, and the latest record of a key counts. */
 export async function rehome(parts: OwnerParts, { partitioner, removesOldRecords }: RehomeRequest): Promise<Rehomed> {
   const { replica, homes, agreement } = parts;
   const agreed = (): AgreedHomes | undefined =>
@@ -52,7 +52,7 @@ export async function rehome(parts: OwnerParts, { partitioner, removesOldRecords
   });
 }
 
-/** Does work that writes several records. If it may have written some, its error must not say that nothing was written. */
+/** Runs work that writes several records. If it fails after it may have written some, the error becomes `write_outcome_unknown`. */
 async function changing<Result>({ homes }: OwnerParts, work: () => Promise<Result>): Promise<Result> {
   const oldRecords = homes.records.all.length;
   try {
@@ -67,7 +67,7 @@ async function changing<Result>({ homes }: OwnerParts, work: () => Promise<Resul
   }
 }
 
-/** The topic's number of partitions, once there are terms. A rehome of another node suspends them, and may begin at any moment. */
+/** Waits until the agreement is settled, and returns the topic's number of partitions. Another node's rehome may unsettle the agreement at any moment. */
 async function settledPartitions({ log, agreement, writeTimeoutMs, clock }: OwnerParts): Promise<number> {
   for (const deadlineMs = clock.monotonicMs() + writeTimeoutMs; ; await pause(clock, 50)) {
     await agreement.settle();

@@ -13,7 +13,7 @@ import type { WriteParts } from './parts.ts';
 import type { Router } from './router.ts';
 
 export interface RestorerOptions extends WriteParts, Pick<Router, 'isInCharge'> {
-  /** Returns undefined if a key is its bytes. */
+  /** Returns the index of the keys' spellings, or undefined if keys are plain bytes. */
   readonly keyIndex: () => Pick<KeyIndex, 'working' | 'respelledAs' | 'fewSpellings'> | undefined;
   /** Runs the operation at this node, which takes the partition over if it has to. */
   readonly runHere: (operation: Operation<undefined>, partition: number) => Promise<Outcome>;
@@ -21,10 +21,10 @@ export interface RestorerOptions extends WriteParts, Pick<Router, 'isInCharge'> 
 
 type WholeRecord = KeyRecord & { readonly headers: HeaderList };
 
-/** The node in charge may be of an earlier release, or unable to write. The other nodes wait this long for it. */
+/** Other nodes wait this long before they restore a record themselves. The node in charge may run an earlier release, or be unable to write. */
 const othersWaitMs = 5_000;
 const retryMsMax = 60_000;
-/** Each restore holds one value in memory. */
+/** The most restores that run at once. Each holds one value in memory. */
 const restoresMax = 16;
 const examinedMax = 10_000;
 
@@ -33,7 +33,7 @@ export class Restorer {
   readonly #options: RestorerOptions;
   /** When this node first looked at each overrun, and when it may try next. `dueMs` is infinite during a try. */
   readonly #tries = new WeakMap<Overrun, { readonly sinceMs: number; dueMs: number }>();
-  /** The oldest is last. */
+  /** The overruns that are due for a restore, oldest last. */
   #waiting: Overrun[] = [];
   #running = 0;
   /** The versions of the hidden values whose tombstones were fetched, or are being fetched. */
@@ -126,7 +126,8 @@ export class Restorer {
     await keyIndex()?.working;
     const home = homes.of(key, replica.partitions!);
     if (!this.#isWanted(overrun, home, store.copies(key, 0)[0])) return;
-    // Memory has no headers. And only Kafka can tell that compaction has not removed a later record, which this node has never read.
+    // The record is fetched, because the store keeps no headers. Also, only Kafka can show that compaction has not removed a later
+    // record that this node never read.
     const [record, headers] = await Promise.all([
       readAt(log, overrun, recordAt),
       log.headersAt(partition, offset, key),
@@ -157,13 +158,13 @@ export class Restorer {
       run: (transaction) => {
         const last = transaction.last(key);
         if (!this.#isWanted(overrun, home, last)) return;
-        // The next try looks at that tombstone.
+        // A new tombstone has appeared under another spelling. The next try examines it.
         if (this.#laterSpellings(overrun).some(({ copy }) => !mistaken.has(versionOf(copy))))
           throw new BitacoraError('condition_failed', 'Another spelling of the key has just expired.');
-        // With its own time, the record hides nothing in other partitions that it did not hide before.
+        // The restored record keeps its original time where it can, so that it hides nothing in other partitions that it did not hide before.
         const toBeatMs = home === overrun.partition ? 0 : rankMs(last!.timestampMs) + 1;
         const restoredAsOfMs = Math.max(rankMs(record.timestampMs), toBeatMs);
-        // The restore can overrun a record too. A tombstone before it carries the header that shows this.
+        // The restore can itself overrun a record, so it is preceded by a tombstone whose header lets nodes detect that.
         transaction.write({ key, value: null, expiresAtMs: transaction.nowMs, ends: last, restoredAsOfMs });
         transaction.write({ key, value, expiresAtMs, contentType, headers: kept, restoredAsOfMs });
       },

@@ -16,7 +16,7 @@ import { OwnedPartition } from './owned-partition.ts';
 const ownerMsMax = 3_600_000;
 /** In a rolling restart, one holder of a partition may stop before this node has heard that the other is back. */
 const holderWaitMs = 1_000;
-/** With these errors, a node has written nothing, and another node may be able to. */
+/** The errors after which a node has written nothing, and another node may be able to make the write. */
 const notHere: ReadonlySet<ErrorCode> = new Set([
   'shutting_down',
   'read_only',
@@ -25,7 +25,7 @@ const notHere: ReadonlySet<ErrorCode> = new Set([
   'message_unknown',
 ]);
 
-/** Ends the try of a call that the possible owners are too old to run. */
+/** This is thrown if all nodes that could own the partition are too old to run the call. */
 const onlyOldOwners = Symbol('only old owners');
 
 /** Brings each call to the node that owns the partition of its keys. See docs/adr/0018-conditional-writes.md. */
@@ -37,7 +37,7 @@ export class Router {
   readonly #partitions = new Map<number, OwnedPartition>();
   readonly #lanes = new Map<number, Lane>();
   readonly #forwarding: Forwarding;
-  /** By partition, with SHARD: resolves when the calls so far know the copies of their keys at other nodes. */
+  /** With SHARD, maps each partition to a promise that resolves when all its calls so far have fetched their keys' copies from other nodes. */
   readonly #asking = new Map<number, Promise<unknown>>();
 
   constructor(options: OwnerParts, read: OldOwner['read']) {
@@ -100,7 +100,7 @@ export class Router {
   candidates(partition: number): readonly (Peer | 'self')[] {
     const { peers, replica } = this.#options;
     if (peers === undefined) return ['self'];
-    // Undefined while the node opens a recreated topic.
+    // The topic is undefined while the node opens a recreated topic.
     if (replica.topic === undefined) return [];
     const ranked = peers.ranked(replica.topic.topic, partition);
     // The owner keeps the partition while it can, since each change of owner takes time.
@@ -142,7 +142,7 @@ export class Router {
     const nowMs = clock.monotonicMs();
     if (hasCode(error, 'owner_changed')) return nowMs < deadlineMs;
     if (peers?.recheck === undefined || !hasCode(error, 'partition_unavailable')) return false;
-    // A holder that is found needs time for the write.
+    // Retries stop before the deadline, so that a holder that turns up still has time for the write.
     return nowMs < Math.min(failingSinceMs + holderWaitMs, deadlineMs - holderWaitMs);
   }
 
@@ -164,7 +164,7 @@ export class Router {
     for (let attempts = 0; agreement.terms === undefined; attempts += 1) {
       if (attempts > 0) await pause(clock, Math.min(100, 5 * attempts));
       await this.#within(call, agreement.settle()).catch((error: unknown) => {
-        // Other nodes may be settling it at the same moment.
+        // Other nodes may be settling the agreement at the same moment.
         if (!this.#mayRetry(call, error, 0)) throw error;
       });
     }
@@ -221,7 +221,7 @@ export class Router {
     if (holders !== undefined) {
       const withValues = !call.operation.isBlind?.(call.args);
       const asked = holders.elsewhere(call.keys, { withValues, positions: agreement.active?.markers });
-      // Answers come in any order, and the writes of one key must keep theirs.
+      // Answers come in any order, so each call waits for the earlier ones. That keeps the writes of one key in order.
       const inTurn = Promise.allSettled([this.#asking.get(partition), asked]).then(() => {});
       this.#asking.set(partition, inTurn);
       elsewhere = await inTurn.then(() => asked);

@@ -11,22 +11,22 @@ import { type SideRecord, SideRecords } from '../protocol/side-records.ts';
 import { OffsetWaits } from '../replica/offset-waits.ts';
 
 export interface SideTopicOptions extends Pick<Basics, 'clock' | 'logger'> {
-  /** This class stops it. */
+  /** The connection to the side topic. `SideTopic.stop` stops it. */
   readonly log: Log;
-  /** Create the topic again if somebody deletes it. */
+  /** Whether to create the topic again if somebody deletes it. */
   readonly recreates: () => boolean;
   /** How long to wait until the topic has been read. */
   readonly timeoutMs: number;
 }
 
 const lookEveryMs = 1_000;
-/** Brokers log each refusal, and rights rarely change. */
+/** After a refusal, the node waits this long before it asks again, because brokers log each refusal and rights rarely change. */
 const lookAfterRefusalMs = 60_000;
 
 /** Follows the topic in which the owners of a table keep their agreement, from the moment at which it exists. */
 export class SideTopic {
   records = new SideRecords();
-  /** The records before somebody deleted the topic. */
+  /** The records that the topic had before it was deleted. */
   former: SideRecords | undefined;
   /** Whether the topic has been read to its end, or found missing or closed to this user. */
   isKnown = false;
@@ -43,7 +43,7 @@ export class SideTopic {
     this.#waits = new OffsetWaits(options.clock);
   }
 
-  /** Why this node cannot keep an agreement in the topic, with the cure, as text for users; undefined if it can. */
+  /** Says why this node cannot keep an agreement in the topic and how to fix that, as text for users. It is undefined if the node can. */
   get refusal(): string | undefined {
     const { hasForeign, isEmpty } = this.records;
     if (hasForeign && isEmpty) return `${this.#options.log.name} has records of another program. Rename that topic`;
@@ -68,7 +68,7 @@ export class SideTopic {
     const { log, timeoutMs, clock } = this.#options;
     this.run();
     const read = async (): Promise<boolean> => {
-      // A question that is under way may be older than the topic.
+      // A search that is under way may have begun before the topic was created, so a new one follows it.
       if (this.#finding.running !== undefined) await this.#finding.running;
       await this.#find();
       const follower = this.#follower;
@@ -105,7 +105,7 @@ export class SideTopic {
     await this.refresh();
   }
 
-  /** Writes a record that only saves time, if the topic is there. */
+  /** Writes a record without waiting, if the topic exists. Failures are ignored, because the record only saves other nodes time. */
   hint({ key, value }: SideRecord): void {
     const { log, clock } = this.#options;
     if (this.#follower !== undefined)
@@ -117,7 +117,7 @@ export class SideTopic {
     const { signal } = this.#stopping;
     while (!signal.aborted) {
       if (clock.monotonicMs() - (this.#refusal?.atMs ?? 0) > lookAfterRefusalMs) this.#refusal = undefined;
-      // The table's own follower reports what happens to Kafka.
+      // Errors are ignored here, because the table's own follower reports problems with Kafka.
       const look = this.isKnown ? this.#find() : this.refresh();
       await unlessAborted(look, signal).catch(() => {});
       await pause(clock, lookEveryMs, signal);
@@ -135,12 +135,12 @@ export class SideTopic {
       const topic = await log.describe();
       if (topic === undefined) return;
       if (unfit(topic) !== undefined) {
-        // Compaction would destroy records of a topic that is a user's.
+        // The topic may belong to a user, and compacting it would destroy records.
         const why = `${log.name} is not compacted. Rename that topic if another program uses it, or else delete it`;
         this.#refusal = { why, atMs: clock.monotonicMs() };
         return;
       }
-      // A follower without the right to read would wait forever.
+      // This read tests the right to read, without which a follower would wait forever.
       await log.headersAt(0, await log.highWatermark(0));
     } catch (error) {
       return this.#refusedBy(error);

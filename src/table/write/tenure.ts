@@ -12,7 +12,7 @@ export interface PartitionParts extends OwnerParts {
 
 /** Kafka forgets a producer id after a day without use, so an owner takes its partition over again every hour. */
 const renewAfterMs = 3_600_000;
-/** After this time, for example because the machine slept, not even a batch in flight is sent again. */
+/** After this time, a tenure sends nothing, not even the retry of a batch in flight. A tenure can get this old if the machine sleeps. */
 const tenureMsMax = 2 * renewAfterMs;
 
 /** The time during which this node owns a partition, with one epoch and under one agreement. */
@@ -22,7 +22,7 @@ export class Tenure implements BatchSender {
   readonly headers: RecordHeaders;
   /** The offset after the last record that this owner knows of. */
   end = 0;
-  /** Kafka has refused the epoch, because another node has taken over. */
+  /** True once Kafka has refused the epoch, because another node has taken over. */
   isFenced = false;
   readonly #options: PartitionParts;
   readonly #since: Moment;
@@ -56,7 +56,7 @@ export class Tenure implements BatchSender {
     return this.#epoch.producerId;
   }
 
-  /** Whether the agreement and the topic are still those under which it began. */
+  /** Whether the agreement and the topic are still those under which the tenure began. */
   get isValid(): boolean {
     const { replica, agreement } = this.#options;
     return this.terms !== undefined && this.terms === agreement.terms && this.topic === replica.topic;
@@ -73,13 +73,15 @@ export class Tenure implements BatchSender {
     return !this.#hasEnded && this.isValid && !this.isSuperseded && this.#ageMs < renewAfterMs;
   }
 
-  /** Whether the store has all that this owner knows of. A key may also have records in other partitions. */
+  /** Whether the store has every record that this owner knows of. The node must also have caught up, because a key may have records in other partitions. */
   get isRead(): boolean {
     const { partition, replica } = this.#options;
     return replica.position(partition) >= this.end && replica.hasCaughtUp;
   }
 
-  /** Gives a call the deadline of its ticket. Returns a new ticket if the call has to come again, so that it need not queue for that. */
+  /**
+   * Limits the call's deadline to that of its ticket. Returns a new ticket if the sender must send the call again, so that the call does not queue in vain.
+   */
   admit(call: Call): NewTicket | undefined {
     const { ticket } = call;
     if (ticket === undefined) return undefined;
@@ -95,7 +97,7 @@ export class Tenure implements BatchSender {
     return isValid ? undefined : this.#newTicket();
   }
 
-  /** Makes sure that no other node has taken over, if that was not shown just now. Rejects with `owner_changed`. */
+  /** Makes sure that no other node has taken over, unless that was confirmed very recently. Rejects with `owner_changed`. */
   renew(): Promise<void> | undefined {
     return this.#epoch.renew?.()?.catch((error: unknown) => {
       this.isFenced ||= hasCode(error, 'owner_changed');
@@ -110,7 +112,7 @@ export class Tenure implements BatchSender {
     return outcome;
   }
 
-  /** With the same epoch, Kafka could take the next batch for a repetition of the one that was given up. */
+  /** Ends the tenure after a batch was given up. With the same epoch, Kafka could mistake the next batch for a repetition of that one. */
   forget(): void {
     this.#hasEnded = true;
     this.#epoch.forget();

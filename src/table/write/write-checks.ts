@@ -29,7 +29,7 @@ export function checkValueSize({ value }: KeyWrite, valueBytesMax: number): void
   throw new BitacoraError('value_too_large', detail);
 }
 
-/** A hash that is no JSON object could be read neither as a hash nor as a string. */
+/** Throws if a hash's value is not a JSON object, because Redis clients could read it neither as a hash nor as a string. */
 export function checkHash({ value, contentType }: KeyWrite): void {
   if (contentType !== hashType || value === null) return;
   const json = value.toString('latin1');
@@ -40,7 +40,7 @@ export function checkHash({ value, contentType }: KeyWrite): void {
 
 /** Throws if no client may make these writes together. */
 export function checkGroup(group: WriteGroup, rules: WriteRules): void {
-  // Only the owner knows whether a record needs the time that counts between partitions.
+  // Only the owner knows whether a record needs the `asOf` header, so its size is always counted.
   const bytesOf = (write: KeyWrite): number => bytesOfHeaders(headersOf(write, ttlMsMax));
   const isTooLarge =
     group.length > togetherMax ||
@@ -67,7 +67,7 @@ export function checkWrite(write: KeyWrite, rules: WriteRules): void {
   throw new BitacoraError('parameter_invalid', detail);
 }
 
-/** The 4 bytes for the two lengths of a header also leave room for the number of headers. */
+/** Returns the size of the headers in a record. Each header counts 4 extra bytes for its two lengths, which also leaves room for the number of headers. */
 export function bytesOfHeaders(headers: Iterable<HeaderList[number]> | undefined): number {
   let bytes = 0;
   if (headers !== undefined)

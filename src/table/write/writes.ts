@@ -45,37 +45,37 @@ export interface WritesOptions extends WriteParts {
   readonly format?: TableFormat;
   /** Refuse all writes. */
   readonly readOnly?: boolean;
-  /** false: this process never owns a partition, because no node can reach it. It writes like any other producer. */
+  /** If false, this process never owns a partition, because no node can reach it. It then writes like any other producer. */
   readonly isOwner?: boolean;
-  /** Other nodes may forward these, besides writes, patches and changes of the expiry. */
+  /** The operations that other nodes may forward, besides writes, patches and changes of the expiry. */
   readonly operations?: readonly Operation[] | undefined;
 }
 
 /** How the owners of a table keep their agreement. */
 export interface Ownership {
-  /** How many partitions keys are written to. undefined: the table has no owners, and nodes use all. */
+  /** The number of partitions that keys are written to. It is undefined if the table has no owners; nodes then use all partitions. */
   readonly partitions: number | undefined;
-  /** How many records that nodes wrote for each other this node has found in the table's topic. */
+  /** The number of old records (which nodes write for each other) that this node has found in the table's topic. */
   readonly oldRecords: number;
-  /** Why an owner would write such records, with the cure; undefined: it would not. */
+  /** Says why an owner would write old records and how to stop that. It is undefined if owners write none. */
   readonly whyOldRecords: string | undefined;
 }
 
-/** What writes need of their table. */
+/** The functions of the table that writes call. */
 interface TableCalls {
   readonly read: OldOwner['read'];
   readonly keyIndex: RestorerOptions['keyIndex'];
   expire(tombstone: OwnedWrite): Promise<unknown>;
 }
 
-/** Gets the outcome of each write of one call, with its place among them. */
+/** Receives the outcome of each write of one call. `place` is the write's index in the call. */
 interface Caller {
   readonly wait: Wait;
   resolve(written: Written, place: number): void;
   reject(error: unknown, place: number): void;
 }
 
-/** The writes of one call begin in one turn, and so share these readings. */
+/** The clock and memory readings that all writes of one call share, because they begin in the same turn. */
 interface Moment {
   readonly deadlineMs: number;
   readonly nowMs: number;
@@ -89,7 +89,7 @@ const unwritten: ReadonlySet<ErrorCode> = new Set([
   'quota_exceeded',
 ]);
 
-/** All writes of a table. Until its first operation they go straight to Kafka, and from then on through the owner of their partition. */
+/** Makes all writes of a table. Until the table's first operation, writes go straight to Kafka. From then on, they go through the owner of their partition. */
 export class Writes {
   readonly #options: WritesOptions;
   readonly #operations: ReadonlyMap<string, Operation>;
@@ -119,7 +119,7 @@ export class Writes {
     this.isReadOnly = readOnly;
   }
 
-  /** A process that may never write looks at the side topic only if its reads rely on the homes of keys. */
+  /** Starts to follow the side topic. A process that never owns a partition does so only if its reads rely on the homes of keys. */
   run(): void {
     this.#isRunning = true;
     if (this.#mayOwn || this.#options.homes.isChosen) this.#side.run();
@@ -146,7 +146,7 @@ export class Writes {
     return this.#options.isOwner !== false && this.#options.homes.agreed !== undefined;
   }
 
-  /** What `bitacora load --topic` has last said of the topic. Rejects with `log_unavailable`. */
+  /** Returns the last mark that `bitacora load --topic` wrote to the side topic. Rejects with `log_unavailable`. */
   async lastLoad(): Promise<LoadMark | undefined> {
     await this.#side.refresh();
     return this.#side.records.load;
@@ -157,7 +157,7 @@ export class Writes {
     return this.#mayOwn && this.#expiry.remove(keys);
   }
 
-  /** Leaves its partitions to other nodes from now on. */
+  /** Makes this node leave its partitions to other nodes from now on. */
   retire(): void {
     this.#router.isRetiring = true;
   }
@@ -178,8 +178,8 @@ export class Writes {
   }
 
   /**
-   * Like `write` for each, with one promise and one deadline. A write that is an error already keeps its place among the outcomes.
-   * When a write ends, the function at its place in `onEnded` is called.
+   * Makes each write as `write` does, with one promise and one deadline for all. An error in `writes` is returned as the outcome
+   * at its index. When a write ends, the function at its index in `onEnded` is called.
    */
   writeEach(
     writes: readonly (OwnedWrite | BitacoraError)[],
@@ -277,7 +277,7 @@ export class Writes {
     }
     const call = new Call(writeOperation, [write], deadlineMs, write.author);
     call.onlyFollows = !needsOwner;
-    // Another node may judge the condition before it has read a write that this one has sent straight to Kafka.
+    // Only a local call may be overtaken. Another node might judge the condition before it has read a write that this node sent straight to Kafka.
     call.mayBeOvertaken = isExpiry(write) && write.onlyIf !== undefined && this.#router.candidates(home)[0] === 'self';
     const resolve = ({ records }: Outcome): void => this.#complete(records[0]!, start, caller, place);
     const reject = (error: unknown): void => {
@@ -293,15 +293,15 @@ export class Writes {
     else this.#router.begin(call, home, resolve, reject);
   }
 
-  /** Whether a plain write that has waited behind a first condition in vain can safely go straight to Kafka. */
+  /** Whether a plain write may go straight to Kafka after it has waited in vain behind the table's first conditional write. */
   #mayGoWithoutOwner(write: OwnedWrite, deadlineMs: number, error: unknown): boolean {
     const { writeTimeoutMs, clock } = this.#options;
     if (!(error instanceof BitacoraError && unwritten.has(error.code)) || this.#needsOwner(write)) return false;
-    // With less time, a sure failure would often become an unknown outcome.
+    // A write sent with less time left would often end with an unknown outcome instead of a certain failure.
     return deadlineMs - clock.monotonicMs() >= writeTimeoutMs / 10 && this.#side.isKnown && !this.admission.isHeld;
   }
 
-  /** Kafka has the record. The caller gets the outcome once this node has done its part. */
+  /** Finishes a write that Kafka has acknowledged, and passes the outcome to the caller. */
   #complete(record: WrittenRecord, start: Start, caller: Caller, place: number): void {
     const seen = afterAppend(this.#options, [record], caller.wait, start);
     if (seen instanceof Promise) {
