@@ -7,7 +7,7 @@ import type { Store, StoredValue } from '../../store/store.ts';
 import type { Peer, PeerAnswer, Peers, Reading } from '../peers.ts';
 import type { Replica, ReplicaParts } from '../replica/replica.ts';
 
-/** What this node knows of the topic at one moment. */
+/** This node's knowledge of the topic at one moment. */
 export interface LocalView {
   readonly partitions: number;
   /** The applied position. */

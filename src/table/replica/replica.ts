@@ -456,7 +456,7 @@ export class Replica implements Service {
     const { lineage, refusal } = this.#follower;
     // While the topic is unusable or has lost records, memory may be wrong and must not be saved.
     if (!lineage?.hasCaughtUp || lineage.loss !== undefined || refusal !== undefined) return undefined;
-    // If Kafka has deleted unread records, memory is incomplete and must not be saved. The follower notices that too at its next check.
+    // Memory must not be saved if the node may have missed tombstones. The follower notices that too, but only at its next check.
     return lineage.cutOff(lineage.positions) === undefined ? lineage : undefined;
   }
 

@@ -18,7 +18,7 @@ interface Visibility {
 
 export type Written = Visibility & Omit<WrittenRecord, 'isDeletion'>;
 
-/** What has become of one write among several. */
+/** The outcome of one write among several. */
 export type WriteOutcome = Written | BitacoraError;
 
 export type Executed<Result> = Outcome<Result> & Visibility;
