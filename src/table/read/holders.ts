@@ -188,7 +188,7 @@ export class Holders {
     ask: (send: Send, partitions: readonly number[]) => Promise<T | BitacoraError | undefined>,
   ): Promise<readonly Share<T>[]> {
     const { replica, peers, clock } = this.#options;
-    const { consistency, timeoutMs = this.#timeFor(consistency) } = how;
+    const { consistency, timeoutMs = this.#timeoutMsFor(consistency) } = how;
     const topic = replica.memoryName;
     if (topic === undefined)
       throw new BitacoraError('not_caught_up', 'The node is opening the topic. Try again later.');
@@ -210,7 +210,7 @@ export class Holders {
       };
       // A slow query would be just as slow at another node. An empty question shows whether this holder responds and has reached the positions.
       const isAtWork = async (): Promise<boolean> =>
-        isQuery && isSound(await withDeadline(send({ timeoutMs: probeMs }), probeMs, clock));
+        isQuery && isAnswer(await withDeadline(send({ timeoutMs: probeMs }), probeMs, clock));
       return { answer: ask(send, part), isAtWork };
     };
     const answered: Share<T>[] = [];
@@ -231,7 +231,7 @@ export class Holders {
   /**
    * Returns the timeout for a question. Even after the request's deadline, it is long enough for a healthy node, so that no healthy node is reported as down.
    */
-  #timeFor({ deadline }: Consistency): number {
+  #timeoutMsFor({ deadline }: Consistency): number {
     const { readTimeoutMs, peers } = this.#options;
     return Math.min(readTimeoutMs, Math.max(deadline?.leftMs ?? readTimeoutMs, 2 * peers.timeoutMs));
   }
@@ -322,11 +322,11 @@ export function firstPartitions(count: number): readonly number[] {
   return Array.from({ length: count }, (_, partition) => partition);
 }
 
-function isSound(answer: unknown): boolean {
+function isAnswer(answer: unknown): boolean {
   return answer !== undefined && !(answer instanceof BitacoraError);
 }
 
 /** Whether asking again is of no use. A query that was too slow has used up its time, and every node would refuse too many groups. */
 function isFinal(answer: unknown): boolean {
-  return isSound(answer) || hasCode(answer, 'query_too_slow') || hasCode(answer, 'too_many_groups');
+  return isAnswer(answer) || hasCode(answer, 'query_too_slow') || hasCode(answer, 'too_many_groups');
 }

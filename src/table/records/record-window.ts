@@ -35,7 +35,7 @@ const searchStepsMax = 24;
  */
 export class RecordWindow {
   readonly #options: RecordWindowOptions;
-  /** `clear` replaces this object, which lets `#raise` recognize a late answer about an earlier topic of the same name. */
+  /** `clear` replaces this object, which lets `#raiseFloors` recognize a late answer about an earlier topic of the same name. */
   #stretches = new Stretches();
   /** The first offset of each partition that the table keeps. */
   #floors: number[] = [];
@@ -87,11 +87,11 @@ export class RecordWindow {
       (aged?.partitions !== ends.length || Math.abs(nowMs - aged.atMs) >= sinceMs * droppedTime)
     ) {
       const timeMs = Math.max(0, nowMs - sinceMs);
-      if (await this.#raise(ends, async () => timeMs)) this.#aged = { atMs: nowMs, partitions: ends.length };
+      if (await this.#raiseFloors(ends, async () => timeMs)) this.#aged = { atMs: nowMs, partitions: ends.length };
     }
     const fitting = this.#fitting;
     if (fitting !== undefined) {
-      await this.#raise(ends, () => this.#timeOfNewest(ends, fitting), fitting);
+      await this.#raiseFloors(ends, () => this.#timeOfNewest(ends, fitting), fitting);
       this.#fitting = undefined;
     }
     this.#earliest = ends.map(({ earliest }) => earliest);
@@ -145,7 +145,7 @@ export class RecordWindow {
    * Moves the floors to the first records since `time`. A single record with a future timestamp can make that time far too late, so
    * each partition keeps at least its share of `keptOffsets`. Returns false if memory was cleared meanwhile.
    */
-  async #raise(ends: readonly PartitionEnds[], time: () => Promise<number>, keptOffsets = 0): Promise<boolean> {
+  async #raiseFloors(ends: readonly PartitionEnds[], time: () => Promise<number>, keptOffsets = 0): Promise<boolean> {
     const stretches = this.#stretches;
     const timeMs = await time();
     const offsets = await this.#offsetsSince(ends, timeMs);

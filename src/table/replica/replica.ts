@@ -384,8 +384,8 @@ export class Replica implements Service {
     const partitions = lineage.positions.length;
     const isKept = shard?.holds(records.partition) ?? true;
     const [counters, { decoding }, { topicId }] = [this.#counters, this.kind, lineage.topic];
-    const hearers = { firstRecords, overruns, changes, unavailable: this.unavailable };
-    const context = { store, homes, partitions, isKept, decoding, recordsAuthors, counters, topicId, ...hearers };
+    const observers = { firstRecords, overruns, changes, unavailable: this.unavailable };
+    const context = { store, homes, partitions, isKept, decoding, recordsAuthors, counters, topicId, ...observers };
     // Readers in other threads see all records of a batch or none, because the batch may be atomic.
     share?.begin();
     try {

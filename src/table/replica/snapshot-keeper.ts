@@ -85,7 +85,7 @@ export class SnapshotKeeper {
 
   constructor(options: SnapshotKeeperOptions) {
     this.#options = options;
-    this.#register(options.metrics);
+    this.#registerMetrics(options.metrics);
   }
 
   /** Fills the store from the snapshot if it may be used. Returns undefined if the whole topic has to be read. */
@@ -137,7 +137,7 @@ export class SnapshotKeeper {
   /** Returns advice for the user if the missing topic still has values in the snapshot. Returns undefined if there is nothing to lose. */
   async whyNotCreate(): Promise<string | undefined> {
     const { path } = this.#options.file;
-    return this.#look(async ({ header, summary }) => {
+    return this.#withSnapshot(async ({ header, summary }) => {
       const values = valuesAmong(summary);
       if (values === 0) return undefined;
       const cure = hasOnlyRows(header.coverage)
@@ -153,7 +153,7 @@ export class SnapshotKeeper {
     this.#idle = this.#idle.then(async () => {
       const isDistrusted = this.#isDistrusted;
       this.#isDistrusted = false;
-      await this.#look(async (snapshot) => {
+      await this.#withSnapshot(async (snapshot) => {
         // A snapshot with other settings may cover partitions that this node no longer keeps, so it cannot be compared with the topic.
         if (hasSameSettings(snapshot.header, coverage) && (await isAhead(snapshot, opening, log))) {
           const path = await file.moveAside(snapshot);
@@ -167,7 +167,7 @@ export class SnapshotKeeper {
   }
 
   /** Opens the snapshot and passes it to `use`. Returns undefined if there is no snapshot or it cannot be used. */
-  async #look<T>(use: (snapshot: SnapshotReader) => Promise<T>): Promise<T | undefined> {
+  async #withSnapshot<T>(use: (snapshot: SnapshotReader) => Promise<T>): Promise<T | undefined> {
     let snapshot: SnapshotReader | undefined;
     try {
       snapshot = await this.#options.file.open();
@@ -324,7 +324,7 @@ export class SnapshotKeeper {
     }
   }
 
-  #register({ gauge, counter }: Metrics): void {
+  #registerMetrics({ gauge, counter }: Metrics): void {
     gauge(
       'bitacora_snapshot_last_success_timestamp_seconds',
       'When the last snapshot was complete; 0 before the first of this process.',

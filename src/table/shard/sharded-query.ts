@@ -38,7 +38,7 @@ export class ShardedQuery {
   readonly #deadline: Deadline;
   readonly #session: ShardSession;
   /** Whether each row is at one node only, so that their results add up. */
-  readonly #areApart: boolean;
+  readonly #areDisjoint: boolean;
   readonly #indexes = new Set<string>();
   /** The first round of questions uses the client's consistency. Later rounds wait for the positions that earlier rounds have seen. */
   #consistency: Consistency;
@@ -51,7 +51,7 @@ export class ShardedQuery {
     this.#query = query;
     this.#deadline = first.deadline;
     this.#session = new ShardSession(parts, first.deadline);
-    this.#areApart = finder === undefined && parts.holders.areHomesKept(parts.replica.partitions ?? 0);
+    this.#areDisjoint = finder === undefined && parts.holders.areHomesKept(parts.replica.partitions ?? 0);
     this.#consistency = first;
   }
 
@@ -109,7 +109,7 @@ export class ShardedQuery {
 
   async count(): Promise<QueryResult> {
     let count = 0;
-    if (this.#areApart) for (const each of await this.#ask({ count: true })) count += each.count ?? 0;
+    if (this.#areDisjoint) for (const each of await this.#ask({ count: true })) count += each.count ?? 0;
     else {
       for await (const candidates of this.#allCandidates(queryLimitMax)) {
         const values = await this.#values(candidates, 0);
@@ -122,7 +122,7 @@ export class ShardedQuery {
   /** Returns undefined if the groups do not fit. */
   async groups(fits: Fits): Promise<QueryResult | undefined> {
     const sink = new GroupSink(this.#query, this.#deadline.clock);
-    if (this.#areApart) {
+    if (this.#areDisjoint) {
       let [heldBytes, isHolding] = [0, true];
       const holds = ({ groups1 = [] }: HeldMatches): boolean => {
         for (const { length } of groups1) heldBytes += length;

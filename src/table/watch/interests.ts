@@ -28,7 +28,7 @@ export class Interests {
   /** Maps each live query to its interest, or to undefined if its filter needs no constant, so that any change may concern it. */
   readonly #queries = new Map<WatchFilter, Interest | undefined>();
   readonly #constants = new ConstantIndex<Posting>(
-    () => ({ name: String(this.#names++), numbers: [] }),
+    () => ({ name: String(this.#nextName++), numbers: [] }),
     ({ name, numbers }) => {
       if (numbers.at(-1) === this.#number) return;
       numbers.push(this.#number);
@@ -36,10 +36,10 @@ export class Interests {
     },
   );
   /** The numbers of the changes that could not be decoded when they came, and so may concern any query. */
-  readonly #unsorted: number[] = [];
+  readonly #undecoded: number[] = [];
   readonly #wake: (name: string | undefined) => void;
   #reader: DocumentReader | undefined;
-  #names = 0;
+  #nextName = 0;
   #number = 0;
 
   /** `add` calls `wake` with the name of each posting that gets the change, or with undefined to wake all watchers. */
@@ -62,7 +62,7 @@ export class Interests {
     const interest = postings && {
       since: next,
       names: [...new Set(postings.map(({ name }) => name))],
-      lists: [this.#unsorted, ...postings.map(({ numbers }) => numbers)],
+      lists: [this.#undecoded, ...postings.map(({ numbers }) => numbers)],
     };
     this.#queries.set(query, interest);
     query.signal.addEventListener('abort', () => {
@@ -77,7 +77,7 @@ export class Interests {
     if (this.#constants.isEmpty) return;
     this.#number = number;
     if (transition !== undefined && this.#post(transition.value) && this.#post(transition.former)) return;
-    this.#unsorted.push(number);
+    this.#undecoded.push(number);
     this.#wake(undefined);
   }
 
@@ -89,7 +89,7 @@ export class Interests {
           firstWhere(numbers, (each) => each >= number),
         );
     };
-    drop(this.#unsorted);
+    drop(this.#undecoded);
     for (const { numbers } of this.#constants.postings()) drop(numbers);
   }
 

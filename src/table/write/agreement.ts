@@ -39,7 +39,7 @@ export class Agreement {
   readonly #options: WriteParts & { readonly side: SideTopic };
   #terms: Terms | undefined;
   readonly #settling = new SharedWork();
-  #saidWhy: string | undefined;
+  #loggedReason: string | undefined;
 
   constructor(options: WriteParts, side: SideTopic) {
     const { homes, replica } = options;
@@ -178,12 +178,12 @@ export class Agreement {
     const { topic, clock, logger } = this.#options;
     const value = Buffer.from(JSON.stringify(fields));
     const why = this.whyOldRecords;
-    if (why !== this.#saidWhy && why !== undefined) {
+    if (why !== this.#loggedReason && why !== undefined) {
       logger.warn(
         `writing records with keys that begin with "\\0bitacora/" into topic "${topic}"; other consumers that deserialize every record may fail on them. The cause: ${why}.`,
       );
     }
-    this.#saidWhy = why;
+    this.#loggedReason = why;
     const outcome = await epoch.send([{ key, value, timestampMs: clock.nowMs() }]);
     if (outcome.kind === 'appended') return outcome.baseOffset + 1;
     if (outcome.kind === 'rejected' && outcome.retry === 'never') throw outcome.error;

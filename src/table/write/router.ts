@@ -17,7 +17,7 @@ const ownerMsMax = 3_600_000;
 /** In a rolling restart, one holder of a partition may stop before this node has heard that the other is back. */
 const holderWaitMs = 1_000;
 /** The errors after which a node has written nothing, and another node may be able to make the write. */
-const notHere: ReadonlySet<ErrorCode> = new Set([
+const tryElsewhereCodes: ReadonlySet<ErrorCode> = new Set([
   'shutting_down',
   'read_only',
   'topic_unusable',
@@ -126,8 +126,8 @@ export class Router {
     const { terms } = agreement;
     if (terms === undefined) return undefined;
     const partition = this.#homeOf(call);
-    const isPlain = holders === undefined && !this.isRetiring && replica.hasCaughtUp;
-    const owned = isPlain && call.operation.prepare === undefined ? this.#partitions.get(partition) : undefined;
+    const mayRunDirectly = holders === undefined && !this.isRetiring && replica.hasCaughtUp;
+    const owned = mayRunDirectly && call.operation.prepare === undefined ? this.#partitions.get(partition) : undefined;
     if (owned?.isOwned) {
       const known = { terms, elsewhere: undefined };
       return { node: 'self', run: (each, resolve, reject) => owned.run(each, known, resolve, reject) };
@@ -148,7 +148,8 @@ export class Router {
 
   async #recover(call: Call, errors: readonly unknown[]): Promise<void> {
     if (errors.some((error) => hasCode(error, 'partition_unavailable'))) this.#options.peers?.recheck?.();
-    if (errors.some((error) => hasCode(error, 'owner_changed'))) await this.#within(call, this.#learnOwner(call));
+    if (errors.some((error) => hasCode(error, 'owner_changed')))
+      await this.#withinDeadline(call, this.#learnOwner(call));
     await this.#agree(call);
   }
 
@@ -163,7 +164,7 @@ export class Router {
     const { agreement, clock } = this.#options;
     for (let attempts = 0; agreement.terms === undefined; attempts += 1) {
       if (attempts > 0) await pause(clock, Math.min(100, 5 * attempts));
-      await this.#within(call, agreement.settle()).catch((error: unknown) => {
+      await this.#withinDeadline(call, agreement.settle()).catch((error: unknown) => {
         // Other nodes may be settling the agreement at the same moment.
         if (!this.#mayRetry(call, error, 0)) throw error;
       });
@@ -181,7 +182,7 @@ export class Router {
     await replica.reaches(partition, (await log.latestEnds(partition))[partition]!, leftMs);
   }
 
-  async #within(call: Call, work: Promise<void>): Promise<void> {
+  async #withinDeadline(call: Call, work: Promise<void>): Promise<void> {
     const { clock } = this.#options;
     const leftMs = call.deadlineMs - clock.monotonicMs();
     const done = work.then(() => true);
@@ -200,7 +201,7 @@ export class Router {
       if (node === 'self') return this.#runHere(call, partition);
       const outcome = await this.#forwarding.send(node, partition, call);
       if (hasCode(outcome, 'message_unknown')) outdated = node;
-      if (outcome === 'unsent' || (outcome instanceof BitacoraError && notHere.has(outcome.code))) continue;
+      if (outcome === 'unsent' || (outcome instanceof BitacoraError && tryElsewhereCodes.has(outcome.code))) continue;
       if (outcome instanceof BitacoraError) throw outcome;
       return outcome;
     }
