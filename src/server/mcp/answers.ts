@@ -4,11 +4,11 @@ import { itemsOf, membersOf, withoutSpace } from '../../formats/json/text.ts';
 export interface Answer {
   /** The server's own sentences. Items that are false are left out. */
   readonly words: readonly (string | false)[];
-  /** It stays text, because parsing would round its numbers. */
+  /** The data of the result. It stays text, because parsing would round its numbers. */
   readonly json: string;
 }
 
-/** docs/AGENTS.md states these. The rows of a list get `listBytes` together, which leaves room for hints and `after`. */
+/** The size limits of results, as docs/AGENTS.md states them. A list's rows share `listBytes`, which leaves room for hints and `after`. */
 export const limits = {
   rows: 20,
   rowsMax: 200,
@@ -19,7 +19,7 @@ export const limits = {
 
 export interface Fitting {
   readonly shown: readonly string[];
-  /** Some of the shown items were too large, and are only their first part. */
+  /** Whether some of the shown items were too large and were cut to their first part. */
   readonly hasParts: boolean;
 }
 

@@ -13,7 +13,7 @@ import { type Agent, tools } from './tools.ts';
 const identity = { name: 'bitacora', version: packageVersion() };
 const annotations = { readOnlyHint: true, openWorldHint: false };
 
-/** The details of these errors speak to operators, so an agent gets advice that it can follow itself. */
+/** Advice that an agent can follow itself, for errors whose details are written for operators. */
 const advice: Partial<Record<ErrorCode, string>> = {
   table_unknown: 'Call list_tables for the names.',
   access_denied: 'Do not repeat the call. Tell the user which right is missing.',
@@ -36,7 +36,7 @@ export function messageOf(json: string): unknown {
   return message;
 }
 
-/** Returns a server for messages from `messageOf`. If `leaving` is given, it cancels the calls in place of the protocol. */
+/** Returns a server for messages from `messageOf`. If `leaving` is given, that signal cancels calls, and the protocol's cancellations do not. */
 export function mcpServer(agent: Agent, logger: Logger, leaving?: AbortSignal): Server {
   const server = new Server(identity, { capabilities: { tools: {} }, instructions });
   const names = Object.keys(descriptions) as ToolName[];
@@ -69,7 +69,7 @@ export function mcpServer(agent: Agent, logger: Logger, leaving?: AbortSignal): 
   return server;
 }
 
-/** The detail of an error is data, because it may quote a row. */
+/** Turns an error into a tool's result. The error's detail goes into the data block, because it may quote a row. */
 function failure(problem: string): Answer {
   const { type: _type, status: _status, title, ...rest } = JSON.parse(problem);
   const cure = advice[rest.code as ErrorCode] ?? 'The "detail" in the data says what is wrong.';

@@ -10,7 +10,7 @@ export interface StdioOptions extends PartsOptions {
   readonly input: Readable;
   write(text: string): Promise<void>;
   readonly signal: AbortSignal;
-  /** It is called with the topics of Kafka before the first message is read, and may throw. */
+  /** Receives the names of Kafka's topics before the first message is read. It may throw. */
   onTopics(names: readonly string[]): void;
 }
 
@@ -42,7 +42,7 @@ export async function serveTopics(options: StdioOptions): Promise<void> {
   }
 }
 
-/** Yields each line as `messageOf` has changed it. A line that is no JSON is left out, as the SDK would do. */
+/** Yields each input line after `messageOf` has rewritten it. A line that is not JSON is left out, as the SDK would do. */
 async function* messagesIn(input: Readable): AsyncGenerator<string> {
   let rest = '';
   // `readline` would also end a line at U+2028, which JSON allows in a string.

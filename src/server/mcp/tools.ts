@@ -24,7 +24,7 @@ import type { ToolName } from './descriptions.ts';
 /** Holds all that the tools need to serve one client. */
 export interface Agent {
   readonly tables: Tables;
-  /** It is what `Access.enter` has returned, or `tables` itself. */
+  /** The tables as this client may use them: the result of `Access.enter`, or `tables` itself. */
   readonly login: ClientTables;
   readonly sql: SqlService | undefined;
   readonly clock: Clock;
@@ -42,7 +42,7 @@ interface Tool {
   run(call: ToolCall): Promise<Answer>;
 }
 
-/** The hosts of agents give up on a call after about a minute. */
+/** How long a call waits for a topic to open. The programs that run agents give up on a call after about a minute. */
 const openWithinMs = 20_000;
 const sample = { rows: 100, shownRows: 3, bytes: 24 * 1024, fieldsBytes: 16 * 1024 } as const;
 const smallPages = { ...pageOptions, lengthMax: 1024 * 1024 };
@@ -109,7 +109,7 @@ function onTable(right: Right, work: (table: TableApi, call: ToolCall) => Promis
   };
 }
 
-/** Opens a topic if any may be opened. A large one goes on being read after the call has failed. */
+/** Opens the topic as a table, if this server opens topics on demand. If that takes too long, the call fails but the reading goes on. */
 async function openTopic({ tables, signal, clock }: ToolCall, name: string): Promise<void> {
   if (tables.unopened === undefined) return;
   const waiting = new AbortController();
@@ -121,7 +121,7 @@ async function openTopic({ tables, signal, clock }: ToolCall, name: string): Pro
   throw new BitacoraError('not_caught_up', `The topic "${name}" is still being read${share}. Repeat the call.`);
 }
 
-/** It takes its sample by a query, and so tells of nothing but what the client could read itself. */
+/** Describes a table. The sample comes from a query, so it reveals only what the client could read itself. */
 async function describeTable(table: TableApi, { tables, signal }: ToolCall): Promise<Answer> {
   const { name, format, view } = table;
   const page = await table.queries.page(parseQuery({ limit: sample.rows }), { ...local, signal }, smallPages);
@@ -263,12 +263,12 @@ async function runSql(call: ToolCall): Promise<Answer> {
   };
 }
 
-/** Throws if an argument without a default is missing. */
+/** Returns a text argument, or the default `absent`. Throws if the argument is missing and has no default. */
 function textIn({ given }: ToolCall, name: string, absent?: string): string {
   return text(given.has(name) ? JSON.parse(given.get(name)!) : absent, `"${name}"`).toString();
 }
 
-/** Agents often send a key such as 42 or {"id":42} without quotes around it. */
+/** Returns the argument "key". It accepts any JSON, because agents often send a key such as 42 or {"id":42} without quotes. */
 function keyIn(call: ToolCall): Key {
   if (call.given.has('keyEncoding')) {
     if (textIn(call, 'keyEncoding') === 'base64') return base64(textIn(call, 'key'), '"key"');

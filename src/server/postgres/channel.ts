@@ -1,15 +1,15 @@
 import type { Socket } from 'node:net';
 import type { Clock } from '../../runtime/clock.ts';
 
-/** Small messages are collected up to this size, and the channel reads this far ahead, so that it notices a client that leaves. */
+/** The channel collects small messages up to this size. It also reads this far ahead, so that it notices a client that leaves. */
 const bufferBytes = 64 * 1024;
 
-/** Rejects whatever waits for a client that has left. */
+/** A read or write that waits for the client rejects with this error when the client has left. */
 export class ChannelClosed extends Error {}
 
 /** Lets one task read and write a socket at the client's pace. */
 export class Channel {
-  /** The time at which the client last sent or took bytes, or at which the task began to wait for that. */
+  /** The time at which the task last began to wait for the client to send or take bytes. */
   #activeMs = 0;
   #wake: (() => void) | undefined;
   #input: Buffer[] = [];
@@ -82,7 +82,7 @@ export class Channel {
     while (this.#isClosed || this.#socket.writableNeedDrain) await this.#wait();
   }
 
-  /** Gives the socket up, with the bytes that nobody has read. */
+  /** Gives up the socket, and puts the unread bytes back into it for its next user. */
   release(): void {
     this.flush();
     this.#socket.pause().off('data', this.#take);

@@ -36,17 +36,17 @@ const version = 3 << 16;
 const authentication = { ok: 0, password: 3 };
 const tlsHandshake = 0x16;
 const loginBytesMax = 10_000;
-/** The message also has its length, and a zero after the password. */
+/** The size limit of a password message with a JWT. The message also has its length, and a zero after the password. */
 const jwtMessageBytesMax = jwtBytesMax + 5;
 const loginTimeoutMs = 60_000;
-/** This limit leaves room for the formats, types and lengths of parameters. */
+/** The size limit of a message. Besides the statement, it leaves room for the formats, types and lengths of parameters. */
 const messageBytesMax = 2 * statementBytesMax;
-/** Limits the time for which a client may send no more of a message, or take no more of its responses. */
+/** The connection closes if the client stalls for this long in the middle of sending a message or of reading responses. */
 const stallTimeoutMs = 600_000;
 /** The client gets this long to read the last message, before a reset could discard it. */
 const lingerMs = 1_000;
 
-/** The SQLSTATE of the other errors follows from their HTTP status. */
+/** The SQLSTATE for each error code. For codes that are not listed, it follows from the HTTP status. */
 const states: Partial<Record<ErrorCode, string>> = {
   login_required: '28P01',
   access_denied: '42501',
@@ -65,7 +65,7 @@ export class Connection implements ServedConnection {
   readonly #openedMs: number;
   #credentials: Credentials | undefined;
   #conversation: Conversation | undefined;
-  /** The client has had ReadyForQuery, and has sent no whole message since. */
+  /** Whether the client has been sent ReadyForQuery, and has sent no whole message since. */
   #isIdle = true;
   #isDraining = false;
   #endedMs: number | undefined;
@@ -184,7 +184,7 @@ export class Connection implements ServedConnection {
     return parameters;
   }
 
-  /** The user is the name of the token or certificate. The node has only the hashes of tokens, so it cannot offer SCRAM. */
+  /** Logs the client in. The user name is the name of its token or certificate. The node has only hashes of tokens, so it cannot offer SCRAM. */
   async #logIn(name: string): Promise<ClientTables> {
     const { access, socket } = this.#options;
     const certificate = certificateOf(socket);
@@ -201,7 +201,7 @@ export class Connection implements ServedConnection {
     return this.#enter();
   }
 
-  /** Throws `login_required`, also once the token is revoked. */
+  /** Returns the tables that the client may use. Throws `login_required` if the credentials are not valid, or have been revoked. */
   #enter(): ClientTables {
     const { access, tables, socket } = this.#options;
     const entrance = { credentials: this.#credentials, address: socket.remoteAddress, isFree: true };
@@ -243,7 +243,7 @@ export class Connection implements ServedConnection {
     }
   }
 
-  /** Returns undefined for a message that is too long, and drops it. */
+  /** Reads a message and returns its body. If the message is too long, it discards the bytes and returns undefined. */
   async #readBody(size: number): Promise<Buffer | undefined> {
     if (size <= messageBytesMax) return (await this.#channel.read(size)).subarray(5);
     for (let left = size; left > 0; left -= statementBytesMax)
@@ -251,7 +251,7 @@ export class Connection implements ServedConnection {
     return undefined;
   }
 
-  /** Returns false if the client has got an error. */
+  /** Answers one message. Returns false if the answer was an error. */
   async #answer(conversation: Conversation, kind: string, body: Buffer | undefined): Promise<boolean> {
     this.#enter();
     try {
@@ -283,7 +283,7 @@ export class Connection implements ServedConnection {
       return { state: 'XX000', message: 'An internal error has occurred.', hint: 'See the log of the node.' };
     }
     const state = states[error.code] ?? (errorTable[error.code].status < 500 ? '0A000' : '55000');
-    // Many drivers show no hint.
+    // The advice goes into the message, because many drivers do not show an error's hint.
     const advice = ' The password is a token, and the user is its name or "postgres".';
     return { state, message: error.message + (hasCode(error, 'login_required') ? advice : '') };
   }

@@ -24,7 +24,7 @@ export class Conversation {
   readonly session: Session;
   readonly #channel: Channel;
   readonly #clock: Clock;
-  /** Holds the settings as the client has last heard of them. */
+  /** The values of the settings that were last reported to the client. */
   readonly #reported = new Map<string, string>();
   #running: AbortController | undefined;
 
@@ -39,7 +39,7 @@ export class Conversation {
     this.session = new Session({ ...options, notify });
   }
 
-  /** Lets the current statement fail with this error, if one runs. */
+  /** Makes the running statement, if there is one, fail with this error. */
   cancel(reason: SqlError): void {
     this.#running?.abort(reason);
   }
@@ -124,7 +124,7 @@ export class Conversation {
     if (second !== undefined) throw failure('42601', 'cannot insert multiple commands into a prepared statement');
     session.checkUsable(parsed);
     const prepared: Prepared = { parsed, bytes: fields.size, parameterTypes };
-    // An unnamed statement nearly always runs at once, which finds the same errors.
+    // An unnamed statement is not checked here: it nearly always runs at once, which finds the same errors.
     if (name !== '') prepared.told = await session.describe(prepared, signal);
     session.keep(name, prepared);
     this.#channel.put(message('1'));
@@ -136,7 +136,7 @@ export class Conversation {
     const parameters = fields.list((index) => {
       const length = fields.int32();
       if (length === -1) return null;
-      // A copy does not keep the whole message in memory.
+      // A binary value is copied, so that it does not keep the whole message in memory.
       return isBinaryAt(formats, index) ? new Uint8Array(fields.bytes(length)) : textOf(fields.bytes(length));
     });
     if (formats.length > 1 && formats.length !== parameters.length) {
@@ -160,7 +160,7 @@ export class Conversation {
     const { prepared } = portal;
     this.session.checkUsable(prepared.parsed);
     const columns = (await this.session.open(portal, signal))?.columns;
-    // Columns widen by themselves here. A client that asks for them each time can go on, although PostgreSQL would refuse.
+    // A table's column types can widen as rows arrive. A client that describes each portal can go on, although PostgreSQL would refuse.
     if (prepared.isDescribed) checkColumns(prepared, columns);
     else prepared.told = columns;
     portal.isDescribed = true;
@@ -198,7 +198,7 @@ export class Conversation {
   }
 }
 
-/** Throws if the client would decode the rows by other types than they have. Of a decimal's modifier, only the scale counts for that. */
+/** Throws if the columns differ from those that the client was told of. Of a decimal's type modifier, only the scale is compared. */
 function checkColumns({ told }: Prepared, columns: readonly ResultColumn[] = []): void {
   const textFor = (list: readonly ResultColumn[]): string =>
     JSON.stringify(list.map(({ name, typeOid, typeModifier }) => [name, typeOid, typeModifier & 0xffff]));

@@ -64,7 +64,7 @@ export function textOf(bytes: Buffer): string {
   return bytes.toString();
 }
 
-/** A single format applies to all values, and without any they are all text. */
+/** Returns whether the value at `index` is binary. A single format applies to all values, and an empty list means that all are text. */
 export function isBinaryAt(formats: readonly boolean[], index: number): boolean {
   return formats[index] ?? formats[0] ?? false;
 }
@@ -73,7 +73,7 @@ function int16(value: number): Buffer {
   return Buffer.of(value >> 8, value);
 }
 
-/** A text gets a zero at its end, and a number takes four bytes. */
+/** Encodes a message. A string field ends with a zero byte, and a number takes four bytes. */
 export function message(kind: string, ...fields: readonly (string | number | Buffer)[]): Buffer {
   const parts = fields.map((field) => {
     if (typeof field === 'number') return Buffer.of(field >> 24, field >> 16, field >> 8, field);
@@ -99,7 +99,7 @@ export function parameterDescription(types: readonly number[]): Buffer {
   return message('t', int16(types.length), Buffer.from(Uint32Array.from(types).buffer).swap32());
 }
 
-/** Returns NoData if the statement has no result. */
+/** Encodes the message RowDescription, or NoData if the statement has no result. */
 export function rowDescription(columns: readonly ResultColumn[] | undefined, formats: readonly boolean[]): Buffer {
   if (columns === undefined) return message('n');
   const fields = columns.flatMap(({ name, typeOid, typeSize, typeModifier }, index) => {
@@ -108,7 +108,7 @@ export function rowDescription(columns: readonly ResultColumn[] | undefined, for
   return message('T', int16(columns.length), ...fields);
 }
 
-/** Converts, in place, the cells that the client wants in binary form and that are still text. */
+/** Encodes a DataRow message for each row. Text cells that the client wants in binary form are converted in place. */
 export function dataRows(rows: Cell[][], columns: readonly ResultColumn[], formats: readonly boolean[]): Buffer {
   for (const [index, { typeOid }] of columns.entries()) {
     const convert = isBinaryAt(formats, index) && binaryForms.get(typeOid);

@@ -41,7 +41,7 @@ export class Rows {
     return rows;
   }
 
-  /** Returns how many rows it has left out. */
+  /** Skips up to `count` rows, and returns how many it has skipped. */
   async skip(count: number, signal: AbortSignal): Promise<number> {
     const start = this.position;
     while ((await this.take(start + count - this.position, signal)).length > 0);
@@ -57,7 +57,7 @@ export function sizeOf(cells: readonly Cell[]): number {
   return cells.reduce((sum, cell) => sum + 32 + (cell?.length ?? 0), 0);
 }
 
-/** Moves the position of an error from a part of a text into the whole text. */
+/** Returns the error with `offset` added to its position, so that it points into the whole text and not into one statement. */
 export function shifted(error: unknown, offset: number): unknown {
   if (!(error instanceof SqlError) || error.fault.position === undefined) return error;
   return new SqlError({ ...error.fault, position: error.fault.position + offset });

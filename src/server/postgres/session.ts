@@ -25,13 +25,13 @@ export interface SessionOptions {
 }
 
 export interface Prepared {
-  /** It is undefined for an empty statement. */
+  /** The parsed statement, or undefined if the statement is empty. */
   readonly parsed: Parsed | undefined;
   readonly bytes: number;
   parameterTypes: readonly number[];
-  /** The client decodes rows by these columns. */
+  /** The columns by which the client decodes the statement's rows. */
   told?: readonly ResultColumn[] | undefined;
-  /** The client has asked for the statement's description, and may rely on it in all later runs. */
+  /** Whether the client has asked for the statement's description. It may then rely on that description in all later runs. */
   isDescribed?: boolean;
 }
 
@@ -45,18 +45,18 @@ export interface Portal {
   readonly step: number;
   readonly cursor?: { readonly isHeld: boolean; readonly isBinary: boolean };
   rows?: Rows | undefined;
-  /** The client had these rights when the rows were read. */
+  /** The rights that the client had when the rows were read. */
   rights?: string;
-  /** The client has asked for the portal's columns. */
+  /** Whether the client has asked for the portal's columns. */
   isDescribed?: boolean;
-  /** The portal has a command without rows, which has run. */
+  /** Whether the portal's command, which returns no rows, has already run. */
   isDone?: boolean;
 }
 
 type Fetch = Extract<Parsed, { kind: 'fetch' | 'move' }>;
 
 const statementsMax = 2_000;
-/** One connection must not take all the open statements of a SQL process. */
+/** Limits the portals of one connection, so that it cannot use up the open statements of a SQL process. */
 const portalsMax = 32;
 const convertedCellsMax = 1_000;
 const textColumn = { typeOid: 25, typeSize: -1, typeModifier: -1 };
@@ -66,7 +66,7 @@ const columnBytes = 200;
 /** Holds the prepared statements, portals and transaction of one client, and runs its statements. Its methods throw a `SqlError`. */
 export class Session {
   readonly transaction: Transaction;
-  /** A text with several statements is a transaction, even without BEGIN. */
+  /** Whether a Query message with several statements is running. Its statements form a transaction, even without BEGIN. */
   isInText = false;
   readonly #options: SessionOptions;
   readonly #statements = new Map<string, Prepared>();
@@ -91,7 +91,7 @@ export class Session {
     return withoutParser(text) ?? this.#options.sql.split(this.#options.client, text, signal);
   }
 
-  /** Throws if the statement is refused, or if the transaction has failed and the statement does not end that. */
+  /** Throws if the statement is refused, or if the transaction has failed and the statement is neither COMMIT nor ROLLBACK. */
   checkUsable(parsed: Parsed | undefined): void {
     if (this.transaction.status === 'E' && !/^(commit|rollback|rollbackTo)$/.test(parsed?.kind ?? 'commit')) {
       throw failure('25P02', 'current transaction is aborted, commands ignored until end of transaction block');
@@ -158,7 +158,7 @@ export class Session {
     else this.transaction.status = 'E';
   }
 
-  /** Finds the types of the statement's parameters, which then stay. Returns its columns, or undefined if it has no result. */
+  /** Infers the parameter types and stores them in `prepared`. Returns the statement's columns, or undefined if it has no result. */
   async describe(prepared: Prepared, signal: AbortSignal): Promise<Description['columns'] | undefined> {
     const { parsed } = prepared;
     if (parsed?.kind === 'fetch') return this.#portals.get(parsed.name)?.rows?.columns;
@@ -177,7 +177,7 @@ export class Session {
     const { prepared, parameters, binary } = portal;
     const { parsed, parameterTypes } = prepared;
     if (parsed?.kind !== 'query' && parsed?.kind !== 'show' && parsed?.kind !== 'fetch') return undefined;
-    // The service checks the rights for each batch, but a portal may hold one for long.
+    // The service checks the rights for each batch of rows, but a portal may hold a batch for a long time, so check again.
     const rights = this.#options.client.rights();
     portal.rights ??= rights;
     if (portal.rights !== rights)
@@ -240,7 +240,7 @@ export class Session {
         const { name, query, isScroll, isHeld, isBinary } = parsed;
         if (isScroll) throw unsupported('A cursor with SCROLL', 'Cursors only go forward. Leave SCROLL out.');
         if (!isHeld && !this.isInText) this.#requireBlock('DECLARE CURSOR');
-        // Each FETCH chooses its form, so the cursor has text.
+        // The cursor holds its rows as text, because each FETCH chooses between text and binary form.
         const prepared: Prepared = { ...portal.prepared, parsed: { ...query, kind: 'query' } };
         const cursor = { isHeld, isBinary };
         await this.open(this.bind(name, { prepared, parameters: portal.parameters, binary: [], cursor }), signal);
@@ -261,7 +261,7 @@ export class Session {
       case 'discard':
         if (parsed.target === 'all') this.#discardAll();
         return `DISCARD ${parsed.target.toUpperCase()}`;
-      // Pools send it to reset a connection.
+      // Connection pools send UNLISTEN to reset a connection.
       case 'unlisten':
         return 'UNLISTEN';
       default:
@@ -286,7 +286,7 @@ export class Session {
     const options = { consistency: () => ({ level }), signal: ending.signal };
     const { columns, notices, tables, next, close, first } = await during(signal, async () => {
       const result = await sql.run(client, statement, options);
-      // The first batch is in the node already, and must count as the connection's memory.
+      // The first batch is already in the node's memory. Take it now, so that it counts toward the connection's limit.
       return { ...result, first: await result.next() };
     });
     for (const notice of notices) notify('NOTICE', '00000', notice);
@@ -296,7 +296,7 @@ export class Session {
     return new Rows({ columns, next: (current) => during(current, next), close }, first);
   }
 
-  /** Returns the settings for a statement. PostgreSQL checks those of the start-up only now, so that a mere connection starts no process. */
+  /** Returns the settings for a statement. PostgreSQL checks the start-up settings only now, so that a mere connection starts no SQL process. */
   async #settings(signal: AbortSignal): Promise<Settings> {
     const { sql, client, settings } = this.#options;
     for (const [name, value] of this.#areSettingsChecked ? [] : Object.entries(sharedOf(settings))) {
@@ -310,7 +310,7 @@ export class Session {
   /** Moves a cursor to the first row that the command takes, and returns how many it takes. */
   async #seek({ name, direction, count }: Fetch, signal: AbortSignal): Promise<{ rows: Rows; count: number }> {
     const portal = this.portal(name);
-    // A portal with FETCH could name itself.
+    // Only a query is opened here: a portal whose statement is a FETCH could name itself, and recurse forever.
     const rows = portal.prepared.parsed?.kind === 'query' ? await this.open(portal, signal) : undefined;
     if (rows === undefined) throw failure('55000', `portal "${name}" cannot be run`);
     const ahead = direction === 'absolute' ? count - rows.position : direction === 'backward' ? -count : count;
@@ -394,7 +394,10 @@ function failAt(offset: number): (error: unknown) => never {
   };
 }
 
-/** Understands what drivers and pools send to open, test and reset a connection, so that this neither starts a process nor keeps one alive. */
+/**
+ * Parses the statements that drivers and pools send to open, test and reset a connection, so that they neither start a SQL process nor
+ * keep one alive. Returns undefined for any other text.
+ */
 function withoutParser(written: string): Parsed[] | undefined {
   if (written.length > 100) return undefined;
   const text = written.trim().replace(/;$/, '');

@@ -12,10 +12,10 @@ interface OwnSetting {
 
 const unitsMs: Readonly<Record<string, number>> = { d: 86_400_000, h: 3_600_000, min: 60_000, s: 1_000, ms: 1 };
 const applicationNameMax = 63;
-/** Each savepoint keeps the values of all settings. */
+/** Limits the length of a setting's value, because each savepoint keeps the values of all settings. */
 const valueLengthMax = 1_000;
 
-/** Returns NaN if the text is no duration. */
+/** Parses a duration such as `5s` into milliseconds. Returns NaN if the text is not a duration. */
 export function millisecondsOf(text: string): number {
   const [, number, unit = 'ms'] = /^(\d+(?:\.\d+)?) *(d|h|min|s|ms)?$/.exec(text.trim()) ?? [];
   return Math.round(Number(number) * unitsMs[unit]!);
@@ -44,7 +44,7 @@ function onOrOff(value: string): string | undefined {
   return /^(on|t(rue)?|y(es)?|1)$/i.test(value) ? 'on' : /^(off|f(alse)?|no?|0)$/i.test(value) ? 'off' : undefined;
 }
 
-/** These settings concern only the session, so statements never get them. */
+/** The settings that the session handles itself. They are never passed to the SQL process with a statement. */
 export const ownSettings: ReadonlyMap<string, OwnSetting> = new Map<string, OwnSetting>([
   ['application_name', { initial: '', read: (value) => value.slice(0, applicationNameMax).replace(/[^ -~]/g, '?') }],
   [
@@ -70,7 +70,7 @@ export const ownSettings: ReadonlyMap<string, OwnSetting> = new Map<string, OwnS
     },
   ],
   ['statement_timeout', duration],
-  // No statement ever waits for a lock.
+  // This setting has no effect, because no statement ever waits for a lock.
   ['lock_timeout', duration],
   ['idle_in_transaction_session_timeout', duration],
   ['transaction_isolation', isolation],
@@ -80,7 +80,7 @@ export const ownSettings: ReadonlyMap<string, OwnSetting> = new Map<string, OwnS
   ['transaction_read_only', { initial: 'on', read: onOrOff }],
 ]);
 
-/** The client hears of these settings at its start, and whenever they change. The version must be that of PGlite. */
+/** The settings that are reported to the client at its start, and whenever they change. `server_version` must match PGlite's version. */
 const reported: Settings = {
   application_name: '',
   client_encoding: 'UTF8',
@@ -100,12 +100,12 @@ export function reportedOf(values: Settings): [name: string, value: string][] {
   return Object.entries(reported).map(([name, initial]) => [name, values[name.toLowerCase()] ?? initial]);
 }
 
-/** Returns the settings that a statement gets. */
+/** Returns the settings that are passed to the SQL process with a statement. */
 export function sharedOf(values: Settings): Settings {
   return Object.fromEntries(Object.entries(values).filter(([name]) => !ownSettings.has(name)));
 }
 
-/** Returns the value as SHOW gives it, or undefined if the setting is one of those that only PostgreSQL can check. Throws a `SqlError`. */
+/** Checks a setting, and returns its value as SHOW gives it. Returns undefined if only PostgreSQL can check it. Throws a `SqlError`. */
 export function ownValueOf(name: string, value: string): string | undefined {
   if (value.length > valueLengthMax) {
     throw failure('54000', `The value of a setting may have ${withCommas(valueLengthMax)} characters.`);
@@ -122,7 +122,7 @@ export function ownValueOf(name: string, value: string): string | undefined {
   return shown;
 }
 
-/** Returns the settings of a start-up message. It starts no process, so PostgreSQL has yet to check those of `sharedOf`. Throws a `SqlError`. */
+/** Returns the settings of a start-up message. No SQL process starts, so PostgreSQL has yet to check the ones that `sharedOf` selects. Throws a `SqlError`. */
 export function startSettings(parameters: ReadonlyMap<string, string>): Settings {
   const named = [...parameters].filter(([name]) => !/^(user|database|options|_pq_\..*)$/.test(name));
   const values: Record<string, string> = {};

@@ -3,10 +3,10 @@ import type { Settings } from '../../sql/statement.ts';
 import { failure } from './messages.ts';
 import { ownSettings } from './settings.ts';
 
-/** A setting that is undefined here has its value from the start of the session. */
+/** Changed settings, by name. A setting that is undefined here has the value that it had at the start of the session. */
 type Changes = Readonly<Record<string, string | undefined>>;
 
-/** Holds what a rollback to the start of a transaction, or to a savepoint, brings back. */
+/** The state that a rollback restores, taken at the start of a transaction or at a savepoint. */
 interface Mark {
   readonly name?: string;
   readonly step: number;
@@ -18,14 +18,14 @@ const savepointsMax = 10_000;
 /** A mark takes at most about this much memory, with the values of its settings. */
 const markBytes = 4_096;
 
-/** Keeps a session's settings and savepoints. Nothing is written, so they and the open cursors are all that a transaction has. */
+/** Keeps a session's settings and savepoints. SQL writes nothing, so a transaction consists only of these and its open cursors. */
 export class Transaction {
-  /** The protocol names the states by these letters: idle, in a transaction, and in one that has failed. */
+  /** The transaction's state, in the protocol's letters: I is idle, T is in a transaction, and E is in a failed transaction. */
   status: 'I' | 'T' | 'E' = 'I';
-  /** Rises with each savepoint and each transaction. A rollback closes the portals that were made at its step or later. */
+  /** A counter that rises with each savepoint and each transaction. A rollback closes the portals made at or after the step that it returns to. */
   step = 0;
   initial: Settings;
-  /** These changes outlive the transaction, unlike those of SET LOCAL. */
+  /** The changes of settings that outlive the transaction. Changes by SET LOCAL are not among them. */
   #lasting: Changes = {};
   #current: Changes = {};
   #marks: Mark[] = [{ step: 0, lasting: {}, current: {} }];
@@ -60,7 +60,7 @@ export class Transaction {
     this.#current = {};
   }
 
-  /** Returns the step at which the transaction began. */
+  /** Ends the transaction, and returns the step at which it began. */
   end(outcome: 'commit' | 'rollback'): number {
     const first = this.#marks[0]!;
     if (outcome === 'rollback') this.#lasting = first.lasting;
@@ -85,7 +85,7 @@ export class Transaction {
     this.#marks.length = this.#find(name);
   }
 
-  /** Returns the step of the savepoint. */
+  /** Rolls back to the savepoint, and returns its step. */
   rollbackTo(name: string): number {
     this.#marks.length = this.#find(name) + 1;
     const { step, lasting, current } = this.#marks.at(-1)!;

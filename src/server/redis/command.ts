@@ -7,14 +7,14 @@ import type { Shared } from './shared.ts';
 import type { CachingClient, Tracking } from './tracking.ts';
 import type { Pending } from './transactions.ts';
 
-/** What a command may do to its connection. */
+/** The part of a connection that commands may use. */
 export interface Session extends CachingClient {
   readonly id: number;
   version: Version;
   name: string;
-  /** What WATCH and MULTI have collected. */
+  /** The keys and commands that WATCH and MULTI have collected. */
   readonly pending: Pending;
-  /** undefined: the client does not cache what it reads. */
+  /** The state of CLIENT TRACKING, or undefined if the client does not cache what it reads. */
   tracking: Tracking | undefined;
   /** Logs in and returns the reply of `next`, or an error if the token is not valid. */
   login(token: Buffer, name: string, next: () => Reply | Promise<Reply>): Reply | Promise<Reply>;
@@ -24,39 +24,41 @@ export interface Session extends CachingClient {
   countRequest(): void;
   /** Runs a command as if the client had sent it now. Never rejects. */
   runNow(request: Request): Promise<Reply>;
-  /** What the client is told of an error. */
+  /** Returns the reply that reports the error to the client. */
   replyTo(error: unknown): ErrorReply;
   /** Closes the connection after this reply. */
   quit(): void;
 }
 
 export interface Call {
-  /** Without the name of the command. */
+  /** The arguments after the command's name. */
   readonly args: readonly Buffer[];
   readonly table: TableApi;
   readonly session: Session;
   readonly shared: Shared;
 }
 
-/** As Redis counts: the name is argument 0, and -1 is the last one. `counted`: argument 2 says how many keys follow it. */
+/**
+ * Says which arguments are keys. As in Redis, the name is argument 0, and -1 is the last one. With `counted`, argument 2 is the number of keys that follow it.
+ */
 export type KeyPlaces = readonly [first: number, last: number, step: number] | 'counted';
 
 export interface Command {
-  /** In lower case. */
+  /** The command's name, in lower case. */
   readonly name: string;
-  /** As Redis counts: with the command's name; below zero: at least that many. */
+  /** The number of arguments, including the command's name, as in Redis. A negative number -N means at least N. */
   readonly arity: number;
   readonly needs: Need;
   readonly keys?: KeyPlaces;
   /** Whether the reply of this write shows nothing of a value, so that the right to write is enough. */
   readonly isWriteOnly?: (args: readonly Buffer[]) => boolean;
-  /** It reads values as JSON objects. */
+  /** Whether the command reads values as JSON objects. */
   readonly readsFields?: true;
-  /** It is about a transaction, so MULTI does not queue it. */
+  /** Whether the command runs at once even after MULTI, as EXEC does, and is not queued. */
   readonly isAtOnce?: true;
-  /** What it does to its keys: at the owner, in a transaction or in a script. Throws an `ErrorReply`, but only before it changes anything. */
+  /** Applies the command to its keys: at the owner, in a transaction or in a script. It may throw an `ErrorReply`, but only before any change. */
   readonly apply?: (keys: Keyspace, args: readonly Buffer[]) => Reply;
-  /** Runs it by itself; by default, `apply` does. A view is only valid until other code runs. */
+  /** Runs the command by itself. Without `run`, `apply` is used. A returned `ValueView` is valid only until other code runs. */
   readonly run?: (call: Call) => Reply | ValueView | Promise<Reply>;
 }
 
@@ -74,7 +76,7 @@ export const linearizable: Consistency = { level: 'linearizable' };
 export const always = (): boolean => true;
 const none: readonly Buffer[] = [];
 
-/** Whether a command may have this many arguments, without its name. */
+/** Whether the command accepts this number of arguments. The list does not include the command's name. */
 export function fits({ arity }: Command, { length }: readonly Buffer[]): boolean {
   return arity < 0 ? length + 1 >= -arity : length + 1 === arity;
 }
@@ -102,13 +104,13 @@ export function keysOf({ command: { keys }, args }: Request): readonly Buffer[] 
   return step === 1 ? between : between.filter((_, i) => i % step === 0);
 }
 
-/** The keys whose values the client may keep in its cache afterwards. */
+/** Returns the keys whose values the client may cache after the request. */
 export function keysReadBy(request: Request): readonly Buffer[] {
   const { needs, keys } = request.command;
   return needs === 'read' || keys === 'counted' ? keysOf(request) : none;
 }
 
-/** Names of commands and options, in which case does not matter. */
+/** Returns an argument in lower case, for comparing it with the name of a command or option. */
 export function nameOf(argument: Buffer): string {
   return argument.toString('latin1', 0, 32).toLowerCase();
 }

@@ -11,18 +11,18 @@ import { scriptCommands } from './scripts.ts';
 import { type PlainWriteOf, plainWrites, shortcuts } from './shortcuts.ts';
 import { transactionCommands } from './transactions.ts';
 
-/** A command as connections use it. All have the same shape, which makes reading them faster. */
+/** A command, prepared for connections. All these objects have the same shape, which makes access to their fields faster. */
 export interface Served {
   readonly command: Command;
-  /** Its place in `served`. */
+  /** The command's index in `served`. */
   readonly index: number;
-  /** It reads and changes only the key that is its first argument, so it may run beside changes of other keys. */
+  /** Whether the command reads and changes only the key in its first argument. It may then run concurrently with changes of other keys. */
   readonly changesOne: boolean;
   readonly plainWriteOf: PlainWriteOf | undefined;
   readonly run: NonNullable<Command['run']>;
 }
 
-/** Longer than the name of any command. */
+/** No command has a name as long as this. */
 const nameBytesMax = 32;
 
 /** All commands, as docs/REDIS.md lists them. */
@@ -51,13 +51,13 @@ export const served: readonly Served[] = Object.values(commandGroups)
 
 const byName: ReadonlyMap<string, Served> = new Map(served.map((each) => [each.command.name, each]));
 
-/** Finds a command by its name, in which case does not matter. */
+/** Finds a command by its name. A name in a Buffer may have any case, but a string must be in lower case. */
 export function findCommand(name: Buffer | string): Served | undefined {
   if (typeof name === 'string') return byName.get(name);
   return name.length > nameBytesMax ? undefined : byName.get(nameOf(name));
 }
 
-/** redis-cli shows its own help if there is no COMMAND DOCS. */
+/** Runs COMMAND. It lacks the subcommand DOCS, so redis-cli shows its own help. */
 function describeCommands({ args: [subcommand, ...args] }: Call): Reply {
   const name = subcommand === undefined ? 'info' : nameOf(subcommand);
   if (name === 'count') return served.length;

@@ -89,7 +89,7 @@ function client(call: Call): Reply {
     case 'setname':
       session.name = name?.toString('latin1') ?? '';
       return ok;
-    // The name and version of the client's library, which Redis shows in CLIENT LIST.
+    // Clients send their library's name and version, which Redis shows in CLIENT LIST. The node ignores them.
     case 'setinfo':
       return ok;
     default:
@@ -97,7 +97,7 @@ function client(call: Call): Reply {
   }
 }
 
-/** `CLIENT TRACKING`: from now on, the client is told when what it has read changes. */
+/** Runs `CLIENT TRACKING`. While tracking is on, the node tells the client when a key that it has read changes. */
 function track({ args: [, state, ...options], table, session, shared: { tracker } }: Call): Reply {
   const isOn = nameOf(state ?? nothing) === 'on';
   if (!isOn && nameOf(state ?? nothing) !== 'off') return syntaxError;
@@ -140,12 +140,12 @@ function track({ args: [, state, ...options], table, session, shared: { tracker 
   });
   before?.end();
   session.tracking = tracking;
-  // What the client has read until now is no longer remembered.
+  // The new tracking does not know which keys the client has read so far, so the client must drop its cache.
   if (before !== undefined) tracking.cleared();
   return ok;
 }
 
-/** `CLIENT CACHING`: whether the client caches what the next command reads. */
+/** Runs `CLIENT CACHING`, which says whether the client caches what the next command reads. */
 function cacheNext({ args: [, answer], session: { tracking } }: Call): Reply {
   const name = nameOf(answer ?? nothing);
   if (name !== 'yes' && name !== 'no') return syntaxError;
@@ -171,13 +171,13 @@ function trackingInfo({ tracking }: Session): Reply {
   ];
   return new Map<string, Reply>([
     ['flags', flags],
-    // No other connection gets the messages.
+    // The messages are never redirected to another connection.
     ['redirect', tracking === undefined ? -1 : 0],
     ['prefixes', (prefixes ?? []).map((prefix) => prefix.toString('latin1'))],
   ]);
 }
 
-/** None of Redis' settings is one of this node. */
+/** Runs CONFIG. GET finds nothing, because a node has none of Redis' settings. */
 function config({ args: [subcommand] }: Call): Reply {
   return nameOf(subcommand!) === 'get' ? new Map() : unknownSubcommand(subcommand!);
 }

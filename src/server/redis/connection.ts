@@ -28,33 +28,33 @@ export interface ConnectionOptions {
   readonly socket: Socket;
   readonly id: number;
   readonly tables: ClientTables;
-  /** undefined: everybody who can reach the node may read and write. */
+  /** The access rules. If they are undefined, everybody who can reach the node may read and write. */
   readonly access: Access | undefined;
   readonly limits: RequestLimits;
   /** The memory that requests of all connections take. Above `bytesMax`, the connection that holds most is closed. */
   readonly held: { bytes: number; readonly bytesMax: number; readonly connections: ReadonlySet<Connection> };
   readonly shared: Shared;
-  /** Where the node speaks HTTP, for clients that have mixed up the ports. */
+  /** The node's HTTP port, which is named to clients that have mixed up the ports. */
   readonly http: { readonly port: number };
   readonly clock: Clock;
   readonly logger: Logger;
-  /** How often each command was sent, by its index. */
+  /** How often each command was sent, by the command's index in `served`. */
   readonly counts: Float64Array;
 }
 
-/** The connection takes no commands while this much waits for the client. */
+/** The connection takes no commands while more than this many bytes of replies wait for the client. */
 const waitingBytesMax = 4 * 1024 * 1024;
 /** Limits the time for a request to arrive, and for a client to take some of its replies. */
 const messageTimeoutMs = 60_000;
 const idleTimeoutMs = 600_000;
-/** How long to read and ignore what still arrives after the last reply, so that the client gets that before a reset. */
+/** After the last reply, the connection discards input for this long, so that the client can read the reply before a reset. */
 const lingerMs = 1_000;
 const messagesAtOnceBytes = 64 * 1024;
-/** Commands in a row before other connections get their turn. */
+/** A connection runs at most this many commands in a row before other connections get their turn. */
 const commandsAtOnceMax = 200;
 const commandsAtOnceMsMax = 20;
 
-/** The first word of an error tells clients what to do. All others are ERR. */
+/** The first word of the error reply for each code, which tells clients what to do. All other codes get ERR. */
 const kinds: Partial<Record<ErrorCode, string>> = {
   login_required: 'NOAUTH',
   access_denied: 'NOPERM',
@@ -65,7 +65,7 @@ const kinds: Partial<Record<ErrorCode, string>> = {
   key_ambiguous: 'WRONGTYPE',
 };
 
-/** One client. Its commands run one after the other, so that each sees what those before it have done. Only changes of different keys run side by side. */
+/** Serves one client. Its commands run in order, so each sees the effects of earlier ones. Only changes of different keys run concurrently. */
 export class Connection implements Session {
   readonly id: number;
   version: Version = 2;
@@ -82,22 +82,22 @@ export class Connection implements Session {
     name: undefined,
     found: undefined,
   };
-  /** A command is running that no other may run beside, or other connections have their turn. */
+  /** Whether the connection waits, either for a command that must run alone or for its next turn. */
   #isBusy = false;
   readonly #changes = new SideBySide(() => this.#endChanges());
-  /** The last commands, if they only set keys. They begin together, before any other and before `#pump` returns. */
+  /** The latest commands, if they only set keys. They are written in one call, before any other command begins and before `#pump` returns. */
   #sets: { readonly writes: PlainWrite[]; readonly changes: Change[]; readonly writesMax: number } | undefined;
-  /** A request that has to wait until the changes have ended. */
+  /** A request that has been parsed, but waits for the running changes to end or for the connection's next turn. */
   #next: readonly Buffer[] | undefined;
-  /** No more commands are taken: the connection closes after the last reply. */
+  /** Whether the connection takes no more commands, and closes after the last reply. */
   #isEnding = false;
   #endedMs: number | undefined;
   #activeMs: number;
   #requestBeganMs: number | undefined;
   #heldBytes = 0;
-  /** By `performance.now()`. It goes on through replies that are promises, because those may resolve within the same turn. */
+  /** The end of this connection's turn, by `performance.now()`. Awaiting a reply does not reset it, because a promise may resolve within the same turn. */
   #turnEndMs: number | undefined;
-  /** The client sends no more. What it has sent still runs. */
+  /** Whether the client has closed its side. The commands that it has already sent still run. */
   #hasClientEnded = false;
 
   constructor(options: ConnectionOptions) {
@@ -111,7 +111,7 @@ export class Connection implements Session {
     this.#activeMs = clock.monotonicMs();
     socket.on('data', (chunk: Buffer) => this.#take(chunk));
     socket.on('drain', () => {
-      // First, or a client that sends requests all the time would never hear what to drop.
+      // Invalidations go first. Otherwise a client that sends requests all the time would never get them.
       this.notify();
       this.#pump();
     });
@@ -130,19 +130,19 @@ export class Connection implements Session {
     });
   }
 
-  /** Closes the connection if it has been silent or incomplete for too long. Call it about once a second. */
+  /** Closes the connection if it has been idle, or in the middle of a request, for too long. Call this about once a second. */
   check(nowMs: number): void {
     const isOver = (sinceMs: number | undefined, msMax: number) => sinceMs !== undefined && nowMs - sinceMs > msMax;
     const { socket, access } = this.#options;
     // A client that has lost its login must hear of no more changes. It drops its cache when the connection closes.
     if (this.tracking !== undefined && !this.#isEnding && access?.knows(this.#credentials) === false) this.drain();
-    // Node.js counts what the client takes of a large reply as activity, too. Its timer costs time at each read and write.
+    // The socket's own timeout treats progress on a large reply as activity. It slows each read and write, so it is on only while output waits.
     const timeoutMs = socket.writableLength > 0 ? messageTimeoutMs : 0;
     if ((socket.timeout ?? 0) !== timeoutMs) socket.setTimeout(timeoutMs);
     if (isOver(this.#endedMs, lingerMs) && socket.writableLength === 0) socket.destroy();
     else if (this.#isBusy || this.#changes.length > 0 || socket.writableLength > 0) this.#activeMs = nowMs;
     else if (isOver(this.#requestBeganMs, messageTimeoutMs)) socket.destroy();
-    // If a reader thread responds to some commands, it knows better whether the client is active.
+    // A reader thread may answer some of this client's commands. In that case the thread decides whether the client is idle.
     else if (isOver(this.#activeMs, idleTimeoutMs) && !(this.#tunnel && this.#isPlain)) this.drain();
   }
 
@@ -164,12 +164,12 @@ export class Connection implements Session {
   login(token: Buffer, name: string, next: () => Reply | Promise<Reply>): Reply | Promise<Reply> {
     const { access } = this.#options;
     if (access === undefined) {
-      // Some clients know this text, and go on.
+      // Some clients recognize the start of this text, and continue without a login.
       return new ErrorReply(
         'ERR AUTH <password> called without any password configured for the default user: this node has no ACCESS_FILE',
       );
     }
-    // Clients send this name if they have none.
+    // Clients send the user name "default" if they have no name.
     const credentials = tokenOf(token, name === 'default' ? undefined : name);
     const enter = (): Reply | Promise<Reply> => {
       try {
@@ -251,7 +251,7 @@ export class Connection implements Session {
         }
         if (key !== undefined && this.#addSet(found!, key, request)) continue;
         if (this.#sets !== undefined) void this.#writeSets();
-        // A look at the clock would be a noticeable part of a GET.
+        // GET skips the check, because reading the clock would take a noticeable part of its time.
         if (found?.command.name !== 'get' && this.#isTurnOver()) {
           this.#next = request;
           this.#awaitTurn();
@@ -276,7 +276,7 @@ export class Connection implements Session {
       this.#refuse(error);
     }
     if (this.#sets !== undefined) void this.#writeSets();
-    // A tunnel reports how many bytes it has sent.
+    // Replies through a tunnel are sent at once, because the tunnel reports below how many bytes it has sent.
     if (this.tracking === undefined && this.#tunnel === undefined && !this.#isEnding) this.#replies.sendSoon();
     else this.notify();
     this.#hold(this.#reader.heldBytes + this.#changes.bytes + this.pending.bytes);
@@ -289,7 +289,7 @@ export class Connection implements Session {
     }
   }
 
-  /** The turn begins with the first call, so one command always runs. */
+  /** Returns whether the connection has used up its turn. The turn begins with the first call, so at least one command runs. */
   #isTurnOver(): boolean {
     const nowMs = performance.now();
     this.#turnEndMs ??= nowMs + commandsAtOnceMsMax;
@@ -305,7 +305,7 @@ export class Connection implements Session {
     });
   }
 
-  /** Whether the request may run beside the present changes. Messages for the client come after their replies, and must not wait forever. */
+  /** Whether a change of this key may join the running changes. It may not while invalidations wait: they follow the replies, and could wait forever. */
   #fits(key: number): boolean {
     return !this.tracking?.hasMessages && this.#changes.fits(key);
   }
@@ -318,7 +318,7 @@ export class Connection implements Session {
     );
   }
 
-  /** Returns false if the command has to run by itself. */
+  /** Adds a command that only sets a key to `#sets`. Returns false if the command has to run by itself. */
   #addSet({ command, index, plainWriteOf }: Served, key: number, args: readonly Buffer[]): boolean {
     if (plainWriteOf === undefined || this.pending.queue !== undefined || isTracing()) return false;
     if (this.#sets !== undefined && this.#sets.writes.length >= this.#sets.writesMax) return false;
@@ -363,7 +363,7 @@ export class Connection implements Session {
     else this.#changes.addReply(reply);
   }
 
-  /** The command of the current request. Most clients send the same one many times. */
+  /** Returns the command of the current request. The last result is cached, because most clients repeat one command. */
   #find(): Served | undefined {
     const { name } = this.#reader;
     if (name !== this.#last.name) this.#last = { name, found: findCommand(name) };
@@ -415,7 +415,7 @@ export class Connection implements Session {
 
   async runNow({ command, args }: Request): Promise<Reply> {
     const found = findCommand(command.name)!;
-    // Only GET returns a view, and that never runs here.
+    // Only GET returns a `ValueView`, and GET never runs through this method.
     const reply = this.#run(found, args) as Reply | Promise<Reply>;
     return reply instanceof Promise ? reply.catch((error: unknown) => this.#failureOf(found, args, error)) : reply;
   }
@@ -444,8 +444,8 @@ export class Connection implements Session {
   }
 
   /**
-   * Sends the replies, and what the client has to drop from its cache: after the reply to a command that is running, because the client may cache that
-   * reply. A client that does not read gets no more messages until it does.
+   * Sends the replies, and then the invalidations for the client's cache. Invalidations wait for the reply of a running command, because the
+   * client may cache that reply. A client that does not read gets no more invalidations until it does.
    */
   notify(): void {
     const { socket } = this.#options;
@@ -457,7 +457,7 @@ export class Connection implements Session {
     } while (hasRoom());
   }
 
-  /** Nothing after the invalid bytes can be understood. */
+  /** Reports invalid input and ends the connection, because nothing after the invalid bytes can be parsed. */
   #refuse(error: unknown): void {
     const { socket, http, logger } = this.#options;
     this.#isEnding = true;
@@ -470,7 +470,7 @@ export class Connection implements Session {
     else this.#putInOrder(new ErrorReply(`ERR Protocol error: ${error.message}`));
   }
 
-  /** Every command has its reply. */
+  /** Closes the node's side of the connection. Call this when every command has its reply. */
   #finish(): void {
     const { socket, clock } = this.#options;
     this.#endedMs = clock.monotonicMs();

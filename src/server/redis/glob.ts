@@ -1,29 +1,32 @@
 import { nextTurn } from '../../runtime/turns.ts';
 import { ErrorReply } from './resp.ts';
 
-/** Each byte of a key takes one step for every 32 bytes of the pattern. */
+/** Limits the length of a pattern, because each byte of a key takes one step for every 32 bytes of the pattern. */
 const patternBytesMax = 1_024;
-/** A few milliseconds. */
+/** Matching yields to other requests after this many steps, which take a few milliseconds. */
 const stepsPerTurn = 1_000_000;
-/** `*`, `?`, a class such as `[^a-z]`, or a character, perhaps after a backslash. As in Redis, the end of the pattern ends a class too. */
+/**
+ * Matches one part of a pattern: `*`, `?`, a class such as `[^a-z]`, or a character, which may be escaped. As in Redis, the end of the
+ * pattern also ends a class.
+ */
 const parts = /(\*)|(\?)|\[(\^?)((?:\\.|[^\]\\])*)\]?|\\?(.)/gs;
 
 export interface Glob {
-  /** What each match begins with. */
+  /** The literal bytes that every match begins with. */
   readonly prefix: Buffer;
   matches(text: string): boolean;
-  /** The texts that match. Other requests get turns meanwhile. */
+  /** Returns the texts that match. It yields to other requests while it works. */
   select(texts: readonly string[]): Promise<string[]>;
 }
 
 /**
- * A pattern as Redis has them, with one character for each byte. A match follows all ways through the pattern at once, and so never goes
+ * Compiles a glob pattern of Redis, which has one character for each byte. A match follows all ways through the pattern at once, and never goes
  * back in the text (the Shift-And algorithm). Bit n of a state says that the text so far matches the first n parts that are not `*`.
  */
 export function parseGlob(pattern: string): Glob | ErrorReply {
   if (pattern.length > patternBytesMax) return new ErrorReply(`ERR a pattern has at most ${patternBytesMax} bytes`);
   const words = (pattern.length >> 5) + 1;
-  /** For each byte, the bits of the parts that take it. */
+  /** For each byte value, the bits of the parts that match it. */
   const takers = new Int32Array(256 * words);
   /** The bits of the parts that a `*` follows. */
   const stars = new Int32Array(words);
@@ -68,7 +71,7 @@ export function parseGlob(pattern: string): Glob | ErrorReply {
   return { prefix: Buffer.from(prefix, 'latin1'), matches, select };
 }
 
-/** Takes the byte whose bits begin at `row`. Returns whether any way through the pattern is left. */
+/** Advances the state by one byte of text, whose bits begin at `row` in the table. Returns whether the text can still match. */
 function advance(state: Int32Array, takers: Int32Array, row: number, stars: Int32Array): boolean {
   let left = 0;
   for (let word = 0, carry = 0; word < state.length; word += 1) {

@@ -2,12 +2,12 @@ import { seesStatus } from '../../runtime/access.ts';
 import { type Call, nameOf } from './command.ts';
 import type { Reply } from './resp.ts';
 
-/** The version of Redis whose commands these are. Clients look for it to know what they can use. */
+/** The version of Redis whose commands the node implements. Clients read it to learn which features they can use. */
 export const redisVersion = '7.4.0';
 
 type Section = (call: Call) => Readonly<Record<string, string | number>>;
 
-/** What clients and redis_exporter read, as far as a node has it. */
+/** The sections of INFO. They have the fields that clients and redis_exporter read, where a node has an equivalent. */
 const sections: Readonly<Record<string, Section>> = {
   Server: () => ({
     redis_version: redisVersion,

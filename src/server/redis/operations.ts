@@ -13,16 +13,16 @@ import { add, type Swap, type Swapped, swap } from './data/strings.ts';
 import { evalCommands } from './lua/eval.ts';
 import { bytesIn, ErrorReply, encodeReply, type Reply, type Version } from './resp.ts';
 
-// The commands that depend on what a key has. They run at the owner of its partition, so every node has them, with or without a Redis port.
+// Runs the commands that depend on a key's current value. They run at the owner of the key's partition, so even a node without a Redis port needs them.
 
 interface Keyed {
   readonly key: Buffer;
 }
 
-/** A key as WATCH has found it. */
+/** The state of a key at the time of WATCH. */
 export interface Watched extends Keyed {
   readonly partition: number;
-  /** Of its value; undefined: it had none. */
+  /** The offset of the key's value, or undefined if it had no value. */
   readonly offset: number | undefined;
   /** How far the partition had been read. */
   readonly position: number;
@@ -74,11 +74,11 @@ function applyAll(keys: Keyspace, run: Run): Buffer[] {
   });
 }
 
-// Nodes of earlier releases know only the three operations below. The commands that they had use these, so they work during an upgrade.
+// Nodes of earlier releases know only the three operations below. The commands of those releases still use them, and so work during an upgrade.
 
 interface Addition extends Keyed {
   readonly amount: bigint;
-  /** Earlier releases take `wrong_type` for a value. */
+  /** Whether the sender understands the result `wrong_type`. Earlier releases would mistake it for a value. */
   readonly knowsHashes?: true;
 }
 
@@ -116,7 +116,7 @@ export const swapOperation: Operation<Swap, Swapped & { readonly isHash?: true }
   },
 };
 
-/** Returns whether the key has changed. */
+/** Changes the expiry of a key. The result says whether the key has changed. */
 export const expiryOperation: Operation<ExpiryChange, boolean> = {
   name: 'redis.expire',
   keys: ({ key }) => ({ reads: [], writes: [key] }),
@@ -132,7 +132,7 @@ export function redisOperations(limits?: Limits): readonly Operation[] {
   return [runOperationOf(limits), addOperation, swapOperation, expiryOperation];
 }
 
-/** Returns a function that runs each of `count` commands. It throws a `Refusal` once their replies are too large. */
+/** Returns a function that applies a command, to be called for each of `count` commands. It throws a `Refusal` once the replies together are too large. */
 export function applier(keys: Keyspace, count: number): (request: Request) => Reply {
   let bytes = 0;
   return (request) => {
@@ -149,19 +149,22 @@ export function refused({ message }: Refusal): BitacoraError {
   return new BitacoraError('parameter_invalid', `${message} Nothing was written.`);
 }
 
-/** Returns whether a transaction has used up its time. On a busy machine, the clock alone would end ordinary ones. */
+/**
+ * Returns a function that tells whether the transaction has used up its time. It also checks CPU time, because on a busy machine the
+ * clock alone would end ordinary transactions.
+ */
 function timeLimit(keys: Keyspace): () => boolean {
   const endMs = performance.now() + keys.msMax;
   const before = process.cpuUsage();
   return () => {
-    // The first script sets a later end.
+    // The first script sets `keys.endMs`, a later deadline, which then applies.
     if (performance.now() <= (keys.endMs ?? endMs)) return false;
     const { user, system } = process.cpuUsage(before);
     return (user + system) / 1_000 > keys.msMax;
   };
 }
 
-/** Does the work on the keys, and then makes its writes. */
+/** Runs `work` on a `Keyspace` of the declared keys, and then writes its changes to the transaction. */
 function within<Result>(
   transaction: Transaction,
   declared: readonly Buffer[],
@@ -181,8 +184,8 @@ function within<Result>(
 }
 
 /**
- * Many values may not fit into memory together, and commands such as DEL need none. So each is copied when a command needs its bytes,
- * and the copies are dropped when they take too much. The table does not change while a transaction runs.
+ * Returns a function that reads keys lazily. Many values may not fit into memory together, and DEL needs none. So a value is copied on first use,
+ * and the copies are dropped when they take too much memory. The table does not change while a transaction runs.
  */
 function readerOf(transaction: Transaction, declared: readonly Buffer[]): (key: Buffer) => Item | undefined {
   if (declared.length <= 2) return (key) => transaction.get(key);
@@ -236,7 +239,7 @@ function allOf({ reads, writes }: OperationKeys): readonly Buffer[] {
 function hasChanged(transaction: Transaction, { key, partition, offset, position }: Watched): boolean {
   const last = transaction.last(key);
   if (offset !== undefined) return !(last?.isLive && last.partition === partition && last.offset === offset);
-  // It may have been set and deleted again.
+  // The key had no value at WATCH, but it may have been set and deleted again since.
   return last !== undefined && (last.isLive || (last.partition === partition && last.offset >= position));
 }
 

@@ -5,12 +5,12 @@ import { ReplyWriter } from './reply-writer.ts';
 
 export interface PlainGetsOptions {
   readonly socket: Socket;
-  /** Returns what `take` makes of the value of the key `bytes[start, end)`; undefined: only the whole server can respond. */
+  /** Calls `take` with the value of the key `bytes[start, end)`, and returns its result. Returns undefined if only the main thread can respond. */
   recall(bytes: Buffer, start: number, end: number, take: (value: ValueView) => number): number | undefined;
   count(): void;
 }
 
-/** Up to the length of the key. */
+/** The bytes that a GET request begins with, up to the length of the key. */
 const beginning = Buffer.from('*2\r\n$3\r\nget\r\n$');
 const nameStart = 8;
 const nameEnd = 11;
@@ -19,7 +19,7 @@ const digitsMax = String(keyBytesMax).length;
 const waitingBytesMax = 4 * 1024 * 1024;
 const [carriageReturn, zero, nine] = [0x0d, 0x30, 0x39];
 
-/** Responds to `GET key` for values in memory, the most frequent command, in a thread that has no other commands. */
+/** Answers the most frequent command, `GET key`, from memory in a reader thread. All other commands are left to the main thread. */
 export class PlainGets {
   readonly #options: PlainGetsOptions;
   readonly #replies: ReplyWriter;
@@ -34,7 +34,7 @@ export class PlainGets {
     this.#replies = new ReplyWriter(options.socket);
   }
 
-  /** Returns the bytes from the first command on that is not for this thread; undefined: there is none. `mayRespond` false: none is. */
+  /** Answers the leading GETs, unless `mayRespond` is false. Returns the remaining bytes for the main thread, or undefined if there are none. */
   respond(received: Buffer, mayRespond: boolean): Buffer | undefined {
     const { socket, recall, count } = this.#options;
     const bytes = this.#begun === undefined ? received : Buffer.concat([this.#begun, received]);
@@ -42,7 +42,7 @@ export class PlainGets {
     if (!mayRespond) return bytes;
     let at = 0;
     let isPlain = true;
-    // Of a client that does not take its replies, the main thread takes no more commands.
+    // If the client does not read its replies, its commands go to the main thread, which stops taking them.
     while (isPlain && at < bytes.length && socket.writableLength <= waitingBytesMax) {
       const end = this.#read(bytes, at);
       if (end === undefined) {
@@ -61,7 +61,7 @@ export class PlainGets {
     return at === bytes.length ? undefined : bytes.subarray(at);
   }
 
-  /** Where the command at `start` ends; below 0: it is another one; undefined: it has not arrived whole. */
+  /** Returns the end of the GET at `start`. Returns -1 if the bytes are not a plain GET, and undefined if the command is incomplete. */
   #read(bytes: Buffer, start: number): number | undefined {
     let at = start;
     for (let i = 0; i < beginning.length; i += 1, at += 1) {
@@ -80,7 +80,7 @@ export class PlainGets {
     if (length === 0 || length > keyBytesMax) return at < bytes.length ? -1 : undefined;
     const end = this.#keyEnd + 2;
     if (end > bytes.length) return undefined;
-    // Whoever sends anything but line ends here gets an error from the whole server.
+    // A request with other bytes in place of the line ends goes to the main thread, which reports the error.
     return isLineEnd(bytes, at) && isLineEnd(bytes, this.#keyEnd) ? end : -1;
   }
 }

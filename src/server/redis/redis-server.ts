@@ -6,12 +6,12 @@ import { served } from './commands.ts';
 import { Connection, type ConnectionOptions } from './connection.ts';
 import { Shared, type SharedOptions } from './shared.ts';
 
-/** An MSET of 5,000 keys, as many as a batch may have over HTTP. */
+/** Allows an MSET of 5,000 keys, as many as a batch may have over HTTP. */
 const argumentsMax = 10_001;
-/** Room for many keys or values in one command, and for the largest value with everything around it. */
+/** The size limit of a request. It is raised if the largest allowed value plus `aroundValueBytes` needs more. */
 const requestBytes = 16 * 1024 * 1024;
 const aroundValueBytes = 256 * 1024;
-/** Limits the requests of all connections together. */
+/** Limits the memory for the requests of all connections together. */
 const heldBytesMax = 512 * 1024 * 1024;
 
 export type RedisServerOptions = SocketServerOptions & Omit<SharedOptions, 'use'>;
@@ -55,7 +55,7 @@ export class RedisServer extends SocketServer<Connection> {
     metrics.gauge('bitacora_redis_connections', 'Open connections of the Redis port.', () => this.#clients);
   }
 
-  /** How often each command was sent, if at all. */
+  /** How often each command was sent. Commands that were never sent are left out. */
   get #commands(): ReadonlyMap<string, number> {
     const early = this.#threads.reduce((sum, counts) => sum + counts[getsAt]!, 0);
     const all = served.map(({ command: { name }, index }): [string, number] => {
@@ -69,7 +69,7 @@ export class RedisServer extends SocketServer<Connection> {
     return this.#threads.reduce((sum, counts) => sum + counts[redisClientsAt]!, 0);
   }
 
-  /** Counts the commands and clients of a reader thread, too. */
+  /** Adds the counters of a reader thread to the reported commands and clients. */
   include(counts: Float64Array): void {
     this.#threads.push(counts);
   }

@@ -3,7 +3,7 @@ import type { Memory, ValueView } from '../../table/table.ts';
 import { encodeReply, type Reply, type Version } from './resp.ts';
 
 const bufferBytes = 64 * 1024;
-/** `$`, the digits of a length, and two line ends. */
+/** Room for the framing of a value: `$`, the digits of its length, and two line ends. */
 const aroundBytes = 20;
 const [dollar, carriageReturn, lineFeed, zero] = [...Buffer.from('$\r\n0')] as [number, number, number, number];
 /** Up to this length, a loop is faster than a call into Node.js. */
@@ -26,7 +26,7 @@ function sendDue(): void {
 export class ReplyWriter {
   readonly #socket: Socket;
   #buffer = nothing;
-  /** Bytes that were not given to the socket. */
+  /** The number of bytes in the buffer that have not been given to the socket yet. */
   length = 0;
 
   constructor(socket: Socket) {
@@ -37,7 +37,7 @@ export class ReplyWriter {
     this.putText(encodeReply(reply, version));
   }
 
-  /** One character for each byte. */
+  /** Appends text that has one character for each byte. */
   putText(text: string): void {
     this.#reserve(text.length);
     const { bytes } = this.#buffer;
@@ -46,12 +46,12 @@ export class ReplyWriter {
     this.length += text.length;
   }
 
-  /** The reply with this value. */
+  /** Appends a reply that holds this value. */
   putValue(value: ValueView): void {
     this.length = this.write(value);
   }
 
-  /** Writes the reply with this value, which only counts once `length` is set to what this returns. */
+  /** Writes a reply with this value into the buffer, and returns its end. The reply is sent only if the caller sets `length` to that end. */
   write(value: ValueView): number {
     const { valueBytes } = value;
     this.#reserve(valueBytes + aroundBytes);
@@ -73,7 +73,7 @@ export class ReplyWriter {
     return at + 2;
   }
 
-  /** Sends together with other connections. A client that has many is then woken once, and not by each reply. */
+  /** Sends the replies later in this turn of the event loop, with those of other connections. A client with many connections then wakes only once. */
   sendSoon(): void {
     if (this.length === 0) return;
     if (due.push(this) === freeMax) sendDue();
@@ -91,14 +91,14 @@ export class ReplyWriter {
     const buffer = this.#buffer;
     const replies = buffer.bytes.subarray(0, this.length);
     this.length = 0;
-    // A client that does not read may leave many writes waiting, and each would keep a whole buffer.
+    // Send a copy. A client that does not read may leave many writes waiting, and each would keep a whole buffer alive.
     if (this.#socket.writableLength > 0) {
       this.#socket.write(Buffer.from(replies));
       return;
     }
     this.#socket.write(replies);
     this.#buffer = nothing;
-    // The system has taken all of it, so nobody reads the buffer any more.
+    // If the operating system has taken all the bytes, the buffer can be reused.
     if (this.#socket.writableLength === 0 && buffer.bytes.length === bufferBytes && free.length < freeMax)
       free.push(buffer);
   }

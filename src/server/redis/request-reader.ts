@@ -1,6 +1,6 @@
 import { wordsOf } from './inline.ts';
 
-/** Bytes from a client that are no request. Nothing after them can be understood. */
+/** The client has sent bytes that are not a request. Nothing after them can be parsed. */
 export class ProtocolError extends Error {
   readonly isHttp: boolean;
 
@@ -20,43 +20,43 @@ export interface RequestLimits {
 const nothing: Buffer = Buffer.alloc(0);
 /** No valid number has more digits, so a longer one is refused before it ends. */
 const digitsMax = 10;
-/** As in Redis. Below these, a request that is too large is skipped; above them, the connection ends. */
+/** Hard limits, as in Redis. A request above them ends the connection. A request that exceeds only `RequestLimits` is skipped. */
 const announcedMax = { arguments: 1024 * 1024, bytes: 512 * 1024 * 1024, lineBytes: 64 * 1024 } as const;
 const http = /^(GET|HEAD|POST|PUT|PATCH|DELETE|OPTIONS|TRACE) (\/|\*|https?:)| HTTP\/\d\.\d\s*$|^[Hh]ost:/;
-/** Enough to show an unknown command. */
+/** A command's name is cut to this length, which is enough to show an unknown command in an error. */
 const nameBytesMax = 128;
-/** Memory that an idle connection keeps. */
+/** A `#bounds` array longer than this is dropped after its request, so that an idle connection keeps little memory. */
 const boundsKept = 16;
 const asterisk = 0x2a;
 const dollar = 0x24;
 const carriageReturn = 0x0d;
 const lineFeed = 0x0a;
 const zero = 0x30;
-/** Makes a Buffer over memory that exists. `subarray` does the same, but first looks that memory up, which takes as long again. */
+/** Creates a Buffer over existing memory. `subarray` does so too, but first looks up the underlying ArrayBuffer, which doubles the time. */
 const View = Reflect.get(Buffer, Symbol.species) as new (memory: ArrayBufferLike, at: number, length: number) => Buffer;
 
 /**
  * Parses requests: `*COUNT\r\n` and COUNT times `$LENGTH\r\nBYTES\r\n`. Feed it bytes as they arrive, and take requests one at a time.
  * It allocates memory for bytes that have arrived, never for bytes that are announced. A request may also be a plain line of text, but
- * the first line of an HTTP request ends the connection, so no line of that can be a command.
+ * the first line of an HTTP request ends the connection, so that none of its other lines can run as a command.
  */
 export class RequestReader {
   readonly #limits: RequestLimits;
-  /** Begins with the chunk or, if a request arrives in parts, with that request. */
+  /** The input being parsed: the latest chunk or, if a request arrives in parts, a buffer that begins with that request. */
   #input = nothing;
   #memory = nothing.buffer;
   #memoryOffset = 0;
   #end = 0;
-  /** Whether `#input` is this reader's own, with room behind `#end`. */
+  /** Whether this reader has allocated `#input`, and so may append to it after `#end`. */
   #isOwn = false;
-  /** Where the current request begins, and where to go on. */
+  /** `#start` is the index at which the current request begins, and `#at` is the next byte to parse. */
   #start = 0;
   #at = 0;
-  /** Arguments of the current request that have not been read. */
+  /** The number of arguments of the current request that are still to be read. */
   #missing = 0;
   /** The length of the next argument, if it has been read. */
   #length: number | undefined;
-  /** Where the arguments that have been read begin and end, from `#start` on. The array is used again for the next request. */
+  /** The start and end of each argument read so far, relative to `#start`. The next request reuses the array. */
   #bounds: number[] = [];
   #read = 0;
   #name = nothing;
@@ -66,7 +66,7 @@ export class RequestReader {
     this.#limits = limits;
   }
 
-  /** Call it only after `next` has returned undefined. */
+  /** Adds bytes from the client. Call this only after `next` has returned undefined. */
   feed(chunk: Buffer): void {
     const left = this.#end - this.#start;
     if (left === 0) {
@@ -107,19 +107,19 @@ export class RequestReader {
   }
 
   /**
-   * The name of the command that `next` has returned, without what is too long for any. It is the same object as long as the name is the same, so that
-   * nobody has to look for the command again.
+   * The name of the command that `next` has returned, cut to `nameBytesMax`. While the name repeats, this stays the same object, so that
+   * the caller need not look up the command again.
    */
   get name(): Buffer {
     return this.#name;
   }
 
-  /** The limit that the request from `next` exceeds, which then has no arguments; undefined: none. */
+  /** Describes the limit that the request from `next` exceeds, or is undefined if it exceeds none. The arguments of such a request are dropped. */
   get excess(): string | undefined {
     return this.#excess;
   }
 
-  /** The arguments of the next request after its name, or undefined when it needs more bytes. Throws a `ProtocolError`, and cannot be used after that. */
+  /** Returns the next request's arguments after its name, or undefined if it needs more bytes. After a `ProtocolError`, the reader cannot be used. */
   next(): readonly Buffer[] | undefined {
     const { argumentsMax, argumentBytesMax, requestBytesMax } = this.#limits;
     while (this.#missing === 0) {
@@ -178,7 +178,7 @@ export class RequestReader {
     return args;
   }
 
-  /** The words of a command that is a line of text, once it is complete. */
+  /** Returns the words of an inline command, or undefined if its line is not complete yet. */
   #line(): Buffer[] | undefined {
     const first = this.#input[this.#at]!;
     if (first > 0x7e || (first < 0x20 && !'\r\n\t'.includes(String.fromCharCode(first))))
@@ -202,16 +202,16 @@ export class RequestReader {
     const length = Math.min(end - start, nameBytesMax);
     let same = name.length === length ? 0 : -1;
     while (same >= 0 && same < length && name[same] === input[start + same]) same += 1;
-    // A copy, because an idle connection must not keep all of the input.
+    // The name is copied, so that an idle connection does not keep all of the input alive.
     if (same < length) this.#name = Buffer.from(input.subarray(start, start + length));
   }
 
-  /** Keeping input that has been read would cost an idle connection up to 64 KiB. */
+  /** Releases the input if all of it has been parsed. Keeping it would cost an idle connection up to 64 KiB. */
   #wait(): undefined {
     if (this.#end === this.#start) this.#use(nothing);
   }
 
-  /** Reads the line `*12` or `$12`, once it is complete. */
+  /** Reads a line such as `*12` or `$12`, and returns its number. Returns undefined if the line is not complete yet. */
   #number(type: number, max: number, what: string): number | undefined {
     const input = this.#input;
     const first = this.#at + 1;

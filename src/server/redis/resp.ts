@@ -1,4 +1,4 @@
-/** A reply as it is sent. */
+/** A reply that is already encoded for sending. */
 export class Encoded {
   readonly encoded: string;
 
@@ -17,7 +17,7 @@ export class Status extends Encoded {
   }
 }
 
-/** An error as clients know it: the first word of the text is its kind. It is no `Error`, because a stack costs more than a command. */
+/** An error reply. The first word of its text is its kind. It does not extend `Error`, because a stack trace costs more than a command. */
 export class ErrorReply {
   readonly text: string;
 
@@ -26,7 +26,7 @@ export class ErrorReply {
   }
 }
 
-/** A message that is no reply to a command. Only clients with version 3 understand it. */
+/** A message that is not the reply to a command. Only clients of RESP3 understand it. */
 export class Push {
   readonly items: readonly Reply[];
 
@@ -35,10 +35,10 @@ export class Push {
   }
 }
 
-/** Items that version 3 sends two by two, each pair as an array. */
+/** A flat list of pairs. RESP3 sends each pair as an array of its own. */
 export class Pairs extends Array<Reply> {}
 
-/** Strings have one character for each byte. */
+/** The reply to a command. Its strings have one character for each byte. */
 export type Reply =
   | null
   | number
@@ -52,7 +52,7 @@ export type Reply =
 
 export type Version = 2 | 3;
 
-/** The bytes of a reply, one character for each. */
+/** Encodes a reply as a string with one character for each byte. */
 export function encodeReply(reply: Reply, version: Version): string {
   if (typeof reply === 'string') return `$${reply.length}\r\n${reply}\r\n`;
   if (reply === null) return version === 2 ? '$-1\r\n' : '_\r\n';
@@ -72,14 +72,14 @@ export function encodeReply(reply: Reply, version: Version): string {
   return `${type}${items.length}\r\n${items.map(encode).join('')}`;
 }
 
-/** Names and values in turn. `Array.flat` takes ten times as long. */
+/** Returns the map's names and values in one alternating list. `Array.flat` takes ten times as long. */
 export function flat(map: ReadonlyMap<string, Reply>): Reply[] {
   const items: Reply[] = [];
   for (const [name, value] of map) items.push(name, value);
   return items;
 }
 
-/** About how many bytes a reply has. */
+/** Estimates the size of a reply in bytes. */
 export function bytesIn(reply: Reply): number {
   if (typeof reply === 'string') return reply.length;
   if (reply instanceof Encoded) return reply.encoded.length;

@@ -37,7 +37,7 @@ export function runAlone(call: Call, command: Command): Reply | Promise<Reply> {
   return item instanceof Promise ? item.then(reply) : reply(item);
 }
 
-/** Runs the commands so that no other comes between them. undefined: a watched key has changed, and none has run. */
+/** Runs the commands atomically. Returns undefined, and runs none, if a watched key has changed. */
 export async function runTogether(
   call: Call,
   requests: readonly Request[],
@@ -64,7 +64,7 @@ export async function runTogether(
   return result?.map((bytes) => new Encoded(bytes.toString('latin1')));
 }
 
-/** The keys that the commands only give new values, whatever they have. */
+/** Returns the keys that the commands only overwrite, without regard to their current values. */
 function replacedBy(requests: readonly Request[]): Buffer[] {
   const replaces = ({ command: { name }, args }: Request): boolean =>
     /^(mset|p?setex)$/.test(name) ||
@@ -81,7 +81,7 @@ export function isWrite(request: Request): boolean {
   return request.command.needs === 'write' && keysOf(request).length > 0;
 }
 
-/** After WATCH, a read must not be older than what WATCH has found, whichever node serves it. */
+/** Returns the consistency of a read. After WATCH it is linearizable, so that no node returns a value older than the one that WATCH found. */
 export function levelOf({ session }: Call): Consistency {
   return session.pending.isWatching ? linearizable : local;
 }
@@ -93,7 +93,7 @@ async function readTogether(call: Call, requests: readonly Request[]): Promise<r
       readsRows(call, each.command) ? keysOf(each).map((key) => key.toString('latin1')) : [],
     ),
   );
-  // With no room for values, they come back empty.
+  // EXISTS and TOUCH need no values. With a size limit of 0, the values come back empty.
   const needsValues = requests.some(({ command }) => command.name !== 'exists' && command.name !== 'touch');
   const readings = await call.table.reads.readMany(keys, levelOf(call), needsValues ? resultBytesMax : 0);
   const items = new Map<Buffer, Item | undefined>();
@@ -117,7 +117,7 @@ function keyspaceOf({ shared }: Call, keys: readonly Buffer[], read: (key: Buffe
   return new Keyspace(keys, read, shared.clock.nowMs(), { msMax: shared.transactionMsMax });
 }
 
-/** The values are copies of one moment, so other requests may run between the commands. */
+/** Applies read commands, and lets other requests run between them. That is safe because the values were copied at one moment. */
 async function applyInSteps(keys: Keyspace, requests: readonly Request[], { session }: Call): Promise<Reply[]> {
   const apply = applier(keys, requests.length);
   let scriptsLeftMs = keys.msMax;
@@ -137,12 +137,12 @@ async function applyInSteps(keys: Keyspace, requests: readonly Request[], { sess
   return replies;
 }
 
-/** A table that keeps rows has nothing else to give, so `GET 42` finds row 42 there too. */
+/** Whether the command reads decoded rows. Hash commands do. In a table that keeps only rows, all commands do, so `GET 42` finds row 42. */
 function readsRows({ table }: Call, { readsFields }: Request['command']): boolean {
   return readsFields === true || table.format.keep !== undefined;
 }
 
-/** The value as the table's formats show it, so that `HGETALL 42` returns row 42 of a topic of Debezium's. */
+/** Returns the value as the table's formats decode it, so that `HGETALL 42` returns row 42 of a Debezium topic. */
 function asRow(call: Call, key: Buffer, found: StoredValue | undefined): Item | undefined | Promise<Item | undefined> {
   if (found !== undefined) return decoded(call, found);
   return !call.table.facts.hasKeysByValue ? undefined : byValue(call, key);
@@ -167,7 +167,7 @@ async function byValue(call: Call, text: Buffer): Promise<Item | undefined> {
   try {
     ({ found } = (await table.reads.get(text, levelOf(call))).reading);
   } catch (error) {
-    // The client may read these bytes, so it has no row that they name.
+    // The client may read the key's literal bytes. If they are no valid key, or name a row that it may not read, the key counts as missing.
     const isNoRow =
       error instanceof BitacoraError && (error.code === 'parameter_invalid' || error.code === 'access_denied');
     if (!isNoRow) throw error;

@@ -9,7 +9,7 @@ import { globOf, scanOptionsOf } from './data/scan-options.ts';
 import { ErrorReply, type Reply } from './resp.ts';
 import { removeEach } from './shortcuts.ts';
 
-/** What a key of a reply takes besides its bytes. */
+/** Each key in a reply counts as this many bytes in addition to its own. */
 const bytesOfKey = 64;
 
 /** Commands that are about all keys. */
@@ -97,7 +97,7 @@ async function flush({ table, args, shared }: Call): Promise<Reply> {
   return ok;
 }
 
-/** All keys with the prefix. Each page has a turn of its own, so that other requests need not wait. */
+/** Yields all keys with the prefix, in pages. Other requests can run between the pages. */
 async function* keyPages(table: TableApi, level: Consistency, prefix?: Buffer): AsyncGenerator<Buffer[], void> {
   const scan = await table.scans.bytes({ prefix, keysOnly: true }, level);
   for await (const entries of scan.all()) yield entries.map(([key]) => key);

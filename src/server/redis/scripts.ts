@@ -5,16 +5,16 @@ import { runScript, sha1Of } from './lua/interpreter.ts';
 import { ErrorReply, type Reply } from './resp.ts';
 
 const bytesMax = 16 * 1024 * 1024;
-/** What a script takes besides its bytes. */
+/** The memory that a cached script takes in addition to its source. */
 const entryBytes = 256;
 const noScript = new ErrorReply('NOSCRIPT No matching script. Please use EVAL.');
 
-/** The scripts that clients have sent to this node. The owner of a key needs none: it gets the source with each call. */
+/** Caches the scripts that clients have sent to this node. The owner of a key needs no cache, because it gets the source with each call. */
 export class Scripts {
-  /** By hash; the one that was used last comes last. */
+  /** The source of each script by its hash, from the least to the most recently used. */
   readonly #sources = new Map<string, Buffer>();
   #bytes = 0;
-  /** Some clients send the source with each call, so the last one is not hashed again. */
+  /** The hash of the last added script. Some clients send the source with each call, and it need not be hashed again. */
   #lastHash = '';
 
   add(source: Buffer): string {
@@ -27,7 +27,7 @@ export class Scripts {
       this.#sources.delete(oldest);
       this.#bytes -= length + entryBytes;
     }
-    // A copy, because the source is a view of all that the client has sent with it.
+    // The source is copied, because it is a view that would keep the client's whole input alive.
     this.#sources.set(hash, Buffer.from(source));
     return hash;
   }
@@ -43,7 +43,7 @@ export class Scripts {
     this.#bytes = 0;
   }
 
-  /** The request with the source of its script in the place of a hash. */
+  /** Turns EVALSHA into EVAL with the script's source, and caches the script of an EVAL. Other requests are returned unchanged. */
   resolve(request: Request): Request | ErrorReply {
     const { command, args } = request;
     if (command.keys !== 'counted') return request;
@@ -74,7 +74,7 @@ function script({
   table,
 }: Call): Reply | Promise<Reply> {
   const name = nameOf(subcommand!);
-  // All clients share the scripts. A client that may run scripts can push the others out with new ones, so it may drop them too.
+  // All clients share the cache. A client that may run scripts can evict the others by adding new ones, so it may also flush them.
   if (name === 'flush' || name === 'load') table.rights.checkAny('read', 'write');
   if (name === 'load') {
     if (args.length !== 1) return wrongCount('script|load');

@@ -7,17 +7,17 @@ import { Scripts } from './scripts.ts';
 import { Tracker } from './tracking.ts';
 
 export interface SharedOptions {
-  /** A transaction may have keys in several partitions, and is atomic in each. */
+  /** Whether a transaction may have keys in several partitions. It is then atomic within each partition. */
   readonly splitsTransactions: boolean;
-  /** FLUSHDB works on any topic. */
+  /** Whether FLUSHDB is allowed on any topic, and not only on the default one. */
   readonly allowsFlush: boolean;
-  /** REDIS_TRANSACTION_MAX_MS. */
+  /** The time limit of a transaction, from REDIS_TRANSACTION_MAX_MS. */
   readonly transactionMsMax?: number | undefined;
-  /** How clients have used the port. `commands`: how often each was sent, by name. */
+  /** Returns statistics of the port. `commands` says how often each command was sent, by name. */
   use(): { readonly clients: number; readonly accepted: number; readonly commands: ReadonlyMap<string, number> };
 }
 
-/** What the commands of all connections share. */
+/** The state that the commands of all connections share. */
 export class Shared {
   readonly clock: Clock;
   readonly cursors = new Cursors();
@@ -36,26 +36,26 @@ export class Shared {
   }
 }
 
-/** Clients expect numbers as cursors, but a scan continues after a key. */
+/** Maps SCAN cursors to keys. Clients expect a number as a cursor, but a scan continues after a key. */
 class Cursors {
   readonly #places = new Map<string, { readonly after: Buffer; readonly before: string }>();
-  /** Each scan has two at most, and one that goes on has the latest. */
+  /** Limits the stored cursors. A scan keeps at most two, and the oldest are dropped first, so active scans keep theirs. */
   readonly #countMax = 1_000;
-  /** So that a cursor of another node, or from before a restart, is not taken for one of these. */
+  /** The last cursor given out. It starts at random, so that a cursor from another node, or from before a restart, is not mistaken for a valid one. */
   #last = randomInt(2 ** 47);
 
-  /** Returns a cursor that continues after the key. `before`: the cursor that led here. */
+  /** Returns a new cursor that continues after the key. `before` is the cursor with which the client asked for this page. */
   keep(after: Buffer, before: string): string {
     this.#last += 1;
     const cursor = String(this.#last);
-    // A copy, because the key may be a view of something larger.
+    // The key is copied, because it may be a view of a larger buffer.
     this.#places.set(cursor, { after: Buffer.from(after), before });
     const [oldest] = this.#places.keys();
     if (this.#places.size > this.#countMax) this.#places.delete(oldest!);
     return cursor;
   }
 
-  /** Returns the key after which to continue. A client that uses a cursor has no need of the one before. */
+  /** Returns the key after which the cursor continues. It drops the scan's previous cursor, which the client no longer needs. */
   continue(cursor: string): Buffer | undefined {
     const place = this.#places.get(cursor);
     if (place !== undefined) this.#places.delete(place.before);

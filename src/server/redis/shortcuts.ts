@@ -19,9 +19,9 @@ type Run = NonNullable<Command['run']>;
 const getCommand = dataCommands.get('get')!;
 const delCommand = dataCommands.get('del')!;
 const additionErrors = { not_integer: notAnInteger, overflow, wrong_type: wrongType } as const;
-/** Kafka's default limit for a batch, less room for its frames. */
+/** Kafka's default size limit for a batch, minus room for the framing of its records. */
 const batchBytesMax = 900_000;
-/** With these, a batch has written nothing, and its keys may fare better each by itself. */
+/** After one of these errors, a batch has written nothing, and writing its keys one by one may still succeed. */
 const notTogether: ReadonlySet<ErrorCode> = new Set([
   'partitions_differ',
   'partition_unavailable',
@@ -34,8 +34,8 @@ const notTogether: ReadonlySet<ErrorCode> = new Set([
 ]);
 
 /**
- * How commands run outside transactions if `runAlone` is not the best way: it is slower, needs an owner and one partition, and nodes of
- * earlier releases do not know its operation.
+ * Direct implementations of some commands, used outside transactions in place of `runAlone`. That function is slower, needs an owner and a
+ * single partition, and uses an operation that nodes of earlier releases do not know.
  */
 export const shortcuts: ReadonlyMap<string, Run> = new Map<string, Run>([
   ['get', get],
@@ -54,10 +54,10 @@ export const shortcuts: ReadonlyMap<string, Run> = new Map<string, Run>([
   ['persist', ({ table, args }) => expire(table, persistenceOf(args[0]!))],
 ]);
 
-/** undefined: the command depends on what the key has, or is wrong, and so runs by itself. */
+/** Turns a command's arguments into a plain write. Returns undefined if the command is invalid or depends on the key's value; it then runs by itself. */
 export type PlainWriteOf = (args: readonly Buffer[], clock: Clock) => PlainWrite | undefined;
 
-/** The commands that may only set a key, and then reply OK. A connection writes several of them in one call. */
+/** The commands that can be a plain write of one key, with the reply OK. A connection writes several of them in one call. */
 export const plainWrites: ReadonlyMap<string, PlainWriteOf> = new Map(
   swaps.map(([name, , parse]): [string, PlainWriteOf] => [
     name,
@@ -115,7 +115,7 @@ async function del(call: Call): Promise<Reply> {
   return reply ?? removeEach(table, args);
 }
 
-/** Returns how many keys had a value. */
+/** Deletes each key by a write of its own, and returns how many of the keys had a value. */
 export async function removeEach(table: TableApi, keys: readonly Buffer[]): Promise<number> {
   const deleted = await each(keys, (key) =>
     unlessRefused(table.writes.one({ key, value: null, onlyIf: 'present' }, 'applied')),
@@ -141,7 +141,7 @@ async function each<In, Out>(items: readonly In[], work: (item: In) => Promise<O
   const outcomes = await beginInSlices(items, (item) => errorAsAnswer(() => work(item))).results;
   const errors = outcomes.filter((outcome) => outcome instanceof BitacoraError);
   if (errors.length === 0) return outcomes as Out[];
-  // "Nothing was written" must not be said of a key that may have been.
+  // Report an unknown outcome first: the error must not say "Nothing was written" if a key may have been written.
   const worst = errors.find(({ code }) => errorTable[code].status === 504) ?? errors[0]!;
   if (items.length === 1) throw worst;
   const others = errors.length === items.length ? '' : ', the others are done';
@@ -149,7 +149,7 @@ async function each<In, Out>(items: readonly In[], work: (item: In) => Promise<O
   throw new BitacoraError(worst.code, detail, { cause: worst });
 }
 
-/** Whether the write was made, and not refused because its condition is false. */
+/** Returns true if the write was made, and false if its condition did not hold. Throws any other error. */
 async function unlessRefused(write: Promise<Written>): Promise<boolean> {
   const outcome = await errorAsAnswer(() => write);
   if (!(outcome instanceof BitacoraError)) return true;

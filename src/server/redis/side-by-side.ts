@@ -5,15 +5,15 @@ const changesMax = 1_000;
 const changesBytesMax = 4 * 1024 * 1024;
 
 export interface Change {
-  /** The hash of its key; undefined: a reply that waits for those before it. */
+  /** The hash of the changed key. It is undefined if the entry is only a reply that waits for earlier ones. */
   readonly key: number | undefined;
   readonly bytes: number;
   reply: Reply | ValueView | undefined;
 }
 
-/** One connection's changes of different keys that run side by side, and what was sent behind them. Replies have the order of the commands. */
+/** Tracks one connection's concurrent changes of different keys, and the replies queued behind them. Replies keep the order of the commands. */
 export class SideBySide {
-  /** The arguments of the changes that are running. */
+  /** The total size of the arguments of the running changes. */
   bytes = 0;
   readonly #changes: Change[] = [];
   readonly #keys = new Set<number>();
@@ -69,7 +69,7 @@ export class SideBySide {
   }
 }
 
-/** A small integer, which costs less than a string. If two keys have the same, their changes only wait for each other. */
+/** Hashes a key to a small integer, which costs less than a string. A collision only makes two changes wait for each other. */
 export function keyHashOf(key: Buffer): number {
   let hash = 0;
   for (let i = 0; i < key.length; i += 1) hash = (Math.imul(hash, 31) + key[i]!) | 0;

@@ -1,25 +1,25 @@
 import type { KeyListener, Table, Written } from '../../table/table.ts';
 import { Push } from './resp.ts';
 
-/** Limits the keys that are remembered for all clients together. */
+/** Limits the memory for the tracked keys of all clients together. */
 const trackedBytesMax = 64 * 1024 * 1024;
-/** Memory that a key takes besides its bytes. */
+/** The memory that a tracked key takes in addition to its bytes. */
 const bytesOfKey = 300;
-/** Keys in one message, unless a single one is longer. */
+/** Limits the bytes of keys in one invalidation message. A longer key gets a message of its own. */
 const messageBytes = 16 * 1024;
 
 export interface TrackingOptions {
-  /** Tell the client of all keys that begin with one of these, and not of those that it has read. */
+  /** If prefixes are given, the client is told of changes to all keys that begin with one, instead of the keys that it has read. */
   readonly prefixes: readonly Buffer[] | undefined;
-  /** Do not tell the client of its own writes. */
+  /** Whether the client wants no messages about its own writes. */
   readonly noLoop: boolean;
-  /** Which reads count: all, or those after `CLIENT CACHING YES`, or all but those after `CLIENT CACHING NO`. */
+  /** Says which reads are tracked: all, only those after `CLIENT CACHING YES`, or all but those after `CLIENT CACHING NO`. */
   readonly reads: 'all' | 'optin' | 'optout';
 }
 
 /** The connection of a client that caches what it reads. */
 export interface CachingClient {
-  /** There are messages to take. */
+  /** Tells the connection that invalidation messages are ready to be sent. */
   notify(): void;
   destroy(): void;
 }
@@ -60,7 +60,7 @@ export class Tracker implements KeyListener {
     for (const tracking of this.#clients) tracking.cleared();
   }
 
-  /** The client wants to know when the key changes. */
+  /** Registers the client to be told when the key changes. */
   remember(key: string, tracking: Tracking): void {
     const readers = this.#readers.get(key);
     if (readers === undefined) this.#readers.set(key, new Set([tracking]));
@@ -72,7 +72,7 @@ export class Tracker implements KeyListener {
     if (readers?.delete(tracking) && readers.size === 0) this.#readers.delete(key);
   }
 
-  /** Call this when the memory for a client changes. If all take too much, the client that takes most starts over. */
+  /** Adds `bytes`, which may be negative, to the memory in use. Above the limit, the client that takes most is told to drop its whole cache. */
   hold(bytes: number): void {
     this.#bytes += bytes;
     if (this.#bytes <= this.#bytesMax) return;
@@ -80,7 +80,7 @@ export class Tracker implements KeyListener {
     others.reduce((a, b) => (b.bytes > a.bytes ? b : a), first!).cleared();
   }
 
-  /** Changes arrive in batches, so each client is told once for many of them. */
+  /** Schedules a call of the client's `notify`. Changes arrive in batches, so one call covers many of them. */
   wake(tracking: Tracking): void {
     this.#woken.add(tracking);
     if (this.#woken.size > 1) return;
@@ -93,8 +93,8 @@ export class Tracker implements KeyListener {
 }
 
 /**
- * What a client has to be told so that its cache stays right. It takes the messages when it has room for them. Until then only the names of the keys
- * are kept, each once.
+ * Collects the invalidations that keep one client's cache correct. The connection takes the messages when it has room for them. Until then,
+ * only the names of the changed keys are kept, each once.
  */
 export class Tracking implements KeyListener {
   readonly client: CachingClient;
@@ -105,11 +105,11 @@ export class Tracking implements KeyListener {
   readonly #stops: readonly (() => void)[];
   /** Keys that the client may have in its cache. */
   readonly #read = new Set<string>();
-  /** Keys that have changed, with the last record; undefined: the value has expired. */
+  /** The keys that have changed, each with its last record. The record is undefined if the value has expired. */
   readonly #invalid = new Map<string, Pick<Written, 'partition' | 'offset'> | undefined>();
-  /** Any key may have changed. */
+  /** Whether the client must be told to drop its whole cache. */
   #isAllInvalid = false;
-  /** By `CLIENT CACHING`, for the next command. */
+  /** The choice that `CLIENT CACHING` has made for the next command, if any. */
   #isNextCached: boolean | undefined;
 
   /** Throws `access_denied` if the client may not read all keys with the prefixes. */
@@ -139,7 +139,7 @@ export class Tracking implements KeyListener {
     this.#isNextCached = isCached;
   }
 
-  /** Call this for each command before it reads, so that no change is missed. */
+  /** Remembers the keys that a command is going to read. Call this before each command reads, so that no change is missed. */
   begins(readKeys: readonly Buffer[]): void {
     const isCached = this.#isNextCached ?? this.options.reads !== 'optin';
     this.#isNextCached = undefined;
@@ -148,12 +148,12 @@ export class Tracking implements KeyListener {
     }
   }
 
-  /** The client was not allowed to read the keys. */
+  /** Stops tracking keys that the client was not allowed to read. */
   forget(keys: readonly Buffer[]): void {
     for (const key of keys) this.#drop(key.toString('latin1'));
   }
 
-  /** For a client that wants no message for its own writes (`noLoop`). It may have the value in its cache, so the key stays remembered. */
+  /** Drops the invalidation for the client's own write (`noLoop`). The client may have cached the value, so the key stays tracked. */
   wrote({ key, partition, offset }: Pick<Written, 'key' | 'partition' | 'offset'>): void {
     const name = key.toString('latin1');
     const last = this.#invalid.get(name);
@@ -185,7 +185,7 @@ export class Tracking implements KeyListener {
     return this.#isAllInvalid || this.#invalid.size > 0;
   }
 
-  /** Returns the next message for the client; undefined: there is none. */
+  /** Returns the next message for the client, or undefined if there is none. */
   next(): Push | undefined {
     if (this.#isAllInvalid) {
       this.#isAllInvalid = false;

@@ -8,22 +8,22 @@ import { Encoded, ErrorReply, type Reply, Status } from './resp.ts';
 import { isWrite, runTogether } from './running.ts';
 
 const commandsMax = 10_000;
-/** What an argument takes besides its bytes. */
+/** The memory that a queued argument takes in addition to its bytes. */
 const argumentBytes = 64;
 const queued = new Status('QUEUED');
 const aborted = { 2: new Encoded('*-1\r\n'), 3: null } as const;
 
-/** What WATCH and MULTI have collected on one connection. */
+/** Holds the keys and commands that WATCH and MULTI have collected on one connection. */
 export class Pending {
-  /** undefined: there was no MULTI. */
+  /** The commands queued since MULTI, or undefined if there was no MULTI. */
   queue: Request[] | undefined;
-  /** A command could not be queued, so EXEC runs none. */
+  /** Whether a command could not be queued. EXEC then runs no command. */
   isSpoiled = false;
   isWatching = false;
   readonly watched = new Map<string, Watched>();
-  /** The topic in which the watched keys were found; undefined: none, or several. */
+  /** The topic in which the watched keys were read. It is undefined if nothing is watched, a WATCH has failed, or the topic changed between two. */
   topic: string | undefined;
-  /** The memory for all this. */
+  /** The memory that the queued commands and watched keys take. */
   bytes = 0;
 
   add({ command, args }: Request): Reply {
@@ -35,7 +35,7 @@ export class Pending {
       return new ErrorReply(`ERR A transaction may have up to ${commandsMax} commands and ${resultBytesMax} bytes`);
     }
     this.bytes += bytes;
-    // Copies, because the arguments are views of all that the client has sent with them.
+    // The arguments are copied, because they are views that would keep the client's whole input alive.
     this.queue!.push({ command, args: args.map((arg) => Buffer.from(arg)) });
     return queued;
   }
@@ -85,9 +85,9 @@ async function watch({ args, table, session }: Call): Promise<Reply> {
     return new ErrorReply(`ERR A client may watch up to ${togetherMax} keys, of ${resultBytesMax / 2} bytes together`);
   }
   let readings = await table.reads.readMany(keys, linearizable, 0);
-  // Refusals come first: the time that tombstones take would tell a client about keys that it may not read.
+  // Throw refusals first. Otherwise the time spent on tombstones below would tell a client about keys that it may not read.
   for (const reading of readings) if (reading instanceof BitacoraError) throw reading;
-  // The node would soon write the tombstone of an expired value, and EXEC would take that for a change.
+  // Remove expired values now. Otherwise the node would soon write their tombstones, and EXEC would take those for changes.
   if (await table.writes.removeExpired(keys)) readings = await table.reads.readMany(keys, linearizable, 0);
   for (const [i, reading] of readings.entries()) {
     if (reading instanceof BitacoraError) throw reading;
@@ -110,7 +110,7 @@ async function exec(call: Call): Promise<Reply> {
   if (isWatching && topic !== table.topic) return aborted[session.version];
   session.countRequest();
   const read = queue.flatMap(keysReadBy);
-  // A client must not hear of keys that it may not read.
+  // `view` throws for a key that the client may not read, so that such a key is never tracked.
   if (session.tracking !== undefined) for (const key of read) table.reads.view(key);
   session.tracking?.begins(read);
   const resolved = queue.map((request) => shared.scripts.resolve(request));
@@ -129,7 +129,7 @@ async function exec(call: Call): Promise<Reply> {
   return all;
 }
 
-/** Runs the commands of each partition as one transaction. One with keys in several partitions runs by itself, in its turn. */
+/** Runs the commands of each partition as one transaction. A command with keys in several partitions runs by itself, at its place in the order. */
 async function runByPartition(call: Call, requests: readonly Request[]): Promise<readonly Reply[] | undefined> {
   const { table, session } = call;
   const homes = requests.map((request) => new Set(keysOf(request).map((key) => table.facts.homeOf(key))));

@@ -1,6 +1,6 @@
 import type { Clock } from '../../runtime/clock.ts';
 
-/** Other nodes take one that does not respond for a second for gone, so a shorter pause must count already. */
+/** A gap of this length means that the node was frozen. It is under a second, after which other nodes consider a silent node gone. */
 const pauseMsMin = 750;
 
 /**
@@ -21,7 +21,7 @@ export class CatchUp {
     this.#clock = clock;
   }
 
-  /** Call this several times a second. undefined: the node is up to date. The promise rejects as `learn` does. */
+  /** Returns undefined if the node is up to date, and otherwise a promise that settles as `learn` does. Call this several times a second. */
   pending(): Promise<void> | undefined {
     this.#notice();
     if (this.#isDue && this.#learning === undefined) {
@@ -31,7 +31,7 @@ export class CatchUp {
         [this.#learning, this.#failed, this.#isDue] = [undefined, learning, true];
       });
     }
-    // Nobody waits for an attempt that is likely to fail too.
+    // After a failure, callers get that failure at once, and do not wait for a retry that is likely to fail too.
     return this.#failed ?? this.#learning;
   }
 

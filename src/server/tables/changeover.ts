@@ -13,7 +13,7 @@ export interface ChangeoverOptions {
   readonly graceMs: number;
   readonly clock: Clock;
   readonly logger: Logger;
-  /** The open tables, with those that the configuration no longer has. */
+  /** Returns the open tables, including those that the configuration no longer has. */
   slots(): ReadonlyMap<string, Slot>;
   /** Closes a table that the configuration no longer has. */
   close(slot: Slot): void;
@@ -56,10 +56,10 @@ export class Changeover {
   readonly #served = new Map<string, Relations>();
   /** The groups that have not changed yet. */
   #groups: readonly Group[] = [];
-  /** The time until which reads may use a table or an index, by `keyOf`. */
+  /** The time until which reads may use each table or index. The keys come from `keyOf`. */
   readonly #usedUntilMs = new Map<string, number>();
   readonly #checking = new Set<Reading>();
-  /** The waits that the log has reported. */
+  /** The reasons for waiting that have already been logged. */
   #said: ReadonlySet<string> = new Set();
 
   constructor(list: TableList, options: ChangeoverOptions) {
@@ -68,7 +68,7 @@ export class Changeover {
     for (const [name, { relations }] of this.#wanted) this.#served.set(name, relations);
   }
 
-  /** Takes a new configuration, which the slots have got already. The caller publishes. */
+  /** Adopts a new configuration, which the slots must have been given already. The caller must call `publish` afterwards. */
   want(list: TableList): void {
     this.#wanted = wantedIn(list);
     for (const name of this.#served.keys()) if (!this.#options.slots().has(name)) this.#served.delete(name);
@@ -125,7 +125,7 @@ export class Changeover {
         const coming = usesOf(table, relation, (name) => this.#wanted.get(name));
         const needs = coming.map((use) => ({ ...use, parent: table, relation }));
         if (before.get(relation) === after.get(relation)) {
-          // A relation that stays joins no tables, but needs its index in the new topic too.
+          // An unchanged relation does not tie its tables into one group, but it needs its index in the new topic too.
           for (const need of needs) if (isSwapped(need.table)) add({ names: [need.table], needs: [need] });
           continue;
         }
@@ -150,10 +150,10 @@ export class Changeover {
     if (late !== undefined) return `table "${late.name}" cannot switch to topic "${late.next}" yet`;
     for (const { table, index, parent, relation } of group.needs) {
       const { incoming, serving } = this.#options.slots().get(table)!;
-      // An index that does not fit beside the old topic may fit once that is gone, so the swap goes on without it.
+      // An index that does not fit into memory beside the old topic may fit once that topic is freed, so the swap goes on without it.
       if (incoming !== undefined && indexOf(incoming, index)?.failure !== undefined) continue;
       const why = whyUnusable(incoming ?? serving, index);
-      // A swap holds writes, so it waits only for a relation that it would break.
+      // Writes are refused during a swap, so the swap waits only for a relation that works now and that it would break.
       if (why !== undefined && this.#works(parent, relation)) return why;
     }
     return undefined;
@@ -172,12 +172,12 @@ export class Changeover {
     const areWhole = await Promise.all(incoming.map((reading) => reading.isWhole())).finally(() => {
       for (const reading of incoming) this.#checking.delete(reading);
     });
-    // Each new configuration makes new groups.
+    // A new configuration may have replaced the groups during the check.
     if (areWhole.every(Boolean) && this.#groups.includes(group) && this.#whyWait(group) === undefined)
       this.#commit(group);
   }
 
-  /** No request runs between the steps of this method. */
+  /** Switches the relations and topics of a group. The method is synchronous, so no request sees only a part of the change. */
   #commit(group: Group): void {
     this.#groups = this.#groups.filter((each) => each !== group);
     for (const name of group.names) if (this.#changes(name)) this.#served.set(name, this.#wanted.get(name)!.relations);
@@ -185,7 +185,7 @@ export class Changeover {
     this.#options.publish();
   }
 
-  /** The tables as requests get them. `lasting` leaves out the indexes that are not built, or that the configuration no longer has. */
+  /** Returns a function that finds tables as requests see them. `lasting` leaves out indexes that are not built, or no longer configured. */
   #view(indexes: 'all' | 'lasting'): View {
     return (name) => {
       const serving = this.#options.slots().get(name)?.serving;
@@ -228,7 +228,7 @@ export class Changeover {
         close(slot);
         continue;
       }
-      // An include that a request spells out may move from such an index to its successor too.
+      // Keep an index while its replacement is being built, because includes that requests define themselves may use it too.
       for (const index of serving.replacedIndexes) this.#usedUntilMs.set(keyOf(name, index), nowMs + graceMs);
       serving.dropIndexes(serving.spareIndexes.filter((index) => !isUsed(keyOf(name, index))));
     }
@@ -256,12 +256,12 @@ function keyOf(table: string, index?: string): string {
   return JSON.stringify([table, index]);
 }
 
-/** The JSON of each relation, by its name. */
+/** Returns the JSON of each relation, by its name. */
 function textsOf({ json }: Relations): ReadonlyMap<string, string> {
   return new Map(json === undefined ? [] : membersOf(json));
 }
 
-/** Returns an empty list if the table has no such relation, or if the relation does not work in this view. */
+/** Returns the tables and indexes that a relation reads. The list is empty if the relation does not exist, or does not work with `view`. */
 function usesOf(table: string, relation: string, view: View): Use[] {
   const find = (name: string): Includable => {
     const found = view(name);

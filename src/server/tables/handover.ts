@@ -13,29 +13,32 @@ export interface HandoverOptions extends OwnEntryOptions {
   readonly clock: Clock;
 }
 
-/** The table at this node, as far as a handover cares. */
+/** The facts that a handover needs about the table at this node. */
 export interface Situation {
   /** Whether the node serves the wanted topic, and knows of no node that has another one. */
   isAgreed(): boolean;
-  /** Whether it has read all of its tables that it can, this one among them. */
+  /** Whether the node has finished reading this table, and is loading no other table. */
   isLoaded(): boolean;
 }
 
 /** This node's announcement that the table is going to have the wanted topic. */
 interface Move {
-  /** When the register was seen to have it. */
+  /** The time at which this node saw the announcement in the register. */
   atMs?: number;
-  /** Whether all other nodes have been asked since they must have read it. */
+  /** Whether this node has asked all other nodes for their state, after they had time to read the announcement. */
   isHeard?: boolean;
   /** Whether the announcement is the first record of this node's cluster, beside those of other clusters. */
   isFirst?: boolean;
 }
 
-/** A node that runs has read a new record long before this time is over, and one that did not run reads it before its next write. */
+/** A running node reads a new record of the register well within this time. A node that was frozen or down reads it before its next write. */
 export const noticeMs = 2_000;
-/** A changed file may take a minute to reach all nodes. Until then, one that has switched and is gone may only be restarting. */
+/**
+ * A swap is abandoned when no running node has had its topic for this long. A changed file may take a minute to reach all nodes, and
+ * until then a node that has switched and is gone may only be restarting.
+ */
 export const abandonedAfterMs = 120_000;
-/** A node of the same cluster stops its writes within seconds of a node's start with another topic. */
+/** When a node starts with another topic, the other nodes of its cluster stop their writes within this time. */
 export const noticedWithinMs = 10_000;
 const retryMs = 500;
 
@@ -44,8 +47,8 @@ export function missingTopic(topic: string): string {
 }
 
 /**
- * Lets a node begin to serve a topic only when no other takes writes to the table's former one, and lets it take writes only while no
- * node has left its topic. See docs/adr/0026-swaps.md.
+ * Lets a node begin to serve a topic only when no other node takes writes to the table's former topic. Lets it take writes only while no
+ * node has switched away from its topic. See docs/adr/0026-swaps.md.
  */
 export class Handover {
   /** Whether the node has found at its start that the table is changing its topic. */
@@ -60,10 +63,10 @@ export class Handover {
   #move: Move | undefined;
   #hasAsked = false;
   #missingSinceMs: number | undefined;
-  /** Since when a node that this one reaches has gone on taking writes to another topic. */
+  /** The time since which a reachable node has kept taking writes to another topic. */
   #unnoticedSinceMs: number | undefined;
   #isBusy = false;
-  /** Since when the register names a topic that no running node has. */
+  /** The time since which the register has named a topic that no running node has. */
   #orphanedSinceMs: number | undefined;
 
   constructor(name: string, topic: string, options: HandoverOptions, situation: Situation) {
@@ -80,12 +83,12 @@ export class Handover {
     return this.#entry.noteForeignRecords();
   }
 
-  /** The file names this topic now. */
+  /** Sets the topic that the configuration file now names for the table. */
   want(topic: string): void {
     if (topic !== this.#topic) [this.#topic, this.#move] = [topic, {}];
   }
 
-  /** The node serves the wanted topic from now on. */
+  /** Records that the node serves the wanted topic from now on. */
   begin(): void {
     this.#served = this.#topic;
   }
@@ -94,31 +97,31 @@ export class Handover {
     return this.#served === topic;
   }
 
-  /** Like `begin`, after `whyNotOpen`. Returns false if its answer no longer holds. */
+  /** Begins to serve the topic after `whyNotOpen` has allowed it. Returns false, and does nothing, if that permission is out of date. */
   open(topic: string): boolean {
     if (topic !== this.#topic || this.#isWrittenElsewhere) return false;
     this.begin();
     return true;
   }
 
-  /** Why the node must not open or create the wanted topic as its first one; undefined: it may. Rejects with `log_unavailable`. */
+  /** Returns why the node must not open or create the wanted topic as the table's first, or undefined if it may. Rejects with `log_unavailable`. */
   async whyNotOpen(exists: boolean): Promise<string | undefined> {
     const { cluster, register, catchUp } = this.#options;
     const topic = this.#topic;
     if (this.#served === topic) return undefined;
     await register.refresh();
-    // Among several records, the one with this topic may be outdated, or that of another cluster.
+    // If the register has several records, the one with this topic may be outdated or belong to another cluster, so the peers are asked.
     const mustAsk = !this.#hasAsked && (!this.#isSettledOn(topic) || register.of(this.#name).length > 1);
-    // A table that is ready should take writes at once.
+    // Catch up now, so that the table can take writes as soon as it is ready.
     await Promise.all([catchUp.attempted(), mustAsk && cluster.askAll()]);
     this.#hasAsked ||= mustAsk;
     const { choice } = this;
     if (this.#isSettledOn(topic) && !this.#move?.isFirst && !this.#awaitsNotice()) return undefined;
     this.isSwap ||= choice?.from !== undefined || this.#others.some((other) => other.topic !== topic);
-    // The file of this node has not changed yet. Only a node that has announced the swap takes it back by a restart.
+    // This node's file may still name the old topic. A restart with the old topic cancels a swap only at the node that announced it.
     const isBehind = choice?.from === topic && choice.topic !== topic && choice.node !== cluster.ownId;
     if (isBehind && this.#move === undefined) return exists ? undefined : missingTopic(topic);
-    // The record of another cluster may prove to be this node's own, if its nodes were only slow to respond.
+    // A record that seems to be another cluster's may prove to be this cluster's, if its nodes were only slow to respond.
     const last = choice ?? register.of(this.#name).at(-1);
     if (!this.isSwap && last === undefined) return undefined;
     if (!this.isSwap && !exists) return this.#whyNotCreate(last!);
@@ -126,19 +129,19 @@ export class Handover {
     return exists ? this.whyNotServe() : missingTopic(topic);
   }
 
-  /** Why the node must not begin to serve the wanted topic; undefined: it may. */
+  /** Returns why the node must not begin to serve the wanted topic, or undefined if it may. */
   whyNotServe(): string | undefined {
     const isKnown = this.#move?.isHeard === true && !this.#isWithdrawn && this.#unnamed === undefined;
     if (!isKnown || this.#options.catchUp.pending() !== undefined) return 'the other nodes are learning of the swap';
-    // Others could never learn of it, and it has no other topic to serve.
+    // Other nodes can never learn of an unlisted node, and this one has no other topic to serve, so it does not wait.
     if (this.#served === undefined && this.#options.cluster.isUnlisted) return undefined;
-    // It would acknowledge writes to the old topic while readers see the new one here.
+    // A node that is unaware of the swap would acknowledge writes to the old topic while readers see the new one here.
     const counted = this.#served !== undefined || this.#awaitsNotice() ? this.#others : this.#entry.colleagues;
     const unaware = counted.find(({ topic, takesWrites }) => takesWrites && topic !== this.#topic);
     return unaware && `node ${unaware.id} has not learned of the swap yet`;
   }
 
-  /** The record that forbids writes to the topic; undefined: none does. */
+  /** Returns the register's record that forbids writes to the topic, or undefined if there is none. */
   objection(topic: string): TopicChoice | undefined {
     return this.#isSettledOn(topic) ? undefined : this.choice;
   }
@@ -164,7 +167,7 @@ export class Handover {
       });
   }
 
-  /** The table had another topic. A node that still serves that may have started too recently to be listed. */
+  /** Returns why the missing topic must not be created yet. The table had another topic, which a node too new to be listed may still serve. */
   async #whyNotCreate({ topic: former }: TopicChoice): Promise<string | undefined> {
     const { cluster, clock } = this.#options;
     this.#missingSinceMs ??= clock.monotonicMs();
@@ -218,7 +221,7 @@ export class Handover {
     move.isHeard = true;
   }
 
-  /** Lets all nodes take writes again. */
+  /** Records the end of the swap if all nodes agree, which lets them take writes again. */
   async #settle(choice: TopicChoice): Promise<void> {
     const { cluster, catchUp } = this.#options;
     await cluster.askAll();
@@ -242,7 +245,7 @@ export class Handover {
     return clock.monotonicMs() - this.#unnoticedSinceMs < noticedWithinMs;
   }
 
-  /** A node with another topic that this node has met only after its announcement. After a restart, that node would not heed the record. */
+  /** A node with another topic that this node met only after its announcement. The record does not name it, so it would ignore the record after a restart. */
   get #unnamed(): Standing | undefined {
     const { choice } = this;
     if (this.#move?.atMs === undefined || choice?.node !== this.#options.cluster.ownId) return undefined;

@@ -21,7 +21,7 @@ export interface TableKeeperOptions {
   readonly source: TableSource | undefined;
   readonly open: Opener;
   readonly cluster: HandoverOptions['cluster'];
-  /** undefined: the tables are not from a file. The keeper stops it. */
+  /** The register, or undefined if the tables do not come from a file. The keeper stops it. */
   readonly register: Register | undefined;
   readonly memory: Pick<MemoryBudget, 'setGuest'>;
   /** Whether READ_ONLY is set for the whole node. */
@@ -29,7 +29,7 @@ export interface TableKeeperOptions {
   readonly readTimeoutMs: number;
   readonly clock: Clock;
   readonly logger: Logger;
-  /** No table is left that can be served. */
+  /** Is called when no table is left that can be served. */
   readonly onFatal: (error: FatalError) => void;
 }
 
@@ -56,9 +56,9 @@ export class TableKeeper implements Service {
   readonly #changeover: Changeover;
   /** The tables of the configuration, and then removed ones that relations still read. */
   #slots: Map<string, Slot>;
-  /** Opened while the node runs, and not ready so far. They must not make it unready: all nodes open them at the same time. */
+  /** The tables that were opened after the start and are not ready yet. They must not make the node unready, because all nodes open them at once. */
   readonly #late = new Set<Table>();
-  /** By topic. */
+  /** The promise of each table that is being closed, by topic. */
   readonly #closing = new Map<string, Promise<void>>();
   #cancel: () => void = () => {};
   #isRetired = false;
@@ -66,7 +66,7 @@ export class TableKeeper implements Service {
   #hasLearned = false;
   /** The reason why the node cannot learn of swaps, and so takes no writes. It is undefined while the node can. */
   #whyUninformed: string | undefined;
-  /** Whether the tables of the start are still being read side by side. */
+  /** Whether the tables that the node started with are still being read concurrently. */
   #isStarting = true;
 
   constructor(options: TableKeeperOptions) {
@@ -104,7 +104,7 @@ export class TableKeeper implements Service {
     this.#publish();
   }
 
-  /** As the configuration last said. */
+  /** The tables in the latest configuration. */
   get list(): TableList {
     return this.#list;
   }
@@ -130,7 +130,7 @@ export class TableKeeper implements Service {
     await this.#options.register?.stop();
   }
 
-  /** Throws a `FatalError` if the change cannot be made, and then changes nothing. */
+  /** Applies a new list of tables. Throws a `FatalError`, and changes nothing, if the change is not possible. */
   change(list: TableList): void {
     const names = new Set(list.map(({ name }) => name));
     const staying = [...this.#slots.values()].filter(({ name }) => names.has(name));
@@ -153,7 +153,7 @@ export class TableKeeper implements Service {
     for (const slot of this.#slots.values())
       for (const { name, topic } of list) if (name !== slot.name) slot.vacate(topic);
     const known = this.#slots;
-    // First, because a table may give up a topic that a new one takes.
+    // Existing tables change first, because one may give up a topic that a new table takes.
     for (const settings of list) known.get(settings.name)?.want(settings);
     this.#slots = new Map(list.map((each) => [each.name, known.get(each.name) ?? new Slot(this.#host, each, 'added')]));
     for (const [name, slot] of known) if (!names.has(name)) this.#slots.set(name, slot);
@@ -162,7 +162,7 @@ export class TableKeeper implements Service {
     this.#publish();
   }
 
-  /** The caller publishes. */
+  /** Closes a table and removes its slot. The caller must call `#publish` afterwards. */
   #remove(slot: Slot): void {
     this.#slots.delete(slot.name);
     slot.close();
@@ -247,7 +247,7 @@ export class TableKeeper implements Service {
         if (reading.settings.readOnly) return isReadOnly ? undefined : readOnly;
         return slot.refusal ?? (slot.serving === reading ? undefined : notServed);
       },
-      // The table is in the middle of applying records.
+      // The reaction is deferred, because the table is in the middle of applying records.
       onMemoryFull: () => queueMicrotask(() => this.#readInTurns(reading)),
       onFatal: (error) => this.#fail(reading, error),
     });
@@ -262,7 +262,7 @@ export class TableKeeper implements Service {
   }
 
   /**
-   * When the tables of a start do not fit together, chance decides which one runs out of memory. So they are read again one by one, first
+   * If the tables do not fit into memory together at the start, chance decides which one runs out. So this method reads them again one by one: first
    * those that the cluster has served before, and otherwise in the order of the configuration.
    */
   #readInTurns(failed: Reading): void {

@@ -26,7 +26,7 @@ export interface OpenerParts {
   readonly kafka: KafkaClient;
   readonly broker: LocalBroker | undefined;
   readonly registry: SchemaRegistry | undefined;
-  /** undefined: the tables ask no other node. */
+  /** The cluster, or undefined if the tables ask no other node. */
   readonly cluster: Cluster | undefined;
   readonly memory: MemoryBudget;
   readonly clock: Clock;
@@ -36,9 +36,9 @@ export interface OpenerParts {
 
 export interface OpenRequest {
   readonly settings: TableSettings;
-  /** A topic that is missing or unfit is waited for. Otherwise that is fatal. */
+  /** Whether the table waits for a topic that is missing or unsuitable. Otherwise such a topic is a fatal error. */
   readonly waitsForTopic: boolean;
-  /** Replaces the rule of CREATE_TOPIC. */
+  /** Returns why a missing topic must not be created. If given, it replaces the rule of CREATE_TOPIC. */
   readonly whyNotCreate?: () => Promise<string | undefined>;
   readonly whyWait: OpenTableOptions['whyWait'];
   readonly holdWrites: OpenTableOptions['holdWrites'];
@@ -47,7 +47,7 @@ export interface OpenRequest {
   onFatal(error: FatalError): void;
 }
 
-/** A table, with what it has of the node's memory, metrics and disk. */
+/** A table, together with its metrics and the function that frees its memory and snapshot. */
 export interface OpenTable {
   readonly table: Table;
   readonly metrics: Pick<Metrics, 'isHidden'>;
@@ -60,7 +60,7 @@ export type Opener = (request: OpenRequest) => OpenTable;
 const topicLooks = 10;
 const topicLookEveryMs = 300;
 
-/** Makes the tables of a node. Nothing happens before their `run`. */
+/** Returns the function that creates a node's tables. A table does nothing until its `run` is called. */
 export function tableOpener(parts: OpenerParts): Opener {
   const { config, kafka, registry, cluster, memory, clock } = parts;
   const { nodename, apiPort, schemaFiles, snapshotIntervalMs: intervalMs } = config;
@@ -130,7 +130,7 @@ async function whyNotCreate(
   if (rows === 'records') return `topic "${topic}" does not exist, and a table of records creates none`;
   if (createTopic || topic === defaultTopic || broker?.isHost) return undefined;
   let names: string[] = await kafka.topicNames().catch(() => []);
-  // The node that hosts the machine's broker may be about to create it.
+  // The node that hosts this machine's embedded broker may be about to create the topic.
   for (let left = topicLooks; broker !== undefined && left > 0 && !names.includes(topic); left -= 1) {
     await pause(clock, topicLookEveryMs);
     names = await kafka.topicNames().catch(() => names);

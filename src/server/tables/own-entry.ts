@@ -11,7 +11,7 @@ export interface OwnEntryOptions {
 
 /** The topics of a table at this node. */
 interface Topics {
-  /** The topic that the file names. */
+  /** The topic that the configuration file names. */
   readonly wanted: string;
   /** The topic that the node has begun to serve. */
   readonly served: string | undefined;
@@ -28,19 +28,19 @@ export class OwnEntry {
   readonly #name: string;
   readonly #options: OwnEntryOptions;
   readonly #topics: () => Topics;
-  /** The nodes that this one has met, each with the time at which it last saw them. */
+  /** The nodes that this node has met, each with the time at which it was last seen. */
   readonly #metAtMs = new Map<string, number>();
   /** The records that have named this node or a node of its cluster. */
   readonly #own = new WeakSet<TopicChoice>();
   readonly #noted = new WeakSet<TopicChoice>();
-  /** The record that the node heeds only because of its topics. It may be that of nodes that have all been replaced. */
+  /** The record that the node follows only because its topics match. It may come from nodes that have all been replaced since. */
   #presumed: TopicChoice | undefined;
 
   constructor(name: string, options: OwnEntryOptions, topics: () => Topics) {
     [this.#name, this.#options, this.#topics] = [name, options, topics];
   }
 
-  /** The record that this node heeds, or undefined if its cluster has none. */
+  /** The record that this node follows, or undefined if its cluster has none. */
   get choice(): TopicChoice | undefined {
     return this.#look().choice;
   }
@@ -56,7 +56,7 @@ export class OwnEntry {
     return this.#options.cluster.unheard.some((id) => known.has(id) || choice?.nodes.includes(id));
   }
 
-  /** Returns whether a record has come since the last call that would replace `choice` if this node met one of its nodes. */
+  /** Returns whether, since the last call, a record has arrived that would replace `choice` if this node met one of the nodes that it names. */
   noteForeignRecords(): boolean {
     const { choice } = this.#look();
     const records = this.#options.register.of(this.#name);
@@ -66,7 +66,7 @@ export class OwnEntry {
     return unnoted.length > 0;
   }
 
-  /** The record that gives the table the wanted topic. */
+  /** Returns a new record that gives the table the wanted topic. `from` is the former topic while a swap is under way. */
   next(from: string | undefined): TopicChoice {
     const { register, cluster } = this.#options;
     const { choice, known, colleagues } = this.#look();
@@ -76,7 +76,7 @@ export class OwnEntry {
     let entry = 0;
     if (choice !== undefined && isFree(choice)) entry = choice.entry;
     else while (used.has(entry)) entry += 1;
-    // A swap also binds the nodes that are down. The record that ends it drops them, so that the list does not grow.
+    // The record of a swap also names the nodes that are down. The record that ends the swap drops them, so that the list does not grow.
     const bound = from === undefined ? present.filter((id) => known.has(id)) : known;
     const nodes = [...new Set([cluster.ownId, ...colleagues.map(({ id }) => id), ...bound])].slice(0, choiceNodesMax);
     return { topic: this.#topics().wanted, from, node: cluster.ownId, nodes, entry };
@@ -96,7 +96,7 @@ export class OwnEntry {
       for (const id of record.nodes) known.add(id);
     }
     const colleagues = standings.filter(({ id }) => known.has(id));
-    // A node that serves presumes no further records. If their writers ran beside it and never met it, they are another cluster.
+    // Once the node serves, it adopts no more records by their topic. Nodes that ran beside it and never met it are another cluster.
     if (this.#topics().served === undefined) this.#presumed = this.#presume(records, colleagues);
     return { choice: own ?? records.find((record) => record === this.#presumed), known, colleagues };
   }
@@ -105,7 +105,7 @@ export class OwnEntry {
     const { cluster, clock } = this.#options;
     const { wanted, served = wanted } = this.#topics();
     const nowMs = clock.monotonicMs();
-    // A node that takes writes to another topic has not met this one, or it would have stopped.
+    // A node that takes writes to another topic has not met this node, or it would have stopped its writes.
     for (const { id, takesWrites } of standings) if (!takesWrites) this.#metAtMs.set(id, nowMs);
     for (const id of cluster.serving(this.#name, served)) this.#metAtMs.set(id, nowMs);
     for (const [id, atMs] of this.#metAtMs) if (nowMs - atMs > forgottenAfterMs) this.#metAtMs.delete(id);
@@ -114,7 +114,7 @@ export class OwnEntry {
   #presume(records: readonly TopicChoice[], colleagues: readonly Standing[]): TopicChoice | undefined {
     const { wanted } = this.#topics();
     const topics = new Set([wanted, ...colleagues.map(({ topic }) => topic)]);
-    // A cluster that takes writes is in no swap.
+    // If a node of the cluster takes writes, the cluster is not in a swap.
     const maySwap = !colleagues.some(({ takesWrites }) => takesWrites);
     const fitting = records.filter(({ topic, from }) =>
       from === undefined ? topics.has(topic) : maySwap && (topics.has(topic) || topics.has(from)),

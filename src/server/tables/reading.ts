@@ -9,7 +9,7 @@ import type { OpenTable } from './opener.ts';
 export interface ReadingOptions {
   readonly settings: TableSettings;
   readonly opened: OpenTable;
-  /** Resolves when no other reading of the same topic is left. They would share a snapshot. */
+  /** Resolves when no other reading of the same topic is left. Two readings of one topic would share a snapshot file. */
   readonly vacated: Promise<unknown> | undefined;
   readonly logger: Logger;
 }
@@ -18,7 +18,7 @@ export interface ReadingOptions {
 export class Reading {
   settings: TableSettings;
   readonly table: Table;
-  /** Whether it has given up until the node is restarted. */
+  /** Whether the reading has failed. It is not tried again until the node restarts. */
   hasFailed = false;
   readonly #options: ReadingOptions;
   readonly #ending = new AbortController();
@@ -30,7 +30,7 @@ export class Reading {
     this.table = options.opened.table;
   }
 
-  /** Whether it can take the settings without reading the topic again. */
+  /** Whether this reading can adopt the settings without reading the topic again. */
   fits(settings: TableSettings): boolean {
     const { readOnly, indexes, columns, relations, views } = settings;
     return isDeepStrictEqual(
@@ -39,7 +39,7 @@ export class Reading {
     );
   }
 
-  /** Indexes that the settings no longer have stay until `dropIndexes`, because includes may need them. */
+  /** Applies new settings. Indexes that they no longer list stay until `dropIndexes`, because includes may need them. */
   adopt(settings: TableSettings): void {
     const { indexes, columns } = this.table;
     this.settings = settings;
@@ -66,7 +66,7 @@ export class Reading {
       indexes?.set(indexes.all.filter(({ name }) => !names.includes(name)).map(({ fields }) => fields));
   }
 
-  /** Two readings of one table would add up in the metrics. */
+  /** Shows or hides the table's metrics. Only one reading of a table may show them, or their values would add up. */
   set hasMetrics(isShown: boolean) {
     this.#options.opened.metrics.isHidden = !isShown;
   }
@@ -81,12 +81,12 @@ export class Reading {
     return state === 'catching-up' || (state === 'connecting' && this.table.replica.delay === undefined);
   }
 
-  /** Rejects with `log_unavailable`. */
+  /** Returns a reason to wait if a load into the topic has not finished, and otherwise undefined. Rejects with `log_unavailable`. */
   async whyNotLoaded(): Promise<string | undefined> {
     return (await this.table.writes.lastLoad())?.isFinished === false ? this.#unfinished : undefined;
   }
 
-  /** Shows users why the topic is not read yet. If Kafka does not say, the table itself reports that. */
+  /** Awaits the reason why the topic is not read yet, shows it to users, and returns it. If the promise rejects, the table reports that error itself. */
   async delayed(asked: Promise<string | undefined>): Promise<string | undefined> {
     const { table } = this;
     const delay = await asked.catch((error: unknown) => {
@@ -99,7 +99,7 @@ export class Reading {
     return delay;
   }
 
-  /** Whether memory has all that the topic has now, and no load is under way or broken off. */
+  /** Returns whether memory has all records that the topic has now, and no load is running or was interrupted. */
   async isWhole(): Promise<boolean> {
     const { table } = this;
     try {
@@ -114,7 +114,7 @@ export class Reading {
     }
   }
 
-  /** For a node that stops: the memory goes with the process. */
+  /** Stops the reading when the node shuts down. It frees no memory, because the process is about to end. */
   async stop(): Promise<void> {
     this.#ending.abort();
     await this.#starting;

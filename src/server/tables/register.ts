@@ -10,9 +10,9 @@ import { SideTopic } from '../../table/write/side-topic.ts';
 
 export interface RegisterOptions {
   readonly kafka: Pick<KafkaClient, 'topic'>;
-  /** Resolves when the node knows it. undefined: the cluster has no name, and so no register. */
+  /** Resolves to the cluster's name once the node knows it. A cluster whose name is undefined has no register. */
   readonly clusterName: Promise<string | undefined>;
-  /** Nodes with another CLUSTER_SECRET are another cluster. */
+  /** The value of CLUSTER_SECRET. Nodes with a different secret belong to another cluster. */
   readonly secret: string | undefined;
   /** This node, or undefined if the registry ensures that no other node with this register has the same id. */
   readonly self: Pick<Self, 'id' | 'instance'> | undefined;
@@ -21,7 +21,7 @@ export interface RegisterOptions {
   readonly logger: Logger;
 }
 
-/** A running node with the same id has answered long before this time is over. */
+/** A running node with the same id answers `checkId` well within this time. */
 const answeredWithinMs = 2_000;
 
 /** The records in the cluster's topic that say which topic each table has. See docs/adr/0026-swaps.md. */
@@ -48,17 +48,17 @@ export class Register {
     });
   }
 
-  /** This is false if there is no register, Kafka does not let this node use it, or another cluster has it. Nodes can then only ask each other. */
+  /** Whether this node uses the register. It does not if there is none, Kafka denies access, or another cluster has it. Nodes can then only ask each other. */
   get isKept(): boolean {
     return this.#side !== undefined && this.#side.refusal === undefined && !this.#isIdTaken;
   }
 
-  /** The last record of each cluster that has a table of this name, the latest last. */
+  /** Returns the last record of each cluster that has a table of this name, oldest first. */
   of(table: string): readonly TopicChoice[] {
     return (this.isKept && this.#side!.records.tables.get(this.#keyOf(table))) || [];
   }
 
-  /** Resolves when `of` has all that was recorded before the call. Rejects with `log_unavailable`. */
+  /** Resolves when `of` includes every record that was written before the call. Rejects with `log_unavailable`. */
   async refresh(): Promise<void> {
     const { timeoutMs, clock } = this.#options;
     if (!(await withDeadline(this.#opened, timeoutMs, clock))) {
@@ -67,7 +67,7 @@ export class Register {
     if (!this.#isStopped) await this.#side?.refresh();
   }
 
-  /** Resolves when `of` has the record, or `isKept` is false. Rejects with a `BitacoraError`. */
+  /** Writes a record. Resolves when `of` includes it, or `isKept` is false. Rejects with a `BitacoraError`. */
   async write(table: string, choice: TopicChoice): Promise<void> {
     await this.#side!.append(tableRecord(this.#keyOf(table), choice));
     const { refusal } = this.#side!;
@@ -81,7 +81,7 @@ export class Register {
    * its own and stop its writes, so `isKept` is false from then on. Rejects with a `BitacoraError`.
    */
   checkId(): Promise<void> {
-    // The question for a second table would overwrite the answer for the first.
+    // Concurrent calls share one check, because a second table's question would overwrite the answer to the first.
     this.#asking ??= this.#askForId().finally(() => {
       this.#asking = undefined;
     });
@@ -123,7 +123,7 @@ export class Register {
     return self !== undefined && this.isKept ? this.#side!.records.idChecks.get(this.#keyOf(self.id)) : undefined;
   }
 
-  /** The key for the name of a table or the id of a node. */
+  /** Returns the record key for a table's name or a node's id. With CLUSTER_SECRET, the key includes a signature. */
   #keyOf(name: string): string {
     const { secret } = this.#options;
     if (secret === undefined) return name;

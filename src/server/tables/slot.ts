@@ -8,15 +8,18 @@ import type { SwapStatus } from '../tables.ts';
 import { abandonedAfterMs, Handover, type HandoverOptions, missingTopic } from './handover.ts';
 import type { Reading } from './reading.ts';
 
-/** `start`: with the node. `added`: while it runs. `again`: with other settings. `retry`: after memory was short at the start. `swap`: beside another topic. */
+/**
+ * Says why a table is opened: at the node's `start`, `added` while it runs, `again` with other settings, as a `retry` after memory was
+ * short at the start, or for a `swap` beside its old topic.
+ */
 export type Occasion = 'start' | 'added' | 'again' | 'retry' | 'swap';
 
-/** What a slot needs of the node. */
+/** The services that a slot needs from the node. */
 export interface SlotHost {
   readonly ownId: string;
   /** How long reads that are under way may take. */
   readonly graceMs: number;
-  /** undefined: the tables are not from a file, so this node never changes a topic. */
+  /** The options for swaps. They are undefined if the tables do not come from a file, in which case this node never changes a topic. */
   readonly handover: HandoverOptions | undefined;
   readonly clock: Clock;
   readonly logger: Logger;
@@ -26,9 +29,9 @@ export interface SlotHost {
   standings(name: string): readonly Standing[];
   /** Whether any table is being read into memory. */
   isLoading(): boolean;
-  /** The reason why the table waits for another one before it switches. It is undefined if it does not. */
+  /** Returns why the table waits for another table before it switches, or undefined if it does not wait. */
   whyHeld(name: string): string | undefined;
-  /** Requests go to the present readings from now on. */
+  /** Routes requests to the slots' current readings from now on. */
   publish(): void;
 }
 
@@ -42,7 +45,7 @@ export class Slot {
   refusal: BitacoraError | undefined;
   readonly #host: SlotHost;
   readonly #handover: Handover | undefined;
-  /** The topic is read only after theirs, because memory is short. */
+  /** The tables that must be read before this one, because memory is short. */
   #ahead: readonly Slot[] = [];
   #incoming: Reading | undefined;
   /** Topics that were served before, each with the time at which some node last served it. */
@@ -69,7 +72,7 @@ export class Slot {
     return this.#handover?.choice !== undefined;
   }
 
-  /** Returns whether a node that this one has not met has written a record for the table since the last call. */
+  /** Returns whether, since the last call, an unknown node has written a record for the table to the register. */
   noteForeignRecords(): boolean {
     return this.#handover?.noteForeignRecords() ?? false;
   }
@@ -78,7 +81,7 @@ export class Slot {
     return this.serving.isLoading || this.#ahead.length > 0;
   }
 
-  /** Why one of the slot's readings must not open or create its topic yet; undefined: it may. Rejects with `log_unavailable`. */
+  /** Returns why one of the slot's readings must not open or create its topic yet, or undefined if it may. Rejects with `log_unavailable`. */
   async whyWait(reading: Reading, exists: boolean): Promise<string | undefined> {
     const { topic } = reading.table;
     if (reading !== this.serving) return exists ? reading.whyNotLoaded() : missingTopic(topic);
@@ -96,13 +99,13 @@ export class Slot {
       : 'the table has just been given another topic, here or at another node';
   }
 
-  /** Frees the memory, and reads the topic again after those of the other slots. The caller publishes. */
+  /** Frees the table's memory, and reads its topic again after the tables in `ahead`. The caller must call `publish` afterwards. */
   retryAfter(ahead: readonly Slot[]): void {
     this.#ahead = ahead;
     this.#reopen(this.serving.settings, 'retry', 'The table is read again, because memory is short.');
   }
 
-  /** The readings that only other nodes may use. */
+  /** The readings of the incoming and outgoing topics. Only other nodes may use them. */
   get beside(): Reading[] {
     return [...(this.#incoming === undefined ? [] : [this.#incoming]), ...this.#outgoing.keys()];
   }
@@ -121,7 +124,7 @@ export class Slot {
     return this.#incoming?.table.topic;
   }
 
-  /** The caller publishes. */
+  /** Applies new settings to the table, and begins a swap if the topic differs. The caller must call `publish` afterwards. */
   want(settings: TableSettings): void {
     const host = this.#host;
     const { serving, name } = this;
@@ -143,7 +146,7 @@ export class Slot {
     this.judge();
   }
 
-  /** The caller publishes. */
+  /** Closes all readings of the table. The caller must call `publish` afterwards. */
   close(): void {
     this.serving.table.replica.withdraw(new BitacoraError('table_unknown', `The table "${this.name}" was closed.`));
     this.#host.close(this.serving, 'keep');
@@ -152,7 +155,7 @@ export class Slot {
     this.#outgoing.clear();
   }
 
-  /** Another table is going to read the topic. */
+  /** Closes any outgoing reading of the topic, because a new reading is going to use that topic. */
   vacate(topic: string): void {
     for (const reading of this.#outgoing.keys()) {
       if (reading.table.topic === topic && this.#outgoing.delete(reading)) this.#host.close(reading, 'keep');
@@ -166,7 +169,7 @@ export class Slot {
     this.#handover?.advance();
     for (const [reading, usedMs] of this.#outgoing) {
       const nowMs = clock.monotonicMs();
-      // With SHARD, nodes that have not switched need this one's part.
+      // With SHARD, nodes that have not switched yet still need this node's shard of the old topic.
       if (this.#others.some(({ topic }) => topic === reading.table.topic)) this.#outgoing.set(reading, nowMs);
       else if (nowMs - usedMs > graceMs) {
         this.#outgoing.delete(reading);
@@ -184,9 +187,9 @@ export class Slot {
     this.#saidFailure = failure;
   }
 
-  /** undefined: all nodes serve the same topic, and none is about to change that. */
+  /** The status of the swap. It is undefined if all nodes serve the same topic, and none is about to switch. */
   get status(): SwapStatus | undefined {
-    // Whoever sees that the swap is over expects the next write to be taken.
+    // Update the refusal first: a client that sees that the swap is over expects its next write to succeed.
     this.judge();
     const own = { id: this.#host.ownId, topic: this.serving.table.topic };
     const other = this.#dissenter;
@@ -295,7 +298,7 @@ export class Slot {
   }
 }
 
-/** Queries that an index answers now might run out of time without it. */
+/** Whether an index is still being built. A swap waits for it, because queries that use the index might time out without it. */
 function isBuildingIndexes({ table }: Reading): boolean {
   return table.indexes?.status.some(({ state }) => state === 'building') ?? false;
 }

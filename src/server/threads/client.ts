@@ -5,10 +5,10 @@ import { type Greeting, loginAt, receivedAt, sentAt, type TunnelNews } from './t
 
 export interface ClientOptions extends Pick<Greeting, 'protocol' | 'thread' | 'client'> {
   readonly socket: Socket;
-  /** Where the main thread takes tunnels. */
+  /** The path of the socket on which the main thread accepts tunnels. */
   readonly path: string;
   readonly idleTimeoutMs: number;
-  /** Responds to the requests at the beginning of the bytes, if it may, and returns the rest; undefined: there is none. */
+  /** Answers the leading requests in `bytes` if `mayRespond` is true. Returns the remaining bytes, or undefined if there are none. */
   readonly respond: (bytes: Buffer, mayRespond: boolean) => Buffer | undefined;
 }
 
@@ -24,7 +24,7 @@ export class Client {
   #login = 0;
   #credentials: Credentials | undefined;
   #isDraining = false;
-  /** The main thread has closed the tunnel. */
+  /** Whether the main thread has closed the tunnel. */
   #isOver = false;
 
   constructor(options: ClientOptions) {
@@ -36,13 +36,13 @@ export class Client {
     socket.on('end', () => (this.#tunnel ?? socket).end());
     socket.on('error', () => socket.destroy());
     socket.on('close', () => this.#tunnel?.destroy());
-    // Node.js counts what the client takes of a response as activity, too.
+    // While the client reads a response, Node.js counts that as activity too, so this timeout does not fire.
     socket.setTimeout(idleTimeoutMs, () => {
       if (this.#isSettled || socket.writableLength > 0) socket.destroy();
     });
   }
 
-  /** What the client has logged in with, on a protocol where that lasts. */
+  /** The client's credentials, on a protocol where a login lasts for the connection. They are undefined until the latest login has reached this thread. */
   get credentials(): Credentials | undefined {
     const isLatest = this.#state === undefined || Atomics.load(this.#state, loginAt) === this.#login;
     return isLatest ? this.#credentials : undefined;
@@ -53,13 +53,13 @@ export class Client {
     else [this.#login, this.#credentials] = [news.login, news.credentials];
   }
 
-  /** From now on the main thread responds, and closes the connection as soon as it may. */
+  /** Passes all further requests to the main thread, which closes the connection as soon as it can. A connection without a tunnel closes now. */
   drain(): void {
     this.#isDraining = true;
     if (this.#tunnel === undefined) this.#options.socket.destroySoon();
   }
 
-  /** Whether the client has all responses that came through the tunnel. */
+  /** Whether every request sent through the tunnel has been answered, and all responses have been written to the client. */
   get #isSettled(): boolean {
     if (this.#options.socket.writableLength > 0) return false;
     if (this.#tunnel === undefined) return true;

@@ -8,7 +8,7 @@ export interface ReaderTask {
   readonly thread: number;
   /** How many reader threads there are. */
   readonly threads: number;
-  /** Where the main thread takes tunnels. */
+  /** The path of the socket on which the main thread accepts tunnels. */
   readonly path: string;
   readonly host: string;
   readonly httpPort: number;
@@ -17,11 +17,11 @@ export interface ReaderTask {
   readonly accessFile: string | undefined;
   readonly guard: WebGuardOptions;
   readonly tables: ThreadTables;
-  /** For the main thread to read: `Durations` of HTTP responses, then commands and connections of Redis clients. */
+  /** Counters that the main thread reads: the `Durations` of HTTP responses, then the commands and connections of Redis clients. */
   readonly counts: Float64Array;
 }
 
-/** The first one serves requests that name none. A table has no `store` if the thread has it already. */
+/** The tables of a reader thread. The first serves requests that name no table. A table has no `store` if the thread already has that store. */
 export type ThreadTables = readonly {
   readonly name: string;
   readonly topic: string;
@@ -30,10 +30,10 @@ export type ThreadTables = readonly {
 }[];
 
 export type ToReaderThread = TunnelNews | 'drain' | { readonly tables: ThreadTables };
-/** undefined: the thread listens. Else why it does not, for a person. */
+/** A thread's report after its start: undefined if it listens, and otherwise an error message for the user. */
 export type FromReaderThread = string | undefined;
 
-/** Places in the counts, behind the durations. */
+/** Indexes into `counts`, after the durations. */
 export const getsAt = durationsLength;
 export const redisClientsAt = durationsLength + 1;
 export const threadCountsLength = durationsLength + 2;

@@ -37,7 +37,7 @@ tuneThread();
 const task = workerData as ReaderTask;
 const { thread, threads, path, host, counts, accessFile } = task;
 const clock = systemClock;
-// The main thread logs what happens to the same files.
+// This logger discards its lines, because the main thread watches the same files and logs the same events.
 const logger = loggerTo();
 let tables = new Map<string, Omit<ThreadTables[number], 'store'> & { readonly reader: SharedReader }>();
 let firstName = '';
@@ -63,14 +63,14 @@ function takeTables(list: ThreadTables): void {
   }
 }
 
-// Taken out of the task, which would keep the stores forever.
+// The tables are removed from the task, which would otherwise keep their stores in memory forever.
 takeTables((task.tables as ThreadTables[number][]).splice(0));
 
 function mayRead(credentials: Credentials | undefined, name: string, key: Buffer): boolean {
   if (accessList === undefined) return true;
   if (credentials === undefined || !('key' in credentials)) return false;
   const entry = accessList.find(credentials.key, credentials.name);
-  // Only the main thread counts the requests of a user.
+  // A user with a request limit is left to the main thread, because only that thread counts requests.
   return entry !== undefined && limitOf(entry, 'requests') === undefined && allows(entry, 'read', name, key);
 }
 
@@ -115,7 +115,7 @@ function serve(
     tls === undefined
       ? createServer(options, accept)
       : tls.serve((more) => createTlsServer({ ...options, ...more }, accept));
-  // Each client may need a tunnel too, which takes two descriptors.
+  // Each client may also need a tunnel, which takes two more file descriptors.
   limitConnections(server, 1 / (3 * threads));
   return server;
 }

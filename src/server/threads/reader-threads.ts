@@ -40,17 +40,17 @@ const restartCapMs = 30_000;
 const greetingBytesMax = 4_096;
 const backlogMax = 65_535;
 const stopWithinMs = 5_000;
-/** What a response leaves behind is garbage at once, so little room is enough. */
+/** A small young generation is enough, because the objects of a response become garbage at once. */
 const resourceLimits = { maxYoungGenerationSizeMb: 12 };
 
-/** Has the HTTP port and the Redis port served by threads that respond to reads from memory, and pass on everything else. */
+/** Runs the threads that serve the HTTP port and the Redis port. They answer reads from memory, and pass all other requests to the main thread. */
 export class ReaderThreads implements Service {
   readonly name = 'reader threads';
   readonly #options: ReaderThreadsOptions;
   readonly #stopping = new AbortController();
   readonly #backoff = new Backoff(restartFirstMs, restartCapMs);
   readonly #workers = new Map<number, Worker>();
-  /** By thread, the tables that it has been told of. */
+  /** The tables that each thread has been told of, by thread number. */
   readonly #known = new Map<number, readonly Table[]>();
   readonly #counts: readonly Float64Array[];
   readonly #tunnels = createServer({ allowHalfOpen: true }, (socket) => this.#greet(socket));
@@ -69,7 +69,7 @@ export class ReaderThreads implements Service {
     }
   }
 
-  /** For all nodes, whether or not they have threads. */
+  /** Registers the metric of reader threads. Every node calls this, whether or not it has such threads. */
   static register(metrics: Metrics, threads: ReaderThreads | undefined): void {
     const sum = (at: number) => threads!.#counts.reduce((total, counts) => total + counts[at]!, 0);
     metrics.counter(
@@ -86,12 +86,12 @@ export class ReaderThreads implements Service {
     );
   }
 
-  /** Rejects with a `FatalError` if the ports cannot be opened. */
+  /** Starts the threads. Rejects with a `FatalError` if the ports cannot be opened. */
   async run(): Promise<void> {
     const { threads, host, httpPort, redisPort, logger } = this.#options;
-    // Nobody but this user may enter it: whoever connects to the socket in it may claim to be any client.
+    // Only this user may enter the folder, because whoever connects to the socket in it can claim to be any client.
     this.#folder = await mkdtemp(join(tmpdir(), 'bitacora-threads-'));
-    // All clients may come at once. Unlike a port, a full socket of this kind refuses them.
+    // The backlog is large because all clients may come at once, and a Unix socket with a full backlog refuses connections, unlike a TCP port.
     this.#tunnels.listen({ path: this.#path, backlog: backlogMax });
     await once(this.#tunnels, 'listening');
     this.#tunnels.on('error', (error) => logger.error({ err: error }, 'reader threads cannot reach the main thread'));
@@ -102,7 +102,7 @@ export class ReaderThreads implements Service {
     await Promise.all(this.#counts.map((_, thread) => this.#start(thread)));
   }
 
-  /** From now on the threads take no connections, and pass on all requests. */
+  /** Tells the threads to accept no more connections, and to pass all requests to the main thread. */
   async drain(): Promise<void> {
     this.#stopping.abort();
     for (const worker of this.#workers.values()) worker.postMessage('drain' satisfies ToReaderThread);
@@ -111,7 +111,7 @@ export class ReaderThreads implements Service {
   async stop(): Promise<void> {
     this.#stopping.abort();
     const workers = [...this.#workers.values()];
-    // Clients may have yet to take their last responses.
+    // Give clients time to read their last responses.
     const ended = Promise.all(workers.map((worker) => worker.threadId < 0 || once(worker, 'exit')));
     await Promise.race([ended, pause(this.#options.clock, stopWithinMs)]);
     await Promise.all(workers.map((worker) => worker.terminate()));
@@ -123,7 +123,7 @@ export class ReaderThreads implements Service {
     return join(this.#folder!, 'tunnels');
   }
 
-  /** Threads may share a port, and so may other programs of this user, which the system would not report. */
+  /** Throws if the port is in use. The threads share their port, so the system would not report another program of this user that shares it too. */
   async #requireFree(host: string, port: number, portOption: string): Promise<void> {
     const probe = createServer();
     await listen(probe, { host, port, portOption, name: 'probe', logger: this.#options.logger });
@@ -131,7 +131,7 @@ export class ReaderThreads implements Service {
     await once(probe, 'close');
   }
 
-  /** The present tables, for a thread that has those in `known`. */
+  /** Describes the current tables for a thread. Stores are attached only for tables that are not in `known`. */
   #tablesFor(thread: number, known: readonly Table[]): { tables: ThreadTables; ports: TransferListItem[] } {
     const { all } = this.#options.tables;
     const ports: TransferListItem[] = [];

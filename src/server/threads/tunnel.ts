@@ -3,37 +3,37 @@ import type { Credentials } from '../access/access.ts';
 import { rememberCertificate } from '../tls.ts';
 
 /*
- * A reader thread has the connections of clients. It responds to reads from memory by itself, and passes everything else to the main thread
- * through a *tunnel*, a connection for each client that needs one. What follows such a request has to take the same way until all responses
- * are there. The main thread writes down how many bytes it has received and sent whenever it has nothing left to do. If both numbers are those that
- * the reader thread has counted, nothing is on its way.
+ * A reader thread holds the connections of clients. It answers reads from memory by itself, and passes everything else to the main thread
+ * through a *tunnel*, a connection for each client that needs one. Later requests must use the tunnel too, until all responses have arrived.
+ * Whenever the main thread has nothing left to do for a tunnel, it records how many bytes it has received and sent. If both numbers match the
+ * reader thread's counts, no request or response is in transit.
  */
 
 /** The first line in a tunnel, as JSON. */
 export interface Greeting {
   readonly protocol: 'http' | 'redis';
   readonly thread: number;
-  /** Unique to the thread. */
+  /** The client's number, which is unique within its thread. */
   readonly client: number;
   readonly address: string | undefined;
-  /** What the client has shown for TLS. */
+  /** The credentials from the client's TLS certificate. */
   readonly certificate: Credentials | undefined;
 }
 
-/** What the main thread has to say about a tunnel. */
+/** A message about a tunnel, from the main thread to the reader thread. */
 export type TunnelNews =
   | { readonly client: number; readonly state: Int32Array }
-  /** The client's next requests have these credentials without saying so. `login` counts them. */
+  /** The client has logged in, so its next requests have these credentials. `login` is the number of this login. */
   | { readonly client: number; readonly login: number; readonly credentials: Credentials | undefined };
 
-/** Places in the state of a tunnel: bytes that the main thread has received and sent, and the last login. */
+/** Indexes into a tunnel's shared state: the bytes that the main thread has received and sent, and the number of the last login. */
 export const receivedAt = 0;
 export const sentAt = 1;
 export const loginAt = 2;
 
 const tunnels = new WeakMap<Socket, Tunnel>();
 
-/** The main thread's end. */
+/** The main thread's end of a tunnel. */
 export class Tunnel {
   readonly #socket: Socket;
   readonly #client: number;
@@ -53,14 +53,14 @@ export class Tunnel {
     tell({ client: this.#client, state: this.#state });
   }
 
-  /** undefined: the socket is the client's own. */
+  /** Returns the tunnel that the socket belongs to, or undefined if the socket is a client's direct connection. */
   static of(socket: Socket): Tunnel | undefined {
     return tunnels.get(socket);
   }
 
-  /** Every request has its response. */
+  /** Tells the reader thread that every request so far has been answered, and which credentials the client has now. */
   settled(credentials?: Credentials): void {
-    // Part of what was received has not been looked at.
+    // Some received bytes have not been parsed yet, so the tunnel is not settled.
     if (this.#socket.readableLength > 0) return;
     if (credentials !== this.#credentials) {
       this.#credentials = credentials;

@@ -23,7 +23,7 @@ export const dataCommands: ReadonlyMap<string, Command> = new Map(
   [...stringCommands, ...keyCommands, ...hashCommands, ...keylessCommands].map((command) => [command.name, command]),
 );
 
-/** Throws only a `Refusal`. */
+/** Applies a command, and returns its reply or its `ErrorReply`. A `Refusal` is thrown on to the caller. */
 export function applyRequest(keys: Keyspace, { command, args }: Request): Reply {
   try {
     return command.apply!(keys, args);

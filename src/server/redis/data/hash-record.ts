@@ -11,14 +11,14 @@ import type { Item } from './item.ts';
 
 export { hashType };
 export const wrongType = new ErrorReply('WRONGTYPE Operation against a key holding the wrong kind of value');
-/** What a parsed field takes besides its bytes. */
+/** The memory that a parsed field takes in addition to its bytes. */
 const fieldBytes = 64;
 const binaryMark = 'base64:';
 const notAscii = /[^\0-\x7f]/;
 const plainText = String.raw`"[^"\\\0-\x1f]*"`;
-/** An object of texts without space and escapes, as most hashes are. Checking that takes a sixth of the time of `JSON.parse`. */
+/** Matches an object of strings without white space or escapes, as most hashes are. The test takes a sixth of the time of `JSON.parse`. */
 const plainObject = new RegExp(`^\\{${plainText}:${plainText}(?:,${plainText}:${plainText})*\\}$`);
-/** Names that a search for their bytes could find in the wrong place. */
+/** Matches field names that a plain text search could find in the wrong place of the JSON. */
 const misleadingName = /^(?:[:,]$|base64:)|"/;
 
 export function isHash(item: Pick<Item, 'contentType'> | undefined): boolean {
@@ -29,13 +29,13 @@ export function showsHash(view: ValueView): boolean {
   return view.hasContentType && isHash(view.copy(false));
 }
 
-/** The bytes of a string; undefined: the key has no value. */
+/** Returns the bytes of a string, or undefined if the key has no value. Throws `wrongType` for a hash. */
 export function stringOf(item: Item | undefined): string | undefined {
   if (isHash(item)) throw wrongType;
   return item?.latin1;
 }
 
-/** Like `Fields.get`, but mostly without looking at the other fields. */
+/** Returns one field of a hash, as `Fields.get` does. In most cases it does not parse the other fields. */
 export function fieldOf(item: Item | undefined, name: string): string | undefined {
   const json = item === undefined || item.json !== undefined ? '' : item.latin1;
   const at = isPlain(json) && !misleadingName.test(name) ? json.lastIndexOf(`"${name}":"`) : -1;
@@ -46,7 +46,7 @@ export function fieldOf(item: Item | undefined, name: string): string | undefine
 
 /** The members of a JSON object as the fields of a hash. All texts have one character for each byte. */
 export class Fields {
-  /** By name, the member as it is stored, so that a change leaves the other fields as they are. */
+  /** The stored JSON text of each member, by field name. A change of one field thus leaves the text of the others as it is. */
   readonly #members = new Map<string, string>();
   readonly #isHash: boolean;
   #jsonBytes = 0;
@@ -68,7 +68,7 @@ export class Fields {
     return this.#members.size;
   }
 
-  /** About the memory that the fields take. */
+  /** An estimate of the memory that the fields take. */
   get bytes(): number {
     return this.#jsonBytes + this.size * fieldBytes;
   }
@@ -81,7 +81,7 @@ export class Fields {
     return this.#members.has(name);
   }
 
-  /** What is no text in JSON, such as a number, is shown as its JSON. */
+  /** Returns the value of a field. A value that is not a JSON string, such as a number, is returned as its JSON text. */
   get(name: string): string | undefined {
     const member = this.#members.get(name);
     if (member === undefined) return undefined;
@@ -100,13 +100,13 @@ export class Fields {
     return this.#members.delete(name);
   }
 
-  /** The value of the record. */
+  /** The JSON text of the whole hash, which is the value of its record. */
   get latin1(): string {
     return `{${[...this.#members.values()].join()}}`;
   }
 }
 
-/** `quoted`: what a string of JSON has between its quotes. */
+/** Decodes a JSON string into bytes. `quoted` is the text between its quotes. */
 function bytesOf(quoted: string, mayBeBinary: boolean): string {
   const text = quoted.includes('\\') ? toUtf8(JSON.parse(`"${fromUtf8(quoted)}"`) as string) : quoted;
   if (!mayBeBinary || !text.startsWith(binaryMark)) return text;
@@ -118,13 +118,13 @@ function jsonOf(latin1: string): string {
   return JSON.stringify(isText ? latin1 : binaryMark + Buffer.from(latin1, 'latin1').toString('base64'));
 }
 
-/** Millions of members would overflow the stack of the regular expression. */
+/** Whether the JSON matches `plainObject`. Long texts are not tested, because millions of members would overflow the regular expression's stack. */
 function isPlain(json: string): boolean {
   return json.length <= 4 * 1024 * 1024 && plainObject.test(json);
 }
 
 function isObject(json: string): boolean {
-  // The depth and the encoding of a hash are not limited, so `JSON.parse`, which is slower, has the last word.
+  // A hash may have any depth and encoding. If the fast check rejects it, the slower `JSON.parse` decides.
   if (!json.trimStart().startsWith('{')) return false;
   return isValid(documentOf(Buffer.from(json, 'latin1'))) || isJson(json);
 }

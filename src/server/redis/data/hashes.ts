@@ -9,7 +9,7 @@ type Args = readonly Buffer[];
 
 const notAnInteger = new ErrorReply('ERR hash value is not an integer');
 const notAFloat = new ErrorReply('ERR hash value is not a float');
-/** As many as HMGET can name. */
+/** HRANDFIELD with a negative count returns at most this many fields, about as many as HMGET can name. */
 const drawsMax = 10_000;
 const writes = { needs: 'write', keys: oneKey } as const;
 
@@ -43,12 +43,12 @@ function fieldReader(name: string, reply: (value: string | undefined) => Reply):
 }
 
 function valuesOf(fields: Fields, names: readonly string[]): Reply[] {
-  // A field may be named many times, and each copy would take memory.
+  // Each field is decoded once. A request may name it many times, and each copy would take memory.
   const values = new Map([...new Set(names)].map((name) => [name, fields.get(name) ?? null]));
   return names.map((name) => values.get(name) ?? null);
 }
 
-/** The arguments after the key. */
+/** Returns the arguments after the key, as strings. */
 function textsOf(args: Args): string[] {
   return args.slice(1).map((arg) => arg.toString('latin1'));
 }
@@ -64,7 +64,7 @@ function hscan(keys: Keyspace, [key, cursor, ...options]: Args): Reply {
   return ['0', found];
 }
 
-/** With a negative count, a field may come several times. */
+/** Runs HRANDFIELD. With a negative count, it may return a field several times. */
 function hrandfield(keys: Keyspace, [key, countText, ...options]: Args): Reply {
   const count = countText === undefined ? 1 : Number(integerOf(countText));
   if (options.length > 1 || options.some((option) => nameOf(option) !== 'withvalues')) return syntaxError;
@@ -86,7 +86,7 @@ function hrandfield(keys: Keyspace, [key, countText, ...options]: Args): Reply {
   return Pairs.from(drawn.flatMap((name, i) => [name, values[i]!]));
 }
 
-/** JSON that others wrote is a string, so it cannot be changed as a hash. */
+/** Returns the fields of a hash for a write. Throws `wrongType` for JSON that other producers wrote, which counts as a string. */
 function fieldsToChange(keys: Keyspace, key: Buffer): Fields {
   const item = keys.get(key);
   if (item !== undefined && !isHash(item)) throw wrongType;

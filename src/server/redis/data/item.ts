@@ -2,6 +2,6 @@ import type { StoredValue } from '../../../table/table.ts';
 
 /** The value of a key. */
 export interface Item extends Pick<StoredValue, 'latin1' | 'expiresAtMs' | 'contentType'> {
-  /** What the table's format makes of the bytes; undefined: nothing else. */
+  /** The value as the table's format decodes it. It is undefined if the stored bytes need no decoding. */
   readonly json?: string | undefined;
 }

@@ -7,22 +7,22 @@ import { integerOf, isInt64 } from './numbers.ts';
 
 type Args = readonly Buffer[];
 
-/** How a command names a time: in which unit, and whether from now or since 1970. */
+/** Describes the time argument of a command: its unit, and whether it counts from now or from 1970. */
 export type TimeForm = readonly [unitMs: bigint, from: 'now' | 'epoch'];
 
 export interface ExpiryChange {
   readonly key: Buffer;
-  /** undefined: never. 0 deletes the key. */
+  /** The new expiry. The value never expires if this is undefined, and 0 deletes the key. */
   readonly expiresAtMs: number | undefined;
-  /** A key of `expiryConditions`. */
+  /** The condition of the change, as a key of `expiryConditions`. */
   readonly option: string | undefined;
 }
 
 const never = Number.POSITIVE_INFINITY;
-/** The header with the expiry has up to 15 digits. */
+/** The latest possible expiry. The record header that holds it has up to 15 digits. */
 const timeMsMax = 999_999_999_999_999;
 
-/** By option, whether to change when the value expires: `from` the present time, `to` the new one. */
+/** The condition under which each option of EXPIRE changes the expiry. `from` is the current expiry, and `to` is the new one. */
 export const expiryConditions: ReadonlyMap<string, (from: number, to: number) => boolean> = new Map([
   ['nx', (from: number) => from === never],
   ['xx', (from: number) => from !== never],
@@ -76,7 +76,7 @@ function exists(keys: Keyspace, args: Args): number {
 function del(keys: Keyspace, args: Args): number {
   let count = 0;
   for (const key of args.filter((each) => keys.get(each) !== undefined)) {
-    // It may be named twice.
+    // The key may be named twice, and already be deleted.
     if (keys.get(key) === undefined) continue;
     keys.put(key, undefined);
     count += 1;
@@ -117,7 +117,7 @@ export function invalidTime(command: string): ErrorReply {
   return new ErrorReply(`ERR invalid expire time in '${command}' command`);
 }
 
-/** Milliseconds since 1970, or 0 for any time that has passed. */
+/** Converts a time argument to milliseconds since 1970. Returns 0 for any time that has passed. */
 export function timeOf(time: bigint, [unitMs, from]: TimeForm, nowMs: number, command: string): number {
   const atMs = Number(time * unitMs) + (from === 'now' ? nowMs : 0);
   if (!isInt64(time * unitMs) || atMs > timeMsMax) throw invalidTime(command);
@@ -144,7 +144,7 @@ export function persistenceOf(key: Buffer): ExpiryChange {
   return { key, expiresAtMs: undefined, option: 'xx' };
 }
 
-/** Returns whether the key has changed. */
+/** Changes the expiry if the key exists and the condition holds. Returns whether it did. */
 export function setExpiry(keys: Keyspace, { key, expiresAtMs, option }: ExpiryChange): boolean {
   const item = keys.get(key);
   if (item === undefined) return false;

@@ -14,53 +14,53 @@ interface Slot {
   readonly key: Buffer;
   isRead: boolean;
   stored: Item | undefined;
-  /** While `isEdited`, its bytes are out of date. */
+  /** The key's current value. While `isEdited` is true, its bytes are out of date. */
   item: Item | undefined;
-  /** The item as a hash, so that many commands parse it once; undefined: it is not parsed. */
+  /** The value parsed as a hash, kept so that many commands parse it only once. It is undefined if the value is not parsed. */
   fields: Fields | undefined;
-  /** The fields have changed, and are turned into JSON when that is needed. */
+  /** Whether `fields` has changed. The fields are turned back into JSON only when it is needed. */
   isEdited: boolean;
-  /** A command has looked for one field without parsing the others. */
+  /** Whether a command has already looked up one field without parsing the others. */
   isSearched: boolean;
   writtenBytes: number;
   isChanged: boolean;
-  /** The value has been deleted or replaced as a whole, so its record loses the headers of other producers. */
+  /** Whether the value has been deleted or replaced as a whole. Its record then loses the headers of other producers. */
   isReplaced: boolean;
 }
 
-/** Limits a transaction that writes, and the scripts of one that reads. Nothing else runs on the node meanwhile. */
+/** The default time limit for a transaction that writes, and for the scripts of one that only reads. Nothing else runs on the node meanwhile. */
 export const defaultTransactionMsMax = 1_000;
 
 /** The settings of a node that limit a transaction. */
 export interface Limits {
-  /** REDIS_TRANSACTION_MAX_MS. */
+  /** The time limit, from REDIS_TRANSACTION_MAX_MS. */
   readonly msMax?: number | undefined;
-  /** VALUE_BYTES_MAX. */
+  /** The size limit of a value, from VALUE_BYTES_MAX. */
   readonly valueBytesMax?: number | undefined;
 }
 
 /** Limits the values that a transaction holds at one time: those that it has read, and those that it will write. */
 export const valuesBytesMax = 4 * resultBytesMax;
-/** Parsed JSON can take twenty times the memory of its text. */
+/** Limits the JSON text whose parsed form is cached. Parsed JSON can take twenty times the memory of its text. */
 const parsedBytesMax = 4 * 1024 * 1024;
 const undeclared = new ErrorReply('ERR The script uses a key that is not in KEYS. Pass all of its keys as KEYS');
 
-/** Some keys as commands see them. It collects their changes, so that each key gets one record however often it changes. */
+/** Holds the keys that a command or transaction works on. It collects their changes, so that each key gets one record however often it changes. */
 export class Keyspace {
   readonly nowMs: number;
   readonly msMax: number;
-  /** When the commands have used up their time, by `performance.now()`; undefined: it has not begun. */
+  /** The deadline of the commands, by `performance.now()`. It is undefined until their time begins to count. */
   endMs: number | undefined;
   readonly #newHashBytesMax: number;
   readonly #slots: readonly Slot[];
-  /** Made when it is needed. Most commands have one key, and need no map. */
+  /** The slots by key. The map is built on demand, because most commands have one key and need none. */
   #byName: Map<string, Slot> | undefined;
   readonly #read: (key: Buffer) => Item | undefined;
   /** The keys that the running script has declared. */
   #allowed: ReadonlySet<Slot> | undefined;
   #writtenBytes = 0;
   #parsedBytes = 0;
-  /** The most that the texts can take from which edited hashes were parsed. */
+  /** An upper bound on the size of the texts that edited hashes were parsed from, and still keep in memory. */
   #sourceBytes = 0;
 
   constructor(
@@ -87,7 +87,7 @@ export class Keyspace {
     }));
   }
 
-  /** The bytes of a hash may be out of date: use `fields` or `whole` for them. */
+  /** Returns the key's value. The bytes of an edited hash may be out of date; use `fields` or `whole` to read them. */
   get(key: Buffer): Item | undefined {
     return this.#slot(key).item;
   }
@@ -96,7 +96,7 @@ export class Keyspace {
     return wholeOf(this.#slot(key));
   }
 
-  /** Throws unless the value is a JSON object. Whoever changes the result must call `keepFields`. */
+  /** Returns the value as the fields of a hash. Throws unless it is a JSON object. A caller that changes the fields must call `keepFields`. */
   fields(key: Buffer): Fields {
     const slot = this.#slot(key);
     if (slot.fields !== undefined) return slot.fields;
@@ -125,14 +125,14 @@ export class Keyspace {
     return fieldOf(slot.item, name);
   }
 
-  /** Makes the result of `fields` the value. A hash without fields is deleted. */
+  /** Stores the changed result of `fields` as the key's value. A hash without fields is deleted. */
   keepFields(key: Buffer): void {
     const slot = this.#slot(key);
     if (slot.fields!.size === 0) this.put(key, undefined);
     else this.#set(slot, { latin1: '', expiresAtMs: slot.item?.expiresAtMs, contentType: hashType }, slot.fields);
   }
 
-  /** Replaces the value. One that has expired, or undefined, deletes the key. */
+  /** Replaces the key's value. If the item is undefined or has expired, the key is deleted. */
   put(key: Buffer, item: Item | undefined): void {
     const slot = this.#slot(key);
     this.#set(slot, item);
@@ -147,7 +147,7 @@ export class Keyspace {
     slot.isReplaced ||= slot.item === undefined;
   }
 
-  /** Reads the keys, and lets the work use no others. */
+  /** Reads the keys, and runs `work`, which may use no other keys. */
   limitedTo<Result>(keys: readonly Buffer[], work: () => Result): Result {
     this.#allowed = new Set(keys.map((key) => this.#slot(key)));
     try {
@@ -171,7 +171,7 @@ export class Keyspace {
     return writes;
   }
 
-  /** Turns the edited hashes into texts of their own. Parsed fields take more memory, and keep the whole text that they came from. */
+  /** Turns the edited hashes back into JSON to free memory. Parsed fields are larger, and keep the whole text that they came from alive. */
   #packEdited(): void {
     for (const slot of this.#slots) {
       const { item, fields, isEdited } = slot;
@@ -180,7 +180,7 @@ export class Keyspace {
     this.#sourceBytes = 0;
   }
 
-  /** `edited` stands for the bytes of the item. */
+  /** Gives the slot a new value. If `edited` is given, those fields replace the bytes of the item. */
   #set(slot: Slot, given: Item | undefined, edited?: Fields): void {
     const item = given?.expiresAtMs !== undefined && given.expiresAtMs <= this.nowMs ? undefined : given;
     const bytes = item === undefined ? 0 : (edited?.bytes ?? item.latin1.length);
@@ -215,7 +215,7 @@ function wholeOf({ item, fields, isEdited }: Slot): Item | undefined {
   return isEdited ? { ...item!, latin1: fields!.latin1 } : item;
 }
 
-/** The first of equal keys. */
+/** Returns the keys without duplicates, keeping the first of each. */
 export function distinct(keys: readonly Buffer[]): readonly Buffer[] {
   if (keys.every((key) => key === keys[0])) return keys.length > 1 ? [keys[0]!] : keys;
   const names = new Set<string>();

@@ -4,7 +4,7 @@ const int64Min = -(2n ** 63n);
 const int64Max = 2n ** 63n - 1n;
 /** Redis shows this many digits after the point. */
 const places = 17;
-/** As in Redis. */
+/** The longest text that is accepted as a decimal number, as in Redis. */
 const decimalBytesMax = 5_120;
 
 export const notAnInteger = new ErrorReply('ERR value is not an integer or out of range');
@@ -15,7 +15,7 @@ export function isInt64(value: bigint): boolean {
   return value >= int64Min && value <= int64Max;
 }
 
-/** A whole number of 64 bits as Redis writes it. Throws `refusal` if it is none. */
+/** Parses a 64-bit integer in the form that Redis writes. Throws `refusal` for any other text. */
 export function integerOf(given: string | Buffer, refusal = notAnInteger): bigint {
   const text = typeof given === 'string' ? given : given.toString('latin1');
   if (!/^(0|-?[1-9]\d{0,18})$/.test(text) || !isInt64(BigInt(text))) throw refusal;
@@ -27,7 +27,7 @@ export function sumOf(a: bigint, b: bigint): bigint {
   return a + b;
 }
 
-/** A decimal number in units of its last place. Redis uses binary fractions, so its sums have errors that these do not. */
+/** Parses a decimal number into a count of 10^-17 units. Sums of these are exact, unlike those of Redis, which uses binary fractions. */
 export function decimalOf(text: string, refusal = notAFloat): bigint {
   const parts = text.length > decimalBytesMax ? null : /^([+-]?)(\d*)(?:\.(\d*))?(?:e([+-]?\d{1,3}))?$/i.exec(text);
   const [, sign, whole = '', fraction = '', exponent = '0'] = parts ?? [];

@@ -10,7 +10,7 @@ export interface ScanOptions {
   type?: string;
 }
 
-/** The options of SCAN and HSCAN. Throws an `ErrorReply`. */
+/** Parses the options of SCAN and HSCAN. Throws an `ErrorReply`. */
 export function scanOptionsOf(args: readonly Buffer[], takesType: boolean): ScanOptions {
   const options: ScanOptions = { limit: 10 };
   for (let i = 0; i < args.length; i += 2) {

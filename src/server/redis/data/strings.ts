@@ -8,11 +8,11 @@ import { decimalOf, decimalText, integerOf, isInt64, sumOf } from './numbers.ts'
 
 type Args = readonly Buffer[];
 
-/** A SET, or one of its like. */
+/** The parsed arguments of SET, SETNX, SETEX, PSETEX or GETSET. */
 export interface Swap {
   readonly key: Buffer;
   readonly value: Buffer;
-  /** `kept`: that of the present value. */
+  /** The new value's expiry. With `kept`, it takes over the expiry of the current value. */
   readonly expiresAtMs: number | 'kept' | undefined;
   readonly onlyIf: 'absent' | 'present' | undefined;
   readonly returnsOld: boolean;
@@ -31,7 +31,7 @@ const timeForms: ReadonlyMap<string, TimeForm> = new Map<string, TimeForm>([
 ]);
 const plainSet = { expiresAtMs: undefined, onlyIf: undefined, returnsOld: false } as const;
 
-/** The commands that are a `Swap`, with their arities. */
+/** The commands whose arguments parse into a `Swap`, with their arities. */
 export const swaps: readonly (readonly [name: string, arity: number, parse: (args: Args, nowMs: number) => Swap])[] = [
   ['set', -3, setOf],
   ['setnx', 3, ([key, value]) => ({ ...plainSet, key: key!, value: value!, onlyIf: 'absent' })],
@@ -79,7 +79,7 @@ export const stringCommands: readonly Command[] = [
   { name: 'incrbyfloat', arity: 3, ...writes, apply: incrbyfloat },
 ];
 
-/** No other command holds many values at once. */
+/** Runs MGET. It checks the total size itself, because it is the only command that holds many values at once. */
 function mget(keys: Keyspace, args: Args): Reply {
   let bytes = 0;
   return args.map((key) => {
@@ -99,7 +99,7 @@ function getrange(keys: Keyspace, [key, from, to]: Args): Reply {
   return text.slice(place(first), place(last) + 1);
 }
 
-/** The options of SET and GETEX. `flags`: those without a value, each with the kind of which there may be only one. */
+/** Parses the options of SET and GETEX. `flags` maps each option without a value to its group, and a command may use one option of each group. */
 function optionsOf(
   args: Args,
   flags: Readonly<Record<string, string>>,
@@ -171,7 +171,7 @@ function getex(keys: Keyspace, [key, ...options]: Args): Reply {
   return item!.latin1;
 }
 
-/** The last value of a key that is named twice counts. */
+/** Returns the keys and values of MSET or MSETNX. If a key is named twice, its last value wins. */
 export function pairsOf(command: string, args: Args): { readonly key: Buffer; readonly value: Buffer }[] {
   if (args.length % 2 !== 0) throw wrongCount(command);
   const all = new Map<string, { readonly key: Buffer; readonly value: Buffer }>();
@@ -180,7 +180,7 @@ export function pairsOf(command: string, args: Args): { readonly key: Buffer; re
 }
 
 function mset(keys: Keyspace, all: ReturnType<typeof pairsOf>): Reply {
-  // In a script, this throws for a key that is not declared.
+  // In a script, an undeclared key throws here, before any key has changed.
   for (const { key } of all) keys.get(key);
   for (const pair of all) swap(keys, { ...plainSet, ...pair });
   return ok;

@@ -1,6 +1,6 @@
 import type { Machine } from './machine.ts';
 
-/** Tokens have the names that cjson's errors give them. */
+/** The punctuation of JSON, with the token names that cjson's errors use. */
 const marks: Readonly<Record<string, string>> = {
   '{': 'T_OBJ_BEGIN',
   '}': 'T_OBJ_END',
@@ -15,14 +15,14 @@ const depthMax = 1_000;
 const space = /[ \t\n\r]*/y;
 const unescaped = /[^"\\\0]*/y;
 const word = /true|false|null/y;
-/** The numbers of C's `strtod`. */
+/** Matches the numbers that C's `strtod` accepts. */
 const number =
   /[-+]?(?:0x(?:[\da-f]+\.?[\da-f]*|\.[\da-f]+)(?:p[-+]?\d+)?|(?:\d+\.?\d*|\.\d+)(?:e[-+]?\d+)?|inf(?:inity)?|nan(?:\(\w*\))?)/iy;
 const numberStart = /[-+\d]|inf|nan/iy;
 const unicodeEscape = /\\u(d[89ab][\da-f]{2})\\u(d[c-f][\da-f]{2})|\\u(?!d[89a-f])([\da-f]{4})/iy;
 
 /**
- * `cjson.decode`. It builds each value in Lua at once, where time and memory are limited. `JSON.parse` could not be stopped, and cjson takes
+ * Implements `cjson.decode`. It builds values directly in Lua, where time and memory are limited. `JSON.parse` could not be stopped, and cjson accepts
  * more than JSON: any bytes in strings, and numbers such as `0x1f` and `nan`.
  */
 export function cjsonDecode(machine: Machine, state: number): number {
@@ -41,7 +41,7 @@ class Decoder {
   readonly #state: number;
   readonly #text: string;
   #at = 0;
-  /** Where the last token began, or went wrong. */
+  /** The index at which the last token began, or at which it turned out to be invalid. */
   #tokenAt = 0;
   /** Holds a string while its escapes are replaced. */
   #bytes: Buffer | undefined;
@@ -90,7 +90,7 @@ class Decoder {
     this.#machine.raise(this.#state, `Expected ${description} but found ${token} at character ${this.#tokenAt + 1}`);
   }
 
-  /** Returns the name of the next token, or what is wrong with it. If it is a value, Lua's stack gets that. */
+  /** Returns the name of the next token, or a text that says why it is invalid. The value of a string, number or literal is pushed on Lua's stack. */
   #token(): string {
     const [{ api }, state] = [this.#machine, this.#state];
     if (this.#text.charCodeAt(this.#at) <= 0x20) this.#take(space);
@@ -151,7 +151,7 @@ class Decoder {
     return 'T_STRING';
   }
 
-  /** Moves past what the pattern matches here, and returns that. */
+  /** Moves past the text that the pattern matches at the current index, and returns that text. */
   #take(pattern: RegExp): string {
     const start = this.#at;
     pattern.lastIndex = start;

@@ -7,7 +7,7 @@ import { runScript } from './interpreter.ts';
 
 type Args = readonly Buffer[];
 
-/** Only the first has an effect. If a script meets a limit that one of the others lifts in Redis, it gets the usual error. */
+/** The flags that a script may declare. Only `no-writes` has an effect. The others lift limits in Redis, but here a script gets the usual error. */
 const knownFlags = ['no-writes', 'allow-oom', 'allow-stale', 'no-cluster', 'allow-cross-slot-keys'];
 const noFlags: readonly string[] = [];
 const shebangBytesMax = 1_024;
@@ -31,7 +31,7 @@ function evaluate(all: Keyspace, [source, countText, ...rest]: Args, mayWrite: b
   );
 }
 
-/** Those of a first line such as `#!lua flags=no-writes`. */
+/** Returns the flags in a script's first line, such as `#!lua flags=no-writes`. */
 export function flagsOf(source: Buffer): readonly string[] | ErrorReply {
   if (source[0] !== 0x23 || source[1] !== 0x21) return noFlags;
   const end = source.indexOf('\n');

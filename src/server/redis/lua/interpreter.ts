@@ -12,9 +12,9 @@ import { bitOperations, sandbox } from './sandbox.ts';
 
 export interface ScriptRun {
   readonly source: Buffer;
-  /** undefined: only compile the script. */
+  /** The script's KEYS and ARGV. Without them, the script is only compiled. */
   readonly input?: { readonly keys: readonly Buffer[]; readonly args: readonly Buffer[] };
-  /** Its time may have begun with an earlier script. */
+  /** The time limit. `endMs` is already set if an earlier script of the transaction has started the clock. */
   readonly limit: { readonly msMax: number; endMs: number | undefined };
   /** Runs `redis.call`. */
   call(args: readonly Buffer[]): Reply;
@@ -23,9 +23,9 @@ export interface ScriptRun {
 type LuaFunction = (state: number) => number;
 
 const depthMax = 100;
-/** What an item of a reply takes besides its bytes. */
+/** Each item of a reply counts as this many bytes in addition to its own. */
 const itemBytes = 16;
-/** The place of the global variables in Lua's C interface. */
+/** The pseudo-index of the table of global variables in Lua's C interface. */
 const globalsIndex = -10_002;
 /** In Redis, a table with one of these members stands for a type of RESP3. */
 const typedForms = ['double', 'map', 'set', 'big_number', 'verbatim_string'];
@@ -71,7 +71,7 @@ class Interpreter {
     if (api.lua_pcall(main, 5, 1, 0) !== 0) throw new Error(machine.textAt(main, -1));
   }
 
-  /** WebAssembly cannot give memory back. */
+  /** Whether the interpreter has grown too large to be reused. WebAssembly cannot give memory back. */
   get isBloated(): boolean {
     return this.#machine.bytes.length > memoryBytesMax / 2;
   }
@@ -131,7 +131,7 @@ class Interpreter {
     return 1;
   }
 
-  /** Runs MGET for one key at a time. Only Lua then holds the values, and it holds equal ones once. */
+  /** Runs MGET one key at a time. That way only Lua holds the values, and it stores equal strings once. */
   #pushValues(state: number, [name, ...keys]: readonly Buffer[]): void {
     this.#api.lua_createtable(state, keys.length, 0);
     for (const [i, key] of keys.entries()) {
@@ -139,7 +139,7 @@ class Interpreter {
       const reply = this.#call!([name!, key]);
       const isError = reply instanceof ErrorReply;
       this.#push(state, isError ? reply : (reply as readonly Reply[])[0]!);
-      // The top of the stack is the result.
+      // The error is on top of the stack, so it becomes the result.
       if (isError) return;
       this.#api.lua_rawseti(state, -2, i + 1);
     }
@@ -170,7 +170,7 @@ class Interpreter {
     this.#api.lua_rawset(state, -3);
   }
 
-  /** Takes the top value from the stack. */
+  /** Pops the top value from Lua's stack, and converts it to a reply. */
   #pop(state: number, depth: number): Reply {
     const api = this.#api;
     const type = api.lua_type(state, -1);
@@ -211,7 +211,7 @@ class Interpreter {
     return isThere;
   }
 
-  /** A text in the table on top of the stack. */
+  /** Returns a member of the table on top of the stack, or undefined if that member is not a string. */
   #member(state: number, name: string): string | undefined {
     const api = this.#api;
     this.#machine.pushText(state, name);
@@ -233,7 +233,7 @@ class Interpreter {
   }
 }
 
-/** A whole number of 64 bits keeps all its digits, so that commands such as INCRBY take it. */
+/** Formats a Lua number as a command's argument. A 64-bit integer keeps all its digits, so that commands such as INCRBY accept it. */
 function argumentOf(number: number): string {
   if (!Number.isFinite(number)) return String(number).replace('Infinity', 'inf').toLowerCase();
   return String(Number.isInteger(number) && Math.abs(number) < 2 ** 63 ? BigInt(number) : number);
@@ -241,7 +241,7 @@ function argumentOf(number: number): string {
 
 const sum = new DataView(new ArrayBuffer(8));
 
-/** As `bit.tobit` in Redis: the addition rounds the number, and moves it to the lowest bits. */
+/** Converts a number to 32 bits, as `bit.tobit` does in Redis. The addition rounds the number and moves it to the lowest bits. */
 function int32Of(number: number): number {
   sum.setFloat64(0, number + 3 * 2 ** 51);
   return sum.getInt32(4);
@@ -249,7 +249,7 @@ function int32Of(number: number): number {
 
 let idle: Interpreter | undefined;
 
-/** The time that Lua takes to load is not the script's. */
+/** Creates an interpreter, and extends the script's deadline by the time that this takes. */
 function load(limit: ScriptRun['limit']): Interpreter {
   const beganMs = performance.now();
   const interpreter = new Interpreter();
@@ -257,7 +257,7 @@ function load(limit: ScriptRun['limit']): Interpreter {
   return interpreter;
 }
 
-/** Throws a `Refusal` if the script exceeds a limit. Lua is loaded at first use. */
+/** Runs a script, and loads Lua at first use. Throws a `Refusal` if the script exceeds a limit. */
 export function runScript(run: ScriptRun): Reply {
   const interpreter = idle ?? load(run.limit);
   idle = undefined;

@@ -1,8 +1,8 @@
 import { type Machine, types } from './machine.ts';
 
-// In Redis, a `long` of C has 64 bits, and in WebAssembly 32. These wrappers correct the functions of Lua's library that use one.
+// C's `long` has 64 bits in Redis, but 32 in WebAssembly. These wrappers correct the functions of Lua's library that use a `long`.
 
-/** `original` runs Lua's own function on the same stack, so errors stay as they are. Both return the number of results. */
+/** Wraps a function of Lua's library. `original` runs that function on the same stack, so its errors are unchanged. Both return the number of results. */
 type Wrapper = (machine: Machine, state: number, original: () => number) => number;
 
 const int32Max = 2 ** 31 - 1;
@@ -19,7 +19,7 @@ export const wrappers: readonly (readonly [library: string, name: string, wrappe
   ['string', 'match', withPositions(3)],
 ];
 
-/** As C converts on the processors that Redis mostly runs on. */
+/** Converts a number to a 64-bit `long`, as C does on the processors that Redis mostly runs on. */
 export function longOf(number: number): bigint {
   return Math.abs(number) < 2 ** 63 ? BigInt(Math.trunc(number)) : -(2n ** 63n);
 }
@@ -29,7 +29,7 @@ function unsignedLongOf(number: number): bigint {
   return number >= 2 ** 63 ? BigInt(number) : BigInt.asUintN(64, longOf(number));
 }
 
-/** No string is as long as the largest position of 32 bits, so that can stand for all larger ones. */
+/** Returns a wrapper that clamps the string positions in these arguments to 32 bits. No string is that long, so the result is the same. */
 function withPositions(...indexes: readonly number[]): Wrapper {
   return ({ api }, state, original) => {
     for (const index of indexes) {
@@ -55,7 +55,7 @@ function tonumber(machine: Machine, state: number, original: () => number): numb
   return 1;
 }
 
-/** Turns each integer that needs more than 32 bits into its text, and its conversion into `%s`. */
+/** Wraps `string.format`. It formats each integer that is negative or exceeds 31 bits itself, and replaces its conversion with `%s`. */
 function format(machine: Machine, state: number, original: () => number): number {
   const { api } = machine;
   if (api.lua_type(state, 1) !== types.string) return original();
@@ -83,7 +83,7 @@ function format(machine: Machine, state: number, original: () => number): number
   return original();
 }
 
-/** As C's `printf`. */
+/** Formats a 64-bit integer as C's `printf` does. */
 function integerText(
   number: number,
   flags: string,

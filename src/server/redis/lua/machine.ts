@@ -6,15 +6,15 @@ import { metered } from './metering.ts';
 export const memoryBytesMax = 64 * 1024 * 1024;
 export const types = { nil: 0, boolean: 1, number: 3, string: 4, table: 5 } as const;
 const pageBytes = 65_536;
-/** Calls and turns of loops between two looks at the clock. */
+/** The number of function calls and loop iterations between two checks of the time limit. */
 const stepsAtOnce = 20_000;
-/** An import that returns an integer, and that only Lua's `os` needs. It gives out the steps. */
+/** The import that the metered code calls to get more steps. It was chosen because it returns an integer, and only Lua's `os` needs it. */
 const refillName = '_emscripten_get_now_is_monotonic';
 const scratchBytes = 4_096;
 /** Up to this length, a loop is faster than a call into Node.js. */
 const shortText = 24;
 
-/** Lua's C interface, and what Emscripten adds. */
+/** The functions of Lua's C interface, and those that Emscripten adds. */
 type Api = Record<
   | `lua_${'gettop' | 'settop' | 'checkstack' | 'type' | 'tonumber' | 'toboolean' | 'tolstring' | 'pcall' | 'pushvalue'}`
   | `lua_${'pushnumber' | 'pushboolean' | 'pushlstring' | 'pushlightuserdata' | 'pushcclosure' | 'pushnil'}`
@@ -39,9 +39,12 @@ const wasm = Reflect.get(globalThis, 'WebAssembly') as {
   Instance: new (module: object, imports: object) => { readonly exports: unknown };
 };
 
-/** A module that imports `e.f`, from one integer to another, and exports it as `f`. Only such functions can be called through a pointer. */
+/**
+ * A WebAssembly module that imports `e.f`, a function from integer to integer, and exports it as `f`. C can call a JavaScript function
+ * through a pointer only after this wrapping.
+ */
 const adapter = Buffer.from('0061736d0100000001060160017f017f02070101650166000007050101660000', 'hex');
-/** What `longjmp` throws, with which Lua raises errors. */
+/** The value that `longjmp` throws. Lua raises its errors with `longjmp`. */
 const jump = Symbol('longjmp');
 let compiled: object | undefined;
 
@@ -58,9 +61,9 @@ function compile(): object {
  */
 export class Machine {
   readonly api: Api;
-  /** By `performance.now()`. After that, whatever runs throws a `Refusal`, which `pcall` does not catch. */
+  /** The deadline, by `performance.now()`. After it, running code throws a `Refusal`, which `pcall` does not catch. */
   endMs = Number.POSITIVE_INFINITY;
-  /** The limit that `endMs` comes from, for the error. */
+  /** The time limit that `endMs` was computed from. Only the error message uses it. */
   msMax = 0;
   readonly #scratch: number;
   #bytes = Buffer.alloc(0);
@@ -103,7 +106,7 @@ export class Machine {
     return this.#bytes;
   }
 
-  /** Texts have one character for each byte. */
+  /** Copies the text, which has one character for each byte, into Lua's memory, and calls `use` with a pointer to it. */
   withText<Result>(text: string, use: (pointer: number) => Result): Result {
     const pointer = this.api.malloc(text.length + 1);
     this.bytes.write(text, pointer, 'latin1');
@@ -130,7 +133,7 @@ export class Machine {
     return this.bytes.readUInt32LE(this.#scratch);
   }
 
-  /** A copy of the bytes of a text. */
+  /** Returns a copy of the bytes of the string at this stack index. */
   bytesAt(state: number, index: number): Buffer {
     const pointer = this.api.lua_tolstring(state, index, this.#scratch);
     const { bytes } = this;
@@ -145,7 +148,7 @@ export class Machine {
     return this.bytes.toString('latin1', pointer, pointer + this.bytes.readUInt32LE(this.#scratch));
   }
 
-  /** `run` returns how many results it has pushed. */
+  /** Pushes a JavaScript function on Lua's stack. `run` must return how many results it has pushed. */
   pushFunction(state: number, run: (state: number) => number): void {
     const table = this.api.__indirect_function_table;
     const index = table.grow(1);
@@ -157,7 +160,7 @@ export class Machine {
     this.api.lua_pushcclosure(state, index, 0);
   }
 
-  /** The C function on top of the stack. It takes its arguments from the stack of whoever calls it. */
+  /** Returns the C function on top of the stack. When called, it takes its arguments from its caller's stack. */
   functionAtTop(state: number): (state: number) => number {
     return this.api.__indirect_function_table.get(this.api.lua_tocfunction(state, -1));
   }
@@ -170,13 +173,13 @@ export class Machine {
     this.api.lua_error(state);
   }
 
-  /** Like `raise`, for an argument of the running function. */
+  /** Throws an error about an argument of the running function. The script can catch it. */
   raiseAbout(state: number, index: number, message: string): void {
     this.bytes.write(`${message}\0`, this.#scratch, 'latin1');
     this.api.luaL_argerror(state, index, this.#scratch);
   }
 
-  /** A loop that does not call Lua must call this. */
+  /** Throws a `Refusal` if the deadline has passed. A long loop that does not call Lua must call this. */
   checkTime(): void {
     if (performance.now() > this.endMs) throw tooSlow('script', this.msMax);
   }

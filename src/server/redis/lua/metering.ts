@@ -17,10 +17,10 @@ const op = {
   subtract: 0x6b,
 } as const;
 const noResult = 0x40;
-/** A 32-bit integer that can change, and begins as 1. */
+/** The definition of the step counter: a mutable global 32-bit integer that begins as 1. */
 const counter = Buffer.of(0x7f, 1, op.int32, 1, op.end);
 
-/** Instructions from the first to the last code, and how many integers follow each. Those that work on much memory at once are missing. */
+/** Ranges of opcodes, each with the number of integer operands that follow. Bulk memory instructions are left out, since their time cannot be limited. */
 const operands: readonly (readonly [first: number, last: number, count: number])[] = [
   [0x00, 0x01, 0],
   [0x02, 0x04, 1],
@@ -38,7 +38,7 @@ const operands: readonly (readonly [first: number, last: number, count: number])
 ];
 
 /**
- * The module with a counter that goes down at each call and each turn of a loop. At zero it calls the imported function with the index `refill`,
+ * Returns the module with a counter that goes down at each call and loop iteration. At zero it calls the imported function with the index `refill`,
  * which returns the next count, or throws. The module must import no globals.
  */
 export function metered(module: Buffer, refill: number): Buffer {
@@ -71,7 +71,7 @@ function stepOf(global: readonly number[], refill: readonly number[]): Buffer {
 
 function withSteps(body: Buffer, step: Buffer): Buffer {
   const reader = new Reader(body);
-  // Local variables: a count and a type for each kind.
+  // Skip the declarations of local variables, each of which has a count and a type.
   reader.skip(2 * reader.integer());
   const places = [reader.at];
   while (!reader.isDone) {
@@ -90,7 +90,7 @@ function operandsOf(code: number): number {
   return found[2];
 }
 
-/** In LEB128. */
+/** Encodes an integer in LEB128. */
 function integer(value: number): number[] {
   return value < 0x80 ? [value] : [(value & 0x7f) | 0x80, ...integer(value >>> 7)];
 }

@@ -3,17 +3,17 @@ import type { Machine } from './machine.ts';
 
 const int32Max = 2 ** 31 - 1;
 
-/** `math.random` and `math.randomseed`. A seed gives the same numbers as in Redis, which uses POSIX's `lrand48`. */
+/** Implements `math.random` and `math.randomseed`. A seed gives the same numbers as in Redis, which uses POSIX's `lrand48`. */
 export class Random {
   readonly #machine: Machine;
-  /** undefined: the script has set no seed. */
+  /** The generator's 48-bit state, or undefined if the script has set no seed. */
   #bits: bigint | undefined;
 
   constructor(machine: Machine) {
     this.#machine = machine;
   }
 
-  /** The seed of one script must not decide the numbers of the next. */
+  /** Clears the seed, so that one script's seed does not determine the numbers of the next script. */
   forgetSeed(): void {
     this.#bits = undefined;
   }

@@ -1,4 +1,4 @@
-/** The functions of Lua's library `bit`, on 32 bits. The sandbox calls them by their place, and needs `tobit` first. */
+/** The 32-bit functions of Lua's library `bit`. The sandbox calls them by their index, and `tobit` must come first. */
 export const bitOperations: Readonly<Record<string, (a: number, b: number) => number>> = {
   tobit: (a) => a,
   bnot: (a) => ~a,
@@ -14,8 +14,8 @@ export const bitOperations: Readonly<Record<string, (a: number, b: number) => nu
 };
 
 /**
- * What a script sees. It returns a function that runs a script, or only compiles it if there are no keys. Each run gets globals and libraries
- * of its own, so no script can change what another one does.
+ * The Lua code that sets up the environment of scripts. It returns a function that runs a script, or only compiles it if no KEYS are passed.
+ * Each run gets its own globals and libraries, so no script can change what another one does.
  */
 export const sandbox = String.raw`
 local command, sha1hex, decode, bitwise, null = ...
