@@ -77,14 +77,14 @@ export class Connection implements ServedConnection {
     this.#options = options;
     this.#openedMs = clock.monotonicMs();
     this.#key[0]! &= 0x7f;
-    this.#channel = new Channel(socket, clock, () => this.#hold());
+    this.#channel = new Channel(socket, clock, () => this.#updateHeldBytes());
     socket.on('close', () => this.#conversation?.cancel(failure('08006', 'The client has left.')));
     void this.#serve()
       .catch((error: unknown) => this.#end(error))
       .finally(() => {
         this.#conversation?.session.closePortals();
         this.#conversation = undefined;
-        this.#hold();
+        this.#updateHeldBytes();
       });
   }
 
@@ -239,7 +239,7 @@ export class Connection implements ServedConnection {
         this.#isIdle = true;
         if (this.#isDraining) this.drain();
       }
-      this.#hold();
+      this.#updateHeldBytes();
     }
   }
 
@@ -299,7 +299,7 @@ export class Connection implements ServedConnection {
     socket.resume().end();
   }
 
-  #hold(): void {
+  #updateHeldBytes(): void {
     const { held, connections, logger } = this.#options;
     const bytes = this.#channel.heldBytes + (this.#conversation?.session.heldBytes ?? 0);
     const hasGrown = bytes > this.#heldBytes;

@@ -55,7 +55,7 @@ const commandsAtOnceMax = 200;
 const commandsAtOnceMsMax = 20;
 
 /** The first word of the error reply for each code, which tells clients what to do. All other codes get ERR. */
-const kinds: Partial<Record<ErrorCode, string>> = {
+const errorPrefixes: Partial<Record<ErrorCode, string>> = {
   login_required: 'NOAUTH',
   access_denied: 'NOPERM',
   read_only: 'READONLY',
@@ -75,7 +75,7 @@ export class Connection implements Session {
   readonly #options: ConnectionOptions;
   readonly #reader: RequestReader;
   #credentials: Credentials | undefined;
-  readonly #latest = (): Credentials | undefined => this.#credentials;
+  readonly #latestCredentials = (): Credentials | undefined => this.#credentials;
   readonly #replies: ReplyWriter;
   readonly #tunnel: Tunnel | undefined;
   #last: { readonly name: Buffer | undefined; readonly found: Served | undefined } = {
@@ -191,7 +191,13 @@ export class Connection implements Session {
   #enter(need: Need, credentials = this.#credentials): ClientTables {
     const { access, tables, socket } = this.#options;
     return (
-      access?.enter({ credentials, latest: this.#latest, need, address: socket.remoteAddress, isFree: true }) ?? tables
+      access?.enter({
+        credentials,
+        latest: this.#latestCredentials,
+        need,
+        address: socket.remoteAddress,
+        isFree: true,
+      }) ?? tables
     );
   }
 
@@ -433,7 +439,7 @@ export class Connection implements Session {
   replyTo(thrown: unknown): ErrorReply {
     const error = thrown instanceof Refusal ? refused(thrown) : thrown;
     if (error instanceof ErrorReply) return error;
-    if (error instanceof BitacoraError) return new ErrorReply(`${kinds[error.code] ?? 'ERR'} ${error.message}`);
+    if (error instanceof BitacoraError) return new ErrorReply(`${errorPrefixes[error.code] ?? 'ERR'} ${error.message}`);
     this.#options.logger.error({ err: error }, 'internal error in a command on the Redis port');
     return new ErrorReply('ERR internal: See the log of the node.');
   }

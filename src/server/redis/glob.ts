@@ -27,7 +27,7 @@ export function parseGlob(pattern: string): Glob | ErrorReply {
   if (pattern.length > patternBytesMax) return new ErrorReply(`ERR a pattern has at most ${patternBytesMax} bytes`);
   const words = (pattern.length >> 5) + 1;
   /** For each byte value, the bits of the parts that match it. */
-  const takers = new Int32Array(256 * words);
+  const partsByByte = new Int32Array(256 * words);
   /** The bits of the parts that a `*` follows. */
   const stars = new Int32Array(words);
   let count = 0;
@@ -43,7 +43,7 @@ export function parseGlob(pattern: string): Glob | ErrorReply {
     count += 1;
     // `?` is a class that excludes nothing.
     for (const byte of literal === undefined ? bytesOfClass(members, negation !== '') : [literal.charCodeAt(0)]) {
-      takers[byte * words + (count >> 5)]! |= 1 << count;
+      partsByByte[byte * words + (count >> 5)]! |= 1 << count;
     }
   }
   const state = new Int32Array((count >> 5) + 1);
@@ -52,7 +52,7 @@ export function parseGlob(pattern: string): Glob | ErrorReply {
     if (text.length < count) return false;
     state.fill(0)[0] = 1;
     for (let at = 0; at < text.length && !(endsWithStar && hasBit(state, count)); at += 1) {
-      if (!advance(state, takers, text.charCodeAt(at) * words, stars)) return false;
+      if (!advance(state, partsByByte, text.charCodeAt(at) * words, stars)) return false;
     }
     return hasBit(state, count);
   };
@@ -72,11 +72,11 @@ export function parseGlob(pattern: string): Glob | ErrorReply {
 }
 
 /** Advances the state by one byte of text, whose bits begin at `row` in the table. Returns whether the text can still match. */
-function advance(state: Int32Array, takers: Int32Array, row: number, stars: Int32Array): boolean {
+function advance(state: Int32Array, partsByByte: Int32Array, row: number, stars: Int32Array): boolean {
   let left = 0;
   for (let word = 0, carry = 0; word < state.length; word += 1) {
     const bits = state[word]!;
-    const next = (((bits << 1) | carry) & takers[row + word]!) | (bits & stars[word]!);
+    const next = (((bits << 1) | carry) & partsByByte[row + word]!) | (bits & stars[word]!);
     state[word] = next;
     carry = bits >>> 31;
     left |= next;

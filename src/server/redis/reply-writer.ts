@@ -15,7 +15,7 @@ const free: Memory[] = [];
 const freeMax = 16;
 /** Writers whose replies wait for the end of this turn of the event loop. Each holds a buffer. */
 const due: ReplyWriter[] = [];
-let isPlanned = false;
+let isSendScheduled = false;
 
 function sendDue(): void {
   for (const writer of due) writer.send();
@@ -77,10 +77,10 @@ export class ReplyWriter {
   sendSoon(): void {
     if (this.length === 0) return;
     if (due.push(this) === freeMax) sendDue();
-    else if (!isPlanned) {
-      isPlanned = true;
+    else if (!isSendScheduled) {
+      isSendScheduled = true;
       setImmediate(() => {
-        isPlanned = false;
+        isSendScheduled = false;
         sendDue();
       });
     }

@@ -132,7 +132,7 @@ export class RequestReader {
         return words.slice(1);
       }
       const count = this.#number(asterisk, announcedMax.arguments, 'arguments in a command');
-      if (count === undefined) return this.#wait();
+      if (count === undefined) return this.#releaseParsedInput();
       if (count > argumentsMax) this.#excess = `there may be at most ${argumentsMax} arguments in a command`;
       this.#missing = count;
       // Redis ignores an empty request, too.
@@ -140,7 +140,7 @@ export class RequestReader {
     }
     for (; this.#missing > 0; this.#missing -= 1) {
       this.#length ??= this.#number(dollar, announcedMax.bytes, 'bytes in an argument');
-      if (this.#length === undefined) return this.#wait();
+      if (this.#length === undefined) return this.#releaseParsedInput();
       if (this.#length > argumentBytesMax) {
         this.#excess ??= `there may be at most ${argumentBytesMax} bytes in a key or value (VALUE_BYTES_MAX)`;
       } else if (this.#at + this.#length - this.#start > requestBytesMax) {
@@ -154,7 +154,7 @@ export class RequestReader {
         this.#read = 0;
       }
       const to = this.#at + this.#length;
-      if (to + 2 > this.#end) return this.#wait();
+      if (to + 2 > this.#end) return this.#releaseParsedInput();
       if (this.#input[to] !== carriageReturn || this.#input[to + 1] !== lineFeed) {
         throw new ProtocolError('an argument is longer than announced');
       }
@@ -182,7 +182,7 @@ export class RequestReader {
   #line(): Buffer[] | undefined {
     const first = this.#input[this.#at]!;
     if (first > 0x7e || (first < 0x20 && !'\r\n\t'.includes(String.fromCharCode(first))))
-      throw this.#stranger(asterisk);
+      throw this.#unexpectedByte(asterisk);
     const left = this.#input.subarray(this.#at, Math.min(this.#end, this.#at + announcedMax.lineBytes));
     const length = left.indexOf(lineFeed);
     if (length < 0 && left.length < announcedMax.lineBytes) return undefined;
@@ -207,7 +207,7 @@ export class RequestReader {
   }
 
   /** Releases the input if all of it has been parsed. Keeping it would cost an idle connection up to 64 KiB. */
-  #wait(): undefined {
+  #releaseParsedInput(): undefined {
     if (this.#end === this.#start) this.#use(nothing);
   }
 
@@ -217,7 +217,7 @@ export class RequestReader {
     const first = this.#at + 1;
     const end = this.#end;
     if (first > end) return undefined;
-    if (input[first - 1] !== type) throw this.#stranger(type);
+    if (input[first - 1] !== type) throw this.#unexpectedByte(type);
     let value = 0;
     let at = first;
     for (; at < end; at += 1) {
@@ -235,7 +235,7 @@ export class RequestReader {
     return value;
   }
 
-  #stranger(type: number): ProtocolError {
+  #unexpectedByte(type: number): ProtocolError {
     const text = this.#input.toString('latin1', this.#at, Math.min(this.#end, this.#at + 8));
     if (text.startsWith('\x16\x03')) return new ProtocolError('the client speaks TLS, but this node has none');
     return new ProtocolError(`expected '${String.fromCharCode(type)}', got ${JSON.stringify(text[0])}`);

@@ -10,7 +10,7 @@ import { ErrorReply, type Reply } from './resp.ts';
 import { removeEach } from './shortcuts.ts';
 
 /** Each key in a reply counts as this many bytes in addition to its own. */
-const bytesOfKey = 64;
+const keyOverheadBytes = 64;
 
 /** Commands that are about all keys. */
 export const scanCommands: readonly Command[] = [
@@ -47,7 +47,7 @@ async function keys({ table, args }: Call): Promise<Reply> {
   const found: string[] = [];
   for await (const page of keyPages(table, local, glob.prefix)) {
     for (const key of await glob.select(page.map((each) => each.toString('latin1')))) {
-      bytes += key.length + bytesOfKey;
+      bytes += key.length + keyOverheadBytes;
       if (bytes > resultBytesMax) {
         return new ErrorReply(`ERR the reply would have more than ${resultBytesMax} bytes: use SCAN`);
       }

@@ -4,7 +4,7 @@ import { Push } from './resp.ts';
 /** Limits the memory for the tracked keys of all clients together. */
 const trackedBytesMax = 64 * 1024 * 1024;
 /** The memory that a tracked key takes in addition to its bytes. */
-const bytesOfKey = 300;
+const keyOverheadBytes = 300;
 /** Limits the bytes of keys in one invalidation message. A longer key gets a message of its own. */
 const messageBytes = 16 * 1024;
 
@@ -230,5 +230,5 @@ export class Tracking implements KeyListener {
 }
 
 function costOf(key: string): number {
-  return bytesOfKey + key.length;
+  return keyOverheadBytes + key.length;
 }

@@ -60,7 +60,7 @@ export class Changeover {
   readonly #usedUntilMs = new Map<string, number>();
   readonly #checking = new Set<Reading>();
   /** The reasons for waiting that have already been logged. */
-  #said: ReadonlySet<string> = new Set();
+  #loggedWaits: ReadonlySet<string> = new Set();
 
   constructor(list: TableList, options: ChangeoverOptions) {
     this.#options = options;
@@ -101,8 +101,8 @@ export class Changeover {
         for (const name of group.names)
           if (this.#changes(name)) waits.add(`table "${name}" keeps its relations for now: ${why}`);
     }
-    for (const wait of waits) if (!this.#said.has(wait)) this.#options.logger.info(wait);
-    this.#said = waits;
+    for (const wait of waits) if (!this.#loggedWaits.has(wait)) this.#options.logger.info(wait);
+    this.#loggedWaits = waits;
     if (hasSpare) this.#freeUnused(slots);
   }
 

@@ -42,23 +42,23 @@ export class OwnEntry {
 
   /** The record that this node follows, or undefined if its cluster has none. */
   get choice(): TopicChoice | undefined {
-    return this.#look().choice;
+    return this.#survey().choice;
   }
 
   /** The other nodes that have the table and belong to this cluster. */
   get colleagues(): readonly Standing[] {
-    return this.#look().colleagues;
+    return this.#survey().colleagues;
   }
 
   /** Whether a node that may belong to this cluster has announced itself, and does not respond. */
   get hasUnheard(): boolean {
-    const { choice, known } = this.#look();
+    const { choice, known } = this.#survey();
     return this.#options.cluster.unheard.some((id) => known.has(id) || choice?.nodes.includes(id));
   }
 
   /** Returns whether, since the last call, a record has arrived that would replace `choice` if this node met one of the nodes that it names. */
   noteForeignRecords(): boolean {
-    const { choice } = this.#look();
+    const { choice } = this.#survey();
     const records = this.#options.register.of(this.#name);
     const later = records.slice(choice === undefined ? 0 : records.indexOf(choice) + 1);
     const unnoted = later.filter((record) => !this.#noted.has(record));
@@ -69,7 +69,7 @@ export class OwnEntry {
   /** Returns a new record that gives the table the wanted topic. `from` is the former topic while a swap is under way. */
   next(from: string | undefined): TopicChoice {
     const { register, cluster } = this.#options;
-    const { choice, known, colleagues } = this.#look();
+    const { choice, known, colleagues } = this.#survey();
     const present = [...cluster.standings(this.#name).map(({ id }) => id), ...cluster.unheard];
     const isFree = (record: TopicChoice) => this.#own.has(record) || !record.nodes.some((id) => present.includes(id));
     const used = new Set(register.of(this.#name).map(({ entry }) => entry));
@@ -82,7 +82,7 @@ export class OwnEntry {
     return { topic: this.#topics().wanted, from, node: cluster.ownId, nodes, entry };
   }
 
-  #look(): { choice: TopicChoice | undefined; known: ReadonlySet<string>; colleagues: readonly Standing[] } {
+  #survey(): { choice: TopicChoice | undefined; known: ReadonlySet<string>; colleagues: readonly Standing[] } {
     const { register, cluster } = this.#options;
     const standings = cluster.standings(this.#name);
     const records = register.of(this.#name);

@@ -51,7 +51,7 @@ export class Slot {
   /** Topics that were served before, each with the time at which some node last served it. */
   readonly #outgoing = new Map<Reading, number>();
   #others: readonly Standing[] = [];
-  #saidFailure: string | undefined;
+  #loggedFailure: string | undefined;
 
   constructor(host: SlotHost, settings: TableSettings, occasion: 'start' | 'added') {
     this.name = settings.name;
@@ -181,10 +181,10 @@ export class Slot {
     if (incoming === undefined) return;
     const { state, reason } = this.#progressOf(incoming);
     const failure = state === 'failed' ? reason : undefined;
-    if (failure !== undefined && failure !== this.#saidFailure) {
+    if (failure !== undefined && failure !== this.#loggedFailure) {
       logger.error(`table "${this.name}" keeps topic "${this.serving.table.topic}", and refuses writes: ${failure}`);
     }
-    this.#saidFailure = failure;
+    this.#loggedFailure = failure;
   }
 
   /** The status of the swap. It is undefined if all nodes serve the same topic, and none is about to switch. */

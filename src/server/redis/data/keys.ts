@@ -125,8 +125,9 @@ export function timeOf(time: bigint, [unitMs, from]: TimeForm, nowMs: number, co
 }
 
 export function expiryChangeOf(command: string, [key, time, ...given]: Args, nowMs: number): ExpiryChange {
-  const stranger = given.find((option) => !/^(nx|xx|gt|lt)$/.test(nameOf(option)));
-  if (stranger !== undefined) throw new ErrorReply(`ERR Unsupported option ${stranger.toString('utf8', 0, 128)}`);
+  const unknownOption = given.find((option) => !/^(nx|xx|gt|lt)$/.test(nameOf(option)));
+  if (unknownOption !== undefined)
+    throw new ErrorReply(`ERR Unsupported option ${unknownOption.toString('utf8', 0, 128)}`);
   const options = new Set(given.map(nameOf));
   if (options.has('nx') && options.size > 1) {
     throw new ErrorReply('ERR NX and XX, GT or LT options at the same time are not compatible');
