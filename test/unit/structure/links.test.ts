@@ -1,12 +1,15 @@
 import { existsSync, readdirSync, readFileSync } from 'node:fs';
-import { dirname, join } from 'node:path';
+import { basename, dirname, join } from 'node:path';
 import { fileURLToPath } from 'node:url';
 import { expect } from 'chai';
 
 const root = fileURLToPath(new URL('../../../', import.meta.url));
-const pages = ['.', 'docs', 'docs/adr'].flatMap((folder) =>
-  readdirSync(join(root, folder)).flatMap((name) => (name.endsWith('.md') ? [join(folder, name)] : [])),
-);
+const pagesIn = (folder: string): string[] =>
+  readdirSync(join(root, folder)).flatMap((name) => (name.endsWith('.md') ? [join(folder, name)] : []));
+const examples = readdirSync(join(root, 'examples'))
+  .map((name) => join('examples', name, 'README.md'))
+  .filter((page) => existsSync(join(root, page)));
+const pages = [...['.', 'docs', 'docs/adr', 'docs/contributors'].flatMap(pagesIn), ...examples];
 
 /** As GitHub makes them of headings. */
 function anchorsOf(path: string): string[] {
@@ -34,4 +37,12 @@ describe('the links and pictures of', () => {
       }
     });
   }
+});
+
+describe('docs/contributors/README.md', () => {
+  it('lists every page of its folder', () => {
+    const index = readFileSync(join(root, 'docs/contributors/README.md'), 'utf8');
+    const names = pagesIn('docs/contributors').map((page) => basename(page));
+    expect(names.filter((name) => !index.includes(`](${name})`))).to.deep.equal(['README.md']);
+  });
 });
