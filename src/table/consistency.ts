@@ -2,11 +2,11 @@ import { type Clock, workMs } from '../runtime/clock.ts';
 import { raisePosition } from '../runtime/positions.ts';
 import type { KeyCopy } from '../store/store.ts';
 
-/** The time of one request. All of its waits and all of its work share it. */
+/** The time limit of one request. All waits and all work of the request count against it. */
 export class Deadline {
   readonly clock: Clock;
   readonly timeoutMs: number;
-  /** It aborts when the client has left, which ends a running query. */
+  /** Aborts when the client has left, which ends a running query. */
   readonly signal: AbortSignal | undefined;
   readonly #endMs: number;
 
@@ -17,23 +17,25 @@ export class Deadline {
     this.#endMs = workMs(clock) + timeoutMs;
   }
 
-  /** Negative once the time is over. */
+  /** The time that is left. It is negative once the deadline has passed. */
   get leftMs(): number {
     return this.#endMs - workMs(this.clock);
   }
 }
 
-/** How long one wait of a request may take. A request without a deadline has only this wait. */
+/** Returns how long one wait of a request may take. A request without a deadline waits only once, and gets all of `readTimeoutMs`. */
 export function waitMsOf(deadline: Deadline | undefined, readTimeoutMs: number): number {
   return Math.max(0, deadline?.leftMs ?? readTimeoutMs);
 }
 
 /**
- * - `local`: this node's memory as it is.
- * - `session`: at least as new as the positions that the client has seen.
- * - `linearizable`: with everything that was in the topic when the request came.
+ * Says how recent the data of a read must be:
  *
- * Whatever a read waits for ends at `deadline`. `timed` gives `signal` to the deadline that it makes.
+ * - `local`: the read uses this node's memory as it is.
+ * - `session`: the read is at least as new as the positions that the client has seen.
+ * - `linearizable`: the read includes everything that was in the topic when the request came.
+ *
+ * Every wait of the read ends at `deadline`. `timed` passes `signal` on to the deadline that it makes.
  */
 export type Consistency = (
   | { readonly level: 'local' }
@@ -43,7 +45,7 @@ export type Consistency = (
 
 export type Timed = Consistency & { readonly deadline: Deadline };
 
-/** Starts the time of a request that may wait more than once, unless it has a deadline already. */
+/** Gives a deadline to a request that may wait more than once, unless it has one already. */
 export function timed(asked: Consistency, limit: { readonly clock: Clock; readonly readTimeoutMs: number }): Timed {
   if (asked.deadline !== undefined) return asked as Timed;
   const deadline = new Deadline(limit.clock, limit.readTimeoutMs, asked.signal);
@@ -54,7 +56,7 @@ export function timed(asked: Consistency, limit: { readonly clock: Clock; readon
 export const local = { level: 'local' } as const;
 export const linearizable = { level: 'linearizable' } as const;
 
-/** A read that sees these records. */
+/** Returns the session consistency with which a read sees these records. */
 export function sessionAfter(records: readonly Pick<KeyCopy, 'partition' | 'offset'>[]) {
   const positions = new Map<number, number>();
   for (const { partition, offset } of records) raisePosition(positions, partition, offset + 1);

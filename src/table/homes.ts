@@ -3,25 +3,25 @@ import type { Store } from '../store/store.ts';
 import { type AgreedHomes, OldRecords } from './protocol/old-records.ts';
 import type { Generation } from './protocol/side-records.ts';
 
-/** `auto`: the partitioner that fits most keys of the topic. */
+/** Names a partitioner. `auto` chooses the one that fits most keys of the topic. */
 export type PartitionerChoice = PartitionerName | 'auto';
 
 export interface Partitioning {
   readonly partitioner: PartitionerName;
-  /** Whether all nodes have agreed on it. */
+  /** Whether all nodes have agreed on the partitioner. */
   readonly isAgreed: boolean;
-  /** How many of a hundred keys are where each partitioner puts them. */
+  /** For each partitioner, the percentage of keys that are in the partition that it would choose. */
   readonly fits: Readonly<Partial<Record<PartitionerName, number>>>;
-  /** Keys with records in several partitions. */
+  /** The number of keys that have records in several partitions. */
   readonly splitKeys: number;
 }
 
 const names = Object.keys(partitioners) as PartitionerName[];
-/** Keys to look at, times partitions: one or two milliseconds. */
+/** Limits the sampled keys times the partitions, so that checking a sample takes one or two milliseconds. */
 const sampleMax = 200_000;
 const sampleKeysMin = 100;
 const sampleKeysMax = 1_000;
-/** Another partitioner has to fit this part of the keys more than murmur2: by chance, each fits some. */
+/** Another partitioner replaces murmur2 only if it leads by this share of the keys, because every partitioner fits some keys by chance. */
 const leadMin = 0.05;
 
 /** Knows the home of each key, which is the partition that this node writes it to. Other producers may write it to any. */
@@ -30,13 +30,13 @@ export class Homes {
   /** Returns the agreement in the side topic. */
   agreedInSide: () => Generation | undefined = () => undefined;
   readonly #store: Pick<Store, 'sample' | 'size'>;
-  /** undefined: the user leaves it to the node. */
+  /** The partitioner that the user has named, or undefined for `auto`. */
   readonly #chosen: PartitionerName | undefined;
   #found: PartitionerName = 'murmur2';
   #fits: Partitioning['fits'] = {};
   /** How many keys there were when `#found` was found. */
   #foundWith = 0;
-  /** With so many partitions, every record so far is in its key's home; undefined: there was no record; 0: one is not. */
+  /** The partition count under which every record so far is in its key's home. It is undefined before the first record, and 0 once a record is elsewhere. */
   #keptWith: number | undefined;
 
   constructor(choice: PartitionerChoice, store: Pick<Store, 'sample' | 'size'>) {
@@ -44,7 +44,7 @@ export class Homes {
     this.#store = store;
   }
 
-  /** What all nodes have agreed on; undefined until the first operation. */
+  /** Returns the partitioner and partition count that all nodes have agreed on, or undefined before the first operation. */
   get agreed(): AgreedHomes | undefined {
     return this.records.homes ?? this.agreedInSide();
   }
@@ -64,7 +64,7 @@ export class Homes {
     return { partitioner: partitions === 1 ? 'murmur2' : (this.#chosen ?? this.#fitting(partitions)), partitions };
   }
 
-  /** Why the configured partitioner has no effect, as text for users; undefined if it has. */
+  /** Tells users why the configured partitioner has no effect. Returns undefined if there is no such conflict. */
   get objection(): string | undefined {
     const homes = this.agreed;
     const isSame = homes === undefined || homes.partitions === 1 || homes.partitioner === this.#chosen;
@@ -76,18 +76,18 @@ export class Homes {
   }
 
   /**
-   * Whether the home is the only partition that a key can be in: the user has named the partitioner, which says that no producer uses another
-   * one, and no record has shown otherwise.
+   * Returns whether a key can only be in its home.
+   * That holds if the user has named the partitioner, and so promised that all producers use it, and if no record has shown otherwise.
    */
   areKept(partitions: number): boolean {
     const { agreed } = this;
-    // Keys have had other homes, and this node may not have read all records there yet.
+    // After a rehome, keys may still be in their former homes, and this node may not have read all records there yet.
     if (this.agreedInSide()?.markers !== undefined) return false;
     const isOther = agreed !== undefined && (agreed.partitioner !== this.#chosen || agreed.partitions !== partitions);
     return this.#chosen !== undefined && !isOther && (this.#keptWith ?? partitions) === partitions;
   }
 
-  /** Records of a topic with so many partitions are applied. Returns whether `applied` wants to know of each. */
+  /** Call this before applying records, with the topic's partition count. Returns whether `applied` must be called for each record. */
   watches(partitions: number): boolean {
     if (this.#chosen === undefined || this.#keptWith === 0) return false;
     this.#keptWith ??= partitions;
@@ -99,23 +99,23 @@ export class Homes {
     if (this.#keptWith && partitioners[this.#chosen!](key, this.#keptWith) !== partition) this.#keptWith = 0;
   }
 
-  /** For a snapshot: the partitioner by which all records are in their homes, if that is known. */
+  /** Returns, for a snapshot, the partitioner under which all records are in their homes, or `auto` if none is known. */
   keptBy(partitions: number): PartitionerChoice {
     return this.#chosen !== undefined && this.areKept(partitions) ? this.#chosen : 'auto';
   }
 
-  /** Memory is that of a snapshot with this `keptBy`. */
+  /** Call this after loading a snapshot, with the result of `keptBy` that the snapshot has saved. */
   resumed(keptBy: string, partitions: number): void {
     this.#keptWith = keptBy === this.#chosen ? partitions : 0;
   }
 
-  /** Memory is empty. */
+  /** Call this when memory has been cleared. */
   clear(): void {
     this.records.clear();
     this.#keptWith = undefined;
   }
 
-  /** By which partitioner this node writes, and how well each one fits the keys; undefined with less than two partitions. */
+  /** Returns the partitioner that this node writes with, and how well each one fits the keys. Returns undefined for fewer than two partitions. */
   partitioning(partitions: number): Partitioning | undefined {
     if (partitions < 2) return undefined;
     this.#fitting(partitions);
@@ -124,7 +124,7 @@ export class Homes {
     return { partitioner, isAgreed, fits: this.#fits, splitKeys: this.#store.size.splitKeys };
   }
 
-  /** Looks at the topic again whenever it has twice as many keys, or half as many. */
+  /** Returns the partitioner that fits the keys best. It takes a new sample whenever the number of keys has doubled or halved. */
   #fitting(partitions: number): PartitionerName {
     const { values, tombstones } = this.#store.size;
     const keys = values + tombstones;

@@ -3,7 +3,7 @@ import { BitacoraError } from '../runtime/errors.ts';
 /** Longer keys are neither written nor served. */
 export const keyBytesMax = 65_536;
 
-/** Throws for a key that cannot be. */
+/** Throws if the key is empty or too long. */
 export function checkKey({ length }: Buffer): void {
   if (length === 0) throw new BitacoraError('key_empty', 'A key must have at least one byte.');
   if (length > keyBytesMax)

@@ -8,9 +8,9 @@ import { View } from './view.ts';
 /** Decodes each record as the table applies it. Memory then depends on the schemas by which `format` has read the records. */
 export interface Decoding {
   readonly format: Format;
-  /** Says for the log what another schema may change. */
+  /** Names, for a log line, what a changed schema may affect. */
   readonly dependents: string;
-  /** Returns the row to store in place of the value, or else what the value is. If it names a schema, `format.prepare` has to come first. */
+  /** Returns the row to store in place of the value, or else the kind of the record. If the value names a schema, call `format.prepare` first. */
   rowOf(value: Buffer, contentType: string | undefined): KeptRow | RecordKind;
   /** Whether the value of a record without a key tells that the database has emptied the table. */
   isTruncation?(value: Buffer, contentType: string | undefined): boolean;
@@ -18,31 +18,31 @@ export interface Decoding {
   unavailableIn?(value: Buffer, contentType: string | undefined, row: KeptRow | 'row'): readonly string[];
 }
 
-/** What the records of a topic become in its table. It is chosen once, when the table opens, and so are the table's `Keys`. */
+/** Describes how the records of a topic become rows. A table chooses its kind and its `Keys` once, when it opens. */
 export interface TableKind {
-  /** Why the table takes no writes, as text for users; undefined if it does. */
+  /** Tells users why the table takes no writes. It is undefined if the table takes writes. */
   readonly whyReadOnly?: string;
   /** Whether a request with several writes is refused as a whole, and not each write by itself. */
   readonly refusesRequests?: true;
   readonly decoding?: Decoding;
-  /** See `Keeper.settings`. Only nodes that agree in this take values and watches from each other. */
+  /** Holds `Keeper.settings`. Nodes take values and watches from each other only if this member is the same on both. */
   readonly kept?: string;
   /** The settings that decide what is in memory, as a snapshot notes them. */
   readonly settings: readonly string[];
-  /** Each record is a row that never changes, and has its place in the topic as its key. */
+  /** Whether this is a table of records: each record is a row that never changes, and its key is its place in the topic. */
   readonly hasRecords?: true;
-  /** The rows that exist for a client with these prefixes. See `View.ofKeys`. */
+  /** Returns the rows that exist for a client with these prefixes. See `View.ofKeys`. */
   viewOf(granted: readonly Buffer[], known?: readonly Buffer[]): View;
   /** Throws `parameter_invalid` for a field that would seem to be missing from every row. */
   checkQuery?(query: Parameters<typeof checkKeptQuery>[1]): void;
-  /** Throws `parameter_invalid` if the table cannot serve this. `bytes` are keys and values as Redis, Avro and peers exchange them. */
+  /** Throws `parameter_invalid` if the table lacks the feature. `bytes` means raw keys and values, as Redis, Avro and peers exchange them. */
   refuse?(what: 'prefix' | 'history' | 'bytes', table: string): void;
 }
 
 const payloadName = Buffer.from('},"payload":');
 const producersOnly = 'Write to its topic with a Kafka client.';
 
-/** Each key has the value of its last record. */
+/** The usual kind of table, in which each key has the value of its last record. */
 const ofValues: TableKind = { settings: [], viewOf: View.ofKeys };
 
 const ofRecords: TableKind = {
@@ -61,7 +61,7 @@ const ofRecords: TableKind = {
   },
 };
 
-/** Memory has tombstones where it would otherwise have delete events. Raise the number of the rules when other records count as those. */
+/** Returns the kind that stores Debezium's delete events as tombstones. Raise the number after "rules" if you change which records count as deletions. */
 function ofChangeEvents(deletions: Deletions): TableKind {
   return {
     ...ofValues,
@@ -71,11 +71,11 @@ function ofChangeEvents(deletions: Deletions): TableKind {
       format: deletions.format,
       dependents: 'change events, which may delete other rows',
       rowOf: (value, contentType) => deletions.kindOf(value, contentType),
-      // Debezium gives a key to all its other records that are no rows.
+      // Of Debezium's records that are not rows, only a truncation has no key.
       isTruncation: (value, contentType) => deletions.kindOf(value, contentType) === 'other',
       unavailableIn(value, contentType, row) {
         if (row !== 'row') return isFailure(row.note) ? [] : unavailableColumns(row.value.toString());
-        // The schema before the payload is most of a record in JSON.
+        // In JSON, the schema before the payload makes up most of a record, so the search skips it.
         const start = value.toString('latin1', 0, 10) === '{"schema":' ? Math.max(0, value.indexOf(payloadName)) : 0;
         if (!mayHavePlaceholder(value.toString('latin1', start))) return [];
         return unavailableColumns(deletions.format.documents?.shown(value.toString('latin1'), contentType) ?? '');
@@ -84,9 +84,10 @@ function ofChangeEvents(deletions: Deletions): TableKind {
   };
 }
 
-/** Keeps only the rows of what the other kind would store. */
+/** Wraps `kind` so that it stores only the decoded rows (`keep: rows`). */
 function keepingRows(keep: Keeper, kind: TableKind, valueFormat: string): TableKind {
-  // Older snapshots have Debezium's placeholders as values, and some of Connect's decimals in Avro as base64. Peers need not agree in this.
+  // "columns 2" rejects older snapshots, which have Debezium's placeholders as values and some of Connect's Avro decimals as base64.
+  // Peers may differ in this marker.
   const hasColumns = valueFormat === 'debezium' || (valueFormat === 'connect' && keep.source.schemas !== undefined);
   return {
     whyReadOnly: `This table keeps only rows (keep: rows), and so takes no writes. ${producersOnly}`,

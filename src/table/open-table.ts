@@ -13,19 +13,19 @@ import { ShardGuard } from './shard/shard-guard.ts';
 import { ShardedTable } from './shard/sharded-table.ts';
 import { Table, type TableParts } from './table.ts';
 
-/** `openTable` makes these itself. */
+/** The parts that `openTable` makes itself. */
 type Made = 'store' | 'replica' | 'homes' | 'holders' | 'window' | 'settings' | 'snapshots';
 
 /** The table runs and stops its `log`. `indexes` and `columns` need `ordered`, and `shard` needs `peers`. */
 export interface OpenTableOptions extends Omit<TableParts, Made | 'missLookup'>, Omit<ReplicaOptions, Made> {
-  /** Only with a format of records, which goes without snapshots, peers and `shard`. */
+  /** The limits of a table of records. Such a table has no snapshots, peers or `shard`. */
   readonly records?: WindowLimits | undefined;
-  /** Partitions of a topic that has to be created. */
+  /** The number of partitions with which a missing topic is created. */
   readonly partitions: number;
   readonly partitioner: PartitionerChoice;
-  /** Whether there may be scans, which take memory for the order of the keys. */
+  /** Whether the table keeps its keys in order. Scans need that, and it takes memory. */
   readonly ordered: boolean;
-  /** Absent: every start reads the whole topic. */
+  /** Without snapshots, every start reads the whole topic. */
   readonly snapshots?: { readonly path: string; readonly intervalMs: number } | undefined;
   readonly missLookup?: MissLookupPolicy;
 }
@@ -33,12 +33,12 @@ export interface OpenTableOptions extends Omit<TableParts, Made | 'missLookup'>,
 /** Room in a record batch for its header, the longest key and the fields of a record. */
 const batchOverheadBytes = keyBytesMax + 4096;
 
-/** What `max.message.bytes` of a topic has to be for values of this size. */
+/** Returns the `max.message.bytes` that a topic needs for values of this size. */
 export function maxMessageBytesFor(valueBytesMax: number): number {
   return valueBytesMax + batchOverheadBytes;
 }
 
-/** Makes a table and all that it consists of. Nothing happens before `run`. */
+/** Makes a table with all its parts. Nothing happens before `run`. */
 export function openTable(options: OpenTableOptions): Table {
   const { log, partitions, partitioner, ordered, snapshots, missLookup = 'always', valueBytesMax } = options;
   const { records, memory, share, shard, clock } = options;

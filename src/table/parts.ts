@@ -8,7 +8,7 @@ import type { MemoryBudget } from './memory/memory-budget.ts';
 import type { Peers } from './peers.ts';
 import type { Shard } from './shard.ts';
 
-/** What a table has before any of its parts is made. Each part takes what it needs, with `Pick`. */
+/** The settings and services that exist before the parts of a table are made. Each part takes the members that it needs, with `Pick`. */
 export interface Basics {
   readonly topic: string;
   /** How keys and values are written, for doors that show them. */
@@ -17,14 +17,14 @@ export interface Basics {
   readonly store: Store;
   /** Other nodes that hold the same topic. */
   readonly peers?: Peers | undefined;
-  /** The partitions that this node keeps. undefined: all. */
+  /** The partitions that this node keeps, or undefined if it keeps all. */
   readonly shard?: Shard | undefined;
-  /** Shared with other tables. undefined: memory is not limited. */
+  /** The memory budget that all tables share, or undefined if memory is not limited. */
   readonly memory?: MemoryBudget | undefined;
   readonly valueBytesMax: number;
-  /** A consistent read waits no longer for what it has to see. */
+  /** The longest time that a consistent read waits for the records that it has to see. */
   readonly readTimeoutMs: number;
-  /** Includes the wait until this node has applied the write. */
+  /** The time limit of a write, including the wait until this node has applied it. */
   readonly writeTimeoutMs: number;
   readonly clock: Clock;
   readonly logger: Logger;

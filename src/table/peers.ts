@@ -12,25 +12,25 @@ export { isNote, shownType } from '../formats/kept/row-note.ts';
 export type { StoredValue } from '../store/store.ts';
 export { NewTicket, NoOutcome, type ShownTicket, type Ticket } from './protocol/tickets.ts';
 
-/** All that a table knows of other nodes. */
+/** A table's only interface to other nodes. */
 export interface Peers {
-  /** The nodes that are worth asking now: the most likely to know, without those that have failed again and again. */
+  /** Returns the peers that are most likely to know a key. Peers that have failed repeatedly are left out. */
   reachable(): readonly Peer[];
-  /** A peer that takes longer is not waited for. */
+  /** How long the node waits for a peer's answer. */
   readonly timeoutMs: number;
   /** `host:port` of this node. */
   readonly ownId: string;
   /** Whether this node's clock differs from those of most other nodes. */
   readonly isClockOff: boolean;
-  /** The nodes that can own the partition now, including this one, the best first. Nodes that know the same peers get the same order. */
+  /** Returns the nodes that can own the partition now, including this one, the best first. Nodes that know the same peers get the same order. */
   ranked(topic: string, partition: number): readonly (Peer | 'self')[];
-  /** A node of release 0.1.0 that writes to the topic, `host:port`; undefined: there is none. */
+  /** Returns the `host:port` of a node of release 0.1.0 that writes to the topic, or undefined if there is none. */
   oldNode(topic: string): string | undefined;
-  /** The nodes that keep other parts of the topic, if SHARD is set, in the order in which to ask them. Some may not respond. */
+  /** With SHARD, returns the nodes that keep other parts of the topic, in the order in which to ask them. Some may not respond. */
   holders?(topic: string): readonly Holder[];
-  /** Why this node cannot meet other nodes, as text for users; undefined if it can, though there may be none. */
+  /** Tells users why this node cannot find other nodes. It is undefined if the node can, even if there are no others. */
   readonly whyIsolated?: string | undefined;
-  /** Asks the nodes that were not ready how they are now. One may have started since it was last asked. */
+  /** Asks the nodes that were not ready for their status again, since one may have become ready meanwhile. */
   recheck?(): void;
 }
 
@@ -39,15 +39,15 @@ export interface Holder {
   readonly shard: Shard;
   /** Whether the node has found all keys in their homes. */
   readonly areHomesKept: boolean;
-  /** Whether it is not to be asked, because it does not respond. */
+  /** Whether requests skip this holder because it does not respond. */
   readonly isLeftAlone: boolean;
-  /** undefined: the node did not respond. */
+  /** Asks the holder. Resolves with undefined if it did not respond. */
   hold(question: SentQuestion): Promise<HolderAnswer | BitacoraError | undefined>;
 }
 
-/** Asks for keys, or for what they have, in partitions that the other node keeps. */
+/** Asks a holder for keys or their values, in partitions that it keeps. */
 export interface HolderQuestion {
-  /** From `Replica.memoryName`. */
+  /** The topic, as `Replica.memoryName` names it. */
   readonly topic: string;
   readonly partitions: readonly number[];
   readonly consistency: Consistency;
@@ -59,11 +59,14 @@ export interface HolderQuestion {
   readonly meant?: { readonly texts: readonly Buffer[]; readonly keys: readonly Buffer[] } | undefined;
   /** Asks for the keys whose values in these partitions match. */
   readonly query?: HolderQuery | undefined;
-  /** With `meant`: the node must fail if the time ends while keys wait for their schema. Writes and local look-ups go on without those. */
+  /**
+   * Used with `meant`. If set, the holder must fail when the time ends while keys still wait for their schema.
+   * Writes and local look-ups go on without those keys.
+   */
   readonly needsAllKeys?: boolean | undefined;
-  /** With a range by value: the orders of fields that the sender has seen. */
+  /** For a range by value, the orders of key fields that the sender has seen. */
   readonly orders?: FieldNames | undefined;
-  /** With a range by value: a key with a schema, since a node that keeps none would take its own keys for mere bytes. */
+  /** For a range by value, an example of a key with a schema. A holder that keeps no such key would otherwise treat its own keys as plain bytes. */
   readonly example?: Buffer | undefined;
   /** How long the sender still waits. A sender of a release before 0.3.0 does not say. */
   readonly timeoutMs: number | undefined;
@@ -71,10 +74,10 @@ export interface HolderQuestion {
 
 export type SentQuestion = HolderQuestion & { readonly timeoutMs: number };
 
-/** As `parseQuery` takes it, but with several prefixes. */
+/** A query for a holder. It has the form that `parseQuery` takes, but with several prefixes. */
 export interface HolderQuery extends Pick<QueryTexts, 'sort' | 'limit' | 'after' | 'count'> {
   readonly where: string;
-  /** Sent together with `count`, which is all that a node without groups then returns. */
+  /** The grouping. `count` is sent with it, because a node that does not know groups returns only the count. */
   readonly group?: string | undefined;
   /** Replaces `group` if that has `every`. An older node then returns no groups, which tells that it is too old. */
   readonly rangeGroup?: string | undefined;
@@ -85,9 +88,9 @@ export interface HolderQuery extends Pick<QueryTexts, 'sort' | 'limit' | 'after'
   readonly types?: string | undefined;
 }
 
-/** What a node says of a query, besides the keys. */
+/** A holder's result of a query, apart from the matching keys. */
 export interface HeldMatches {
-  /** For each key, as `Order.format` writes it. */
+  /** The place of each key in the sort order, as `Order.format` writes it. */
   readonly places: readonly string[];
   readonly after: string | undefined;
   readonly count: number | undefined;
@@ -95,7 +98,7 @@ export interface HeldMatches {
   readonly groups1?: readonly string[] | undefined;
   /** See `Groups.passedOver`. Older nodes do not send it. */
   readonly passedOver?: readonly (readonly string[])[] | undefined;
-  /** Repeats that of the question. Older nodes take a relative constant for an object, and do not send it. */
+  /** Repeats `HolderQuery.nowMs`. Older nodes mistake a relative constant for an object, and do not send this member. */
   readonly nowMs?: number | undefined;
   /** Repeats `HolderQuery.types`. Older nodes know no types, and do not send it. */
   readonly types?: string | undefined;
@@ -111,27 +114,27 @@ export interface HolderAnswer {
   readonly partitions: number;
   /** The applied positions, in the order of the question's partitions. */
   readonly positions: readonly number[];
-  /** The node that owns each of them, `host:port`; undefined: none, or not known. */
+  /** The `host:port` of the owner of each of the question's partitions. An item is undefined if there is no owner, or none is known. */
   readonly owners: readonly (string | undefined)[];
-  /** Copies in these partitions for the first keys of the question, at least one. The others did not fit. */
+  /** The copies of each of the question's keys in the asked partitions. If not all fit into the answer, it covers only the first keys, but at least one. */
   readonly copies: readonly (readonly KeyCopy[])[];
-  /** In the range, in order; or those that are meant, or that match. */
+  /** The keys that the question asked for: those of `range` in order, those of `meant`, or the matches of `query`. */
   readonly keys: readonly Buffer[];
-  /** Absent although a query was asked: the node is too old. */
+  /** The result of the question's query. If a query was asked and this is missing, the node is too old to run it. */
   readonly matches?: HeldMatches | undefined;
   readonly orders?: FieldNames | undefined;
-  /** Where to continue in the range; undefined: these were all. */
+  /** The key after which the range continues, or undefined if the range is complete. */
   readonly after: Buffer | undefined;
 }
 
 export interface Peer {
-  /** `host:port`. */
+  /** The peer's `host:port`. */
   readonly id: string;
-  /** What the peer has in memory under a key. undefined if it does not know, or does not return in time what a node returns. */
+  /** Asks what the peer has in memory under a key. Resolves with undefined if the peer does not know, or sends no valid answer in time. */
   ask(question: PeerQuestion): Promise<PeerAnswer | undefined>;
-  /** Whether it runs release 0.1.0, and so knows neither headers nor other operations than writes. */
+  /** Whether the peer runs release 0.1.0, which knows no headers and no operations other than writes. */
   readonly isOld?: boolean;
-  /** Forwards calls to the peer as the owner of the partition. Returns an outcome for each; `unsent`: the peer wrote nothing. */
+  /** Forwards calls to the peer as the owner of the partition. Returns an outcome for each call, or `unsent` if the peer wrote nothing. */
   write(request: OwnerCall): Promise<readonly CallOutcome[] | 'unsent'>;
 }
 
@@ -139,7 +142,7 @@ export type CallOutcome = Outcome | BitacoraError;
 
 /** Operations that a node forwards to the owner of a partition. */
 export interface OwnerCall {
-  /** From `topicName`. */
+  /** The topic, as `topicName` names it. */
   readonly topic: string;
   readonly partition: number;
   readonly calls: readonly NamedCall[];
@@ -151,48 +154,51 @@ export interface OwnerCall {
 
 export interface PeerQuestion {
   readonly key: Buffer;
-  /** Names the topic as `Replica.memoryName` does: an answer from another topic counts for nothing. */
+  /** The topic, as `Replica.memoryName` names it. An answer about another topic is ignored. */
   readonly topic: string;
 }
 
 export interface PeerAnswer {
-  /** By partition: the peer's applied position when it looked. */
+  /** The peer's applied position in each partition at the time of the look-up. */
   readonly positions: readonly number[];
   /** Whether the peer has read everything that the topic held when the peer started to read. */
   readonly caughtUp: boolean;
-  /** undefined: not found. */
+  /** The value, or undefined if the peer found none. */
   readonly value: StoredValue | undefined;
 }
 
-/** What one look at a key found. */
+/** The result of reading one key. */
 export interface Reading {
-  /** Of the record by which this is so; the key's home if there is none. */
+  /** The partition of the key's latest record, or its home if it has none. */
   readonly partition: number;
-  /** The position of the partition at which this is true: the applied position of the node that knew it. */
+  /** The position in that partition at which the reading holds. It is the applied position of the node that answered. */
   readonly position: number;
-  /** undefined: there is no value. */
+  /** The value, or undefined if the key has none. */
   readonly found: StoredValue | undefined;
-  /** Whether this node's own memory told, or a peer. */
+  /** Where the answer came from: this node's own memory (`log`), or a peer. */
   readonly source: 'log' | 'peer';
 }
 
-/** What a node has in memory, with what a peer needs to weigh it. */
+/** A reading from a node's memory, with the positions by which a peer judges how current it is. */
 export interface Peeked extends Reading, Omit<PeerAnswer, 'value'> {
-  /** As `Replica.memoryName` writes it. */
+  /** The topic, as `Replica.memoryName` names it. */
   readonly topic: string;
 }
 
-/** Two Kafka clusters may have topics of the same name. */
+/** Returns the topic's name together with its cluster id, because two Kafka clusters may have topics of the same name. */
 export function topicName({ clusterId, topic }: Pick<TopicDescription, 'clusterId' | 'topic'>): string {
   return `${encodeURIComponent(clusterId ?? '-')}/${topic}`;
 }
 
-/** Begins the name of what a node has in memory, before the `topicName`. Nodes that keep other things of a topic's records take no values from each other. */
+/**
+ * Returns the part of a `Replica.memoryName` before the `topicName`.
+ * It differs between nodes with different `keep` settings, so that they take no values from each other.
+ */
 export function memoryPrefix(kept: string | undefined): string {
   return kept === undefined ? '' : `keep=${createHash('sha256').update(kept).digest('hex').slice(0, 12)};`;
 }
 
-/** The `topicName` in a `Replica.memoryName`. */
+/** Returns the `topicName` in a `Replica.memoryName`. */
 export function topicIn(name: string): string {
   return name.replace(/^keep=\w+;/, '');
 }

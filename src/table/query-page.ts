@@ -21,18 +21,18 @@ export interface Match {
   readonly stored: StoredValue;
   /** The value as a read shows it, with the fields that the query names. */
   readonly json: string;
-  /** Only with `include`. */
+  /** The related rows, if the query has `include`. */
   readonly included?: Included | undefined;
 }
 
 /** The result of a query as a client gets it. */
 export interface QueryPage extends Omit<QueryResult, 'entries' | 'after' | 'horizon'> {
   readonly entries: readonly Match[];
-  /** The client sends it to get the next page. undefined: this is the last one. */
+  /** The cursor that the client sends to get the next page, or undefined on the last page. */
   readonly after: string | undefined;
   /** Why the result may be empty, incomplete, or not what was meant. */
   readonly hints: readonly Hint[];
-  /** Only with `include`. */
+  /** Describes the included tables, if the query has `include`. */
   readonly included?: IncludedTables | undefined;
   /** A named view reports its matches as `examined`. Metrics and the log use this member, which counts the rows that were really examined. */
   readonly walked: number;
@@ -41,17 +41,17 @@ export interface QueryPage extends Omit<QueryResult, 'entries' | 'after' | 'hori
 export interface PageOptions {
   /** Decoded values may be much larger than the stored ones, so a page ends when its JSON has this many characters. */
   readonly lengthMax: number;
-  /** Get the schemas of the keys, so that the format can show them. */
+  /** Whether to fetch the schemas of the keys, so that the format can show them. */
   readonly showsKeys: boolean;
-  /** Look for the hints that need a sample of the values. */
+  /** Whether to look for the hints that need a sample of the values. */
   readonly explains?: boolean;
-  /** The client cannot ask for a next page, so slow includes must not end this one early. */
+  /** Whether the page is a live result. Its client cannot ask for a next page, so slow includes must not end the page early. */
   readonly isLive?: boolean;
-  /** The search for hints ends with it. */
+  /** The search for hints ends at this deadline. */
   readonly deadline?: Deadline;
 }
 
-/** Decodes the values of a result, and adds what they include. */
+/** Turns a result into a page: decodes the values, and adds the included rows. */
 export function* cutPage(
   table: Table,
   query: ViewedQuery,
@@ -80,7 +80,7 @@ export function* cutPage(
       i = 0;
     }
     if (i === read.length) break;
-    // A generator would take an array apart through its iterator, which is slow.
+    // Array destructuring would use the iterator, which is slow in a generator.
     const { 0: key, 1: stored, 2: place } = read[i]!;
     if (length >= lengthMax || (mayEnd && inclusion?.isLate)) break;
     const waiting = (showsKeys ? format.key.prepare?.(key.toString('latin1')) : undefined) ?? pace();
@@ -116,7 +116,7 @@ export function* cutPage(
     notJson: isNamed ? 0 : notJson,
     positions,
     hints,
-    // These positions promise that the rows have every earlier write, which holds only for those of the first part.
+    // The positions promise that the rows have every earlier write. That holds only for the positions of the first result, not those from `readOn`.
     included: inclusion?.end(result.positions),
   };
 }
@@ -167,7 +167,7 @@ export function* hintsOf(
   }
   if (result.undecodedField !== undefined && query.view.named === undefined)
     hints.push(undecodedHint(result.undecodedField));
-  // The counts are those of all keys.
+  // These hints count over all keys, so a client with a private view must not get them.
   if (query.after === undefined && !query.view.isPrivate)
     for (const hint of table.replica.unavailable.hints(query)) hints.push(hint);
   return hints;

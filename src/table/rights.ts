@@ -5,16 +5,16 @@ import type { Place } from '../runtime/user-limits.ts';
 import type { Table } from './table.ts';
 import { View, withoutOverlap } from './view.ts';
 
-/** Who sends a request, where there is an access file. */
+/** The sender of a request, on a node that has an access file. */
 export interface Client {
   readonly entry: Entry;
-  /** It is another node, which is believed when it names the authors of the writes that it forwards. */
+  /** Whether the client is another node. A node is trusted to name the authors of the writes that it forwards. */
   readonly isNode?: boolean;
-  /** Returns the client's current rights, for requests that last. */
+  /** Returns the client's current rights, for long-running requests. */
   latestEntry(): Entry;
   /** Only a JWT has this. It calls `onEnd` when the token expires or is no longer trusted, unless the returned function was called. */
   readonly whenLoginEnds?: ((onEnd: (error: BitacoraError) => void) => () => void) | undefined;
-  /** Takes one of the user's places, as `UserLimits.hold` does. */
+  /** Counts a request against one of the user's limits, as `UserLimits.hold` does. */
   hold?(place: Place): (() => void) | undefined;
   /** Logs a refusal. */
   audit(right: Right, table: string, reason?: string): void;
@@ -28,17 +28,17 @@ const views = new WeakMap<Table, WeakMap<Entry, Partial<Record<Right, View>>>>()
 /** Caches each named view with the claims of an entry. For clients without an entry, `everyKey` is the key of the inner map. */
 const boundViews = new WeakMap<NamedView, WeakMap<object, View | BitacoraError | undefined>>();
 
-/** What one client may do with one table, for one request: it logs one refusal, however many keys it refuses. */
+/** Checks what one client may do with one table during one request. It logs at most one refusal, however many keys it refuses. */
 export class Rights {
   readonly table: Table;
-  /** undefined: there is no access file, so the client has all rights. */
+  /** The client, or undefined if there is no access file and so everybody has all rights. */
   readonly client: Client | undefined;
   /** If this is set, the client needs rights to the view's name, and callers get rows only through `readable`. */
   readonly named: NamedView | undefined;
   #entry: Entry | undefined;
   #hasRefused: boolean;
 
-  /** `isQuiet`: it logs no refusal. */
+  /** With `isQuiet`, no refusal is logged. */
   constructor(table: Table, client: Client | undefined, isQuiet = false, named?: NamedView) {
     this.named = named;
     this.table = table;
@@ -47,12 +47,12 @@ export class Rights {
     this.#hasRefused = isQuiet;
   }
 
-  /** The name that the client's records get. undefined: none. */
+  /** Returns the author's name for the client's records, or undefined if they get none. */
   get author(): string | undefined {
     return this.table.recordsAuthors && !this.client?.isNode ? this.#entry?.name : undefined;
   }
 
-  /** Takes the rights that the client has now. */
+  /** Reloads the client's rights, which may have changed. */
   renew(): this {
     this.#entry = this.client?.latestEntry();
     return this;
@@ -128,14 +128,14 @@ export class Rights {
     for (const key of writes) this.check('write', key);
   }
 
-  /** The rows that the status pages may tell of. Monitoring is told of all: it has the right `status`, or no rights and no JWT. */
+  /** Returns the rows that the status pages may report on. A monitoring client gets all rows: it has the right `status`, or neither rights nor a JWT. */
   get shown(): View {
     const { grants = [], login } = this.#entry ?? {};
     if (grants.length === 0 ? login === undefined : grants.some(({ right }) => right === 'status')) return View.all;
     return this.table.kind.viewOf([...this.#prefixes('read'), ...this.#prefixes('write')]);
   }
 
-  /** The client's name and, for each right that it has here, its prefixes, percent-encoded. `admin` includes the other rights. */
+  /** Returns the client's name and, for each of its rights to this table, the percent-encoded prefixes. `admin` includes the other rights. */
   get summary(): RightsSummary | undefined {
     if (this.#entry === undefined) return undefined;
     const rights = new Set<Right>(['read', 'write', ...this.#entry.grants.map(({ right }) => right)]);
@@ -147,7 +147,7 @@ export class Rights {
     return { name: this.#entry.name, ...Object.fromEntries(held.filter(([, prefixes]) => prefixes.length > 0)) };
   }
 
-  /** It names no key, so it is the same for all that the client lacks the right to. The log gets `reason`. */
+  /** Logs a refusal with `reason`, and returns its error. The error names no key, so it is the same for all keys that the client lacks the right to. */
   refusal(right: Right, reason?: string): BitacoraError {
     if (this.client!.entry.login !== undefined && this.#entry!.login === undefined) {
       return new BitacoraError('login_required', 'The token is no longer valid. Log in with a new one.');
@@ -184,7 +184,7 @@ function boundViewOf(table: Table, named: NamedView, entry: Entry | undefined): 
   return byEntry.get(entry ?? everyKey);
 }
 
-/** A writer also knows of the rows that it may only read. */
+/** Returns the client's view for a right. The view for `write` also has the rows that the client may only read. */
 function viewOf(table: Table, entry: Entry | undefined, right: Right): View {
   if (entry === undefined) return View.all;
   const byEntry = views.get(table) ?? views.set(table, new WeakMap()).get(table)!;

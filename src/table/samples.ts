@@ -19,7 +19,7 @@ export class Samples {
     this.#options = options;
   }
 
-  /** A few writes hardly change what a large table looks like, so they share one sample. */
+  /** Returns a sample of the values. A large table reuses its sample for `sharedMs`, because a few writes hardly change what it looks like. */
   get values(): readonly Bytes[] {
     const { store, clock } = this.#options;
     const nowMs = clock.monotonicMs();
@@ -28,7 +28,10 @@ export class Samples {
     return this.#shared.values;
   }
 
-  /** Settings that would show the records of Kafka Connect or Debezium as rows; undefined: the table has none, or has the settings. */
+  /**
+   * Returns the settings that would show records of Kafka Connect or Debezium as rows.
+   * Returns undefined if the table has no such records, or has these settings.
+   */
   get betterFormats(): string | undefined {
     const { format } = this.#options;
     return format.hasRecords ? undefined : betterFormats(format, this.#take());

@@ -10,28 +10,30 @@ export class Shard {
     this.replicas = replicas;
   }
 
-  /** Partition p belongs to node p mod n, and to the nodes after it, as many as there are replicas. */
+  /** Returns whether this node keeps the partition. Partition p belongs to node p mod `total` and the nodes after it, `replicas` nodes in all. */
   holds(partition: number): boolean {
     return (this.index - (partition % this.total) + this.total) % this.total < this.replicas;
   }
 
-  /** All nodes also read partition 0 for the records that nodes write for each other, but do not keep the rest of it. */
+  /**
+   * Returns whether this node reads the partition. Every node reads partition 0 for the records that nodes write for each other, even if it does not keep it.
+   */
   reads(partition: number): boolean {
     return partition === 0 || this.holds(partition);
   }
 
-  /** The nodes that keep the partition, as text for users. */
+  /** Returns the nodes that keep the partition, as text for users. */
   holdersOf(partition: number): string {
     const holders = Array.from({ length: this.replicas }, (_, i) => `${(partition + i) % this.total}/${this.total}`);
     return holders.join(', ');
   }
 
-  /** As in SHARD. */
+  /** Formats the shard as the setting SHARD does. */
   toString(): string {
     return `${this.index}/${this.total}`;
   }
 
-  /** Differs for nodes that keep different partitions. */
+  /** Returns a text that differs between nodes that keep different partitions. */
   get coverage(): string {
     return `SHARD=${this}, REPLICAS=${this.replicas}`;
   }

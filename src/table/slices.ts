@@ -3,7 +3,7 @@ import { nextTurn, paced } from '../runtime/turns.ts';
 
 /** A slice takes some milliseconds if its items are small. */
 const sliceItems = 128;
-/** A format takes tens of milliseconds for this much JSON of the worst shape. */
+/** The size limit of a slice. In the worst case, a format takes tens of milliseconds for this much JSON. */
 const sliceBytes = 64 * 1024;
 
 type SizeOf<In> = (item: In) => number;
@@ -19,7 +19,7 @@ export function fitOneSlice<In>(items: readonly In[], bytesOf: SizeOf<In>): bool
   return items.length < 2 || sliceEnd(items, bytesOf, 0) === items.length;
 }
 
-/** For work that grows with the size of the items. `work` returns one result for each item of a slice. Other requests get a turn in between. */
+/** Runs `work` on slices of limited size, and gives other requests a turn in between. `work` returns one result for each item of its slice. */
 export async function inSlicesOfBytes<In, Out>(
   items: readonly In[],
   bytesOf: SizeOf<In>,
@@ -33,7 +33,7 @@ export async function inSlicesOfBytes<In, Out>(
   return results;
 }
 
-/** Where the slice ends that begins at `from`. It has at least one item. */
+/** Returns the end of the slice that begins at `from`. A slice has at least one item. */
 export function sliceEnd<In>(items: readonly In[], bytesOf: SizeOf<In>, from: number, bytesMax = sliceBytes): number {
   let bytes = 0;
   for (let at = from; at < items.length; at += 1) {
@@ -46,7 +46,7 @@ export function sliceEnd<In>(items: readonly In[], bytesOf: SizeOf<In>, from: nu
 export interface Batch<Out> {
   /** Resolves when the work on every item has begun. */
   readonly begun: Promise<void>;
-  /** In the order of the items. */
+  /** The results, in the order of the items. */
   readonly results: Promise<Out[]>;
 }
 
@@ -68,7 +68,7 @@ export function beginInSlices<In, Out>(items: readonly In[], work: (item: In) =>
   return { begun, results: begun.then(() => Promise.all(all)) };
 }
 
-/** Turns an error of one item into its result. A bug still fails the whole. */
+/** Runs the work for one item, and returns its error as the result. An error from a bug still fails the whole request. */
 export async function errorAsAnswer<Out>(work: () => Out | Promise<Out>): Promise<Out | BitacoraError> {
   try {
     return await work();
@@ -79,7 +79,7 @@ export async function errorAsAnswer<Out>(work: () => Out | Promise<Out>): Promis
 
 /** Turns a caught error of one item into its result, and throws any other. */
 export function asAnswer(error: unknown): BitacoraError {
-  // That one is about the whole request.
+  // `position_unknown` concerns the whole request, not one item.
   if (error instanceof BitacoraError && error.code !== 'position_unknown') return error;
   throw error;
 }

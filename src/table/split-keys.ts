@@ -2,7 +2,7 @@ import { SharedWork } from '../runtime/promises.ts';
 import { nextTurn } from '../runtime/turns.ts';
 import type { Store } from '../store/store.ts';
 
-/** Where the records of one key are. The first one has lost against another. */
+/** The places of the records of one split key. The first place is that of a beaten copy. */
 export type SplitKey = readonly { readonly partition: number; readonly offset: number }[];
 
 export const splitExamplesMax = 3;
@@ -20,7 +20,7 @@ export class SplitKeys {
     this.#store = store;
   }
 
-  /** What is known now. Empty also for a table that keeps no order. */
+  /** Returns the split keys that have been found so far. The list is always empty for a table that keeps no order. */
   get examples(): SplitKey[] {
     const store = this.#store;
     return this.#ids.flatMap((id) => {
@@ -33,7 +33,7 @@ export class SplitKeys {
     });
   }
 
-  /** Resolves when `examples` has as many as it can. Callers at the same time share one search. */
+  /** Searches until `examples` has as many split keys as it can. Concurrent callers share one search. */
   async find(): Promise<void> {
     const wanted = Math.min(splitExamplesMax, this.#store.size.splitKeys);
     if (this.#store.rows === undefined || this.examples.length >= wanted) return;

@@ -1,6 +1,6 @@
 /**
- * Work that mostly needs no wait. It yields what it has to wait for, and gets the result or the error back. A function is called only if the work
- * goes on, so that `atOnce` starts nothing that nobody would wait for.
+ * Work that usually needs no wait. The generator yields a promise to wait for, and gets its result or error back.
+ * It may yield a function instead, which is called only if the work goes on, so that `atOnce` starts nothing that nobody would wait for.
  */
 export type Steps<Result> = Generator<Promise<unknown> | (() => Promise<unknown>), Result, unknown>;
 
@@ -15,13 +15,13 @@ export async function inSteps<Result>(steps: Steps<Result>): Promise<Result> {
   return step.value;
 }
 
-/** undefined: it would have to wait. */
+/** Runs the steps without waiting. Returns undefined if they would have to wait. */
 export function atOnce<Result>(steps: Steps<Result>): Result | undefined {
   const step = steps.next();
   return step.done ? step.value : undefined;
 }
 
-/** For `yield*`. */
+/** Waits for a promise inside `Steps`. Use it with `yield*`. */
 export function* awaited<T>(begin: () => Promise<T>): Steps<T> {
   return (yield begin) as T;
 }

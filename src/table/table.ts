@@ -69,15 +69,15 @@ export interface TableParts extends Omit<Basics, 'format'>, Omit<WritesOptions, 
   readonly indexes?: IndexList | undefined;
   /** The fields whose columns are built before the table is ready. */
   readonly columns?: readonly string[] | undefined;
-  /** By default, that of the topic. */
+  /** The name of the table. By default, it is the name of the topic. */
   readonly name?: string;
-  /** How its keys and values are written, for front ends that show them. Here they are bytes. */
+  /** The format in which doors show keys and values. The table itself treats them as bytes. */
   readonly format?: TableFormat;
   readonly missLookup: MissLookupPolicy;
   readonly window?: RecordWindow | undefined;
 }
 
-/** What each of many keys has, or why that is not known. */
+/** One reading for each of many keys, or the error that prevented it. */
 export type Readings = readonly (Reading | BitacoraError)[];
 
 /**
@@ -85,14 +85,14 @@ export type Readings = readonly (Reading | BitacoraError)[];
  * Clients use it through `TableApi`, which knows of rights, rows and formats.
  */
 export class Table implements Service {
-  /** What clients call it. */
+  /** The name that clients use for the table. */
   readonly name: string;
   readonly topic: string;
   readonly format: TableFormat;
   readonly valueBytesMax: number;
   readonly store: Store;
   readonly replica: Replica;
-  /** undefined: this node keeps the whole table. */
+  /** The partitions that this node keeps, or undefined if it keeps the whole table. */
   readonly shard: Shard | undefined;
   readonly kind: TableKind;
   readonly keys: Keys;
@@ -100,9 +100,9 @@ export class Table implements Service {
   readonly writes: Writes;
   readonly samples: Samples;
   readonly clock: Clock;
-  /** undefined: the table keeps no order, and so has no queries. */
+  /** The indexes, or undefined if the table keeps no order and so has no queries. */
   readonly indexes: FieldIndexes | undefined;
-  /** Set together with `indexes`. */
+  /** The columns. They exist only if `indexes` does. */
   readonly columns: Columns | undefined;
   readonly history: History;
   readonly recordsAuthors: boolean;
@@ -168,7 +168,7 @@ export class Table implements Service {
       keys?.begin();
       this.indexes?.begin();
       this.columns?.begin();
-      // Only a node has a log that people read, and these settings.
+      // Only a node gives this advice, because only a node has these settings and a log that people read.
       if (parts.isOwner !== false) void this.samples.advise(this.topic, parts.logger);
     };
     metrics.counter(
@@ -208,7 +208,7 @@ export class Table implements Service {
     const { log } = this.#parts;
     this.keys.finder?.index.stop();
     this.indexes?.stop();
-    // Side by side, so that a write that hangs does not cost the last snapshot.
+    // Both run at the same time, so that a write that hangs does not prevent the last snapshot.
     await Promise.all([log.drain?.(), replicaEnded]);
     await this.writes.stop();
     await log.stop();
@@ -225,22 +225,22 @@ export class Table implements Service {
     return this.#parts.homes.agreed !== undefined;
   }
 
-  /** The partition that this node writes the key to. */
+  /** Returns the partition that this node writes the key to. */
   homeOf(key: Buffer): number {
     return this.#parts.homes.of(key, this.check(key));
   }
 
-  /** How many keys have a value, with those that have expired and are not removed yet. undefined: only a scan can tell. */
+  /** Returns how many keys have a value, including expired ones that are not removed yet. Returns undefined if only a scan can tell. */
   count(): number | undefined {
     return this.shard === undefined && this.replica.hasCaughtUp ? this.store.size.values : undefined;
   }
 
-  /** How many rows this node keeps, with those that have expired and are not removed yet. */
+  /** Returns how many rows this node keeps, including expired ones that are not removed yet. */
   get rowCount(): number {
     return this.store.size.values - (this.keys.finder?.index.hidden ?? 0);
   }
 
-  /** One character for each byte. undefined: only a scan can tell. */
+  /** Returns a random key, with one character for each byte. Returns undefined if only a scan can find one. */
   randomKey(): string | undefined {
     return this.count() === undefined ? undefined : this.store.rows?.randomKey(this.#parts.clock.nowMs());
   }
@@ -254,7 +254,7 @@ export class Table implements Service {
     return homes.partitioning(replica.partitions ?? 1);
   }
 
-  /** Whether a text may name a row under other bytes. */
+  /** Whether a key's text may name a row that is stored under different bytes. */
   get hasKeysByValue(): boolean {
     return this.keys.finder?.isPlain === false;
   }
@@ -271,12 +271,12 @@ export class Table implements Service {
     return this.#parts.holders?.orphan;
   }
 
-  /** How old the answers of local reads are, while Kafka has not answered since the start; undefined at other times. */
+  /** Returns how old the answers of local reads are, if Kafka has not answered since the start. Otherwise it returns undefined. */
   get staleMs(): number | undefined {
     return this.replica.staleMs;
   }
 
-  /** See `RecordWindow`. undefined: the rows are keys. */
+  /** Returns `RecordWindow.completeSince`, or undefined if this is not a table of records. */
   get completeSince(): string | undefined {
     return this.#parts.window?.completeSince;
   }
@@ -293,10 +293,10 @@ export class Table implements Service {
   }
 
   /**
-   * Returns at once if there is nothing to wait for. Peers are asked for a key that was never in this node's memory. Throws or rejects
-   * with `not_caught_up` if nobody knows of the key and this node has not read the part of the topic that may hold it: not knowing
-   * is not absence. Rejects with `position_not_reached` or `log_unavailable` if the consistency cannot be had in time, and with
-   * `position_unknown` if it never can, because the topic was recreated or truncated.
+   * Reads a key, and returns at once if there is nothing to wait for. It asks peers for a key that was never in this node's memory.
+   * Throws or rejects with `not_caught_up` if no node knows the key and this node has not yet read the part of the topic that may hold it.
+   * Rejects with `position_not_reached` or `log_unavailable` if the consistency cannot be reached in time.
+   * Rejects with `position_unknown` if it can never be reached, because the topic was recreated or truncated.
    */
   read(key: Buffer, consistency: Consistency = local): Reading | Promise<Reading> {
     this.check(key);
@@ -307,8 +307,8 @@ export class Table implements Service {
   }
 
   /**
-   * The headers of the record of a value that `read` has found, without those that nodes make. Memory does not have them, so it rejects
-   * with `log_unavailable` if there may be some and Kafka is away. undefined: Kafka has removed the record.
+   * Returns the headers of the record of a value that `read` has found, without those that nodes make. Returns undefined if Kafka has removed the record.
+   * Headers are not in memory, so it rejects with `log_unavailable` if the record may have some and Kafka is down.
    */
   async headersOf(key: Buffer, { partition, offset, hasHeaders }: StoredValue): Promise<HeaderList | undefined> {
     if (hasHeaders === false) return [];
@@ -316,18 +316,18 @@ export class Table implements Service {
     return headers?.filter(([name]) => !isOwnHeader(name, this));
   }
 
-  /** The value in memory, without copying it: only valid until other code runs. undefined: `read` knows more. */
+  /** Returns the value in memory without copying it, so it is valid only until other code runs. Returns undefined if memory has no value; call `read` then. */
   view(key: Buffer): ValueView | undefined {
     return this.replica.partitions === undefined ? undefined : this.#parts.store.view(key, this.#nowMs);
   }
 
-  /** The value in memory, with its version. undefined: `read` knows more. */
+  /** Returns the value in memory, with its version. Returns undefined if memory has no value; call `read` then. */
   recall(key: Buffer): Reading | undefined {
     const found = this.view(key)?.copy();
     return found && readingOf(found, 0, this.replica);
   }
 
-  /** What this node has in memory, whether or not it has read everything: for peers, which weigh it by its positions. */
+  /** Answers a peer's look-up from memory, even if this node has not caught up. The peer judges the answer by its positions. */
   peek(key: Buffer): Peeked {
     const { store, replica, homes, clock } = this.#parts;
     const home = homes.of(key, this.check(key));
@@ -372,7 +372,10 @@ export class Table implements Service {
     });
   }
 
-  /** A value from a peer may belong to an atomic batch whose other keys are still old here. A healthy node has it within milliseconds. */
+  /**
+   * Waits until this node has applied the values that came from peers, because one may belong to an atomic batch whose other keys are still old here.
+   * A healthy node needs only milliseconds.
+   */
   async #catchUpWith(readings: readonly (Reading | BitacoraError | undefined)[]): Promise<void> {
     const { replica, peers } = this.#parts;
     if (readings.length < 2 || peers === undefined || !replica.hasCaughtUp) return;
@@ -383,9 +386,9 @@ export class Table implements Service {
   }
 
   /**
-   * Reads keys in their order, once they are sorted and memory is as `consistency` asks in all partitions. With `rows`, it lists
-   * each row once. Peers are not asked. Rejects with `scan_disabled`, `not_caught_up` or `scan_not_ready`, and as `read` does. The scan's methods throw the first three too, because a
-   * topic may have to be read again at any time.
+   * Returns a scan of the keys in their order, once they are sorted and all partitions meet `consistency`. With `rows`, it lists each row once.
+   * It asks no peers. Rejects with `scan_disabled`, `not_caught_up` or `scan_not_ready`, and as `read` does.
+   * The scan's methods throw these three errors too, because the node may have to read the topic again at any time.
    */
   scan(consistency: Consistency, of: 'bytes' | 'rows' = 'bytes'): Promise<Scan> {
     return this.scanHere(consistency, of);
@@ -399,7 +402,7 @@ export class Table implements Service {
     return scan;
   }
 
-  /** Rejects as `scan` does, or with `query_too_slow`, `too_many_groups` or `schema_unavailable`. */
+  /** Runs a query. Rejects as `scan` does, or with `query_too_slow`, `too_many_groups` or `schema_unavailable`. */
   query(query: ViewedQuery, consistency: Consistency): Promise<QueryResult> {
     return this.queryHere(query, consistency);
   }
@@ -412,15 +415,16 @@ export class Table implements Service {
     return runQuery(this.#queryParts, query, consistency.deadline, end);
   }
 
-  /** A local query that an index answers without any wait. undefined: use `query`. */
+  /** Runs a local query if an index can answer it without any wait. Otherwise it returns undefined; call `query` then. */
   queryAtOnce(query: ViewedQuery): QueryResult | undefined {
     const isWhole = this.shard === undefined && this.replica.hasCaughtUp && this.store.isOrdered;
     return isWhole ? runAtOnce(this.#queryParts, query) : undefined;
   }
 
   /**
-   * Returns the changes since a position as soon as there are some, and the position for the next call, to any node. Rejects as `scan` does, with
-   * `position_not_reached`, or with `position_gone`: the client must start again. Without `rows`, keys are bytes.
+   * Returns the changes since a position as soon as there are any, and the position for the next call, which may go to any node.
+   * Without `rows`, keys are watched as bytes.
+   * Rejects as `scan` does, with `position_not_reached`, or with `position_gone`, after which the client must start again.
    */
   watch(request: WatchRequest, rows?: WatchedRows): Promise<ChangePage> {
     const ofBytes = (each: WatchRequest): Promise<ChangePage> => watchStoredKeys(this, each);
@@ -440,7 +444,7 @@ export class Table implements Service {
     throw new BitacoraError('path_not_found', detail);
   }
 
-  /** `reached`: what memory has been waited for. */
+  /** Reads a key from memory, or else from peers. `reached` is the consistency that the caller has already waited for. */
   #readNow(key: Buffer, reached: Consistency = local): Reading | Promise<Reading> {
     const { store, replica, clock } = this.#parts;
     const known = store.look(key, clock.nowMs());
@@ -453,13 +457,13 @@ export class Table implements Service {
     return readingOf(undefined, home, replica);
   }
 
-  /** Where a missing row would be. */
+  /** Returns the partition that a missing row would be in. */
   #partitionOf(key: Buffer): number {
     const named = this.keys.partitionOf(key);
     return named === undefined ? this.homeOf(key) : Math.min(named, this.check(key) - 1);
   }
 
-  /** The only partition that a read has to wait for; undefined: all that it names, or that there are. */
+  /** Returns the only partition that a read has to wait for. Returns undefined if it has to wait for all partitions, or for all that its session names. */
   #scopeOf(key: Buffer, { level }: Consistency): number | undefined {
     const { replica, homes } = this.#parts;
     const partitions = this.check(key);
@@ -467,7 +471,7 @@ export class Table implements Service {
     return isHomeEnough && !this.kind.hasRecords ? homes.of(key, partitions) : undefined;
   }
 
-  /** Throws for a key that cannot be, and while the topic is not known. Returns how many partitions there are. */
+  /** Returns the number of partitions. Throws if the key is empty or too long, or if the topic is not known yet. */
   protected check(key: Buffer): number {
     const { partitions } = this.replica;
     checkKey(key);

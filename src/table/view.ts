@@ -20,11 +20,11 @@ const noPaths: readonly Path[] = [];
 /** The rows of a table that exist for a client, in reads, scans, queries, watches, history, includes and writes. */
 export class View {
   static readonly all = new View(everyKey);
-  /** A row exists if the spelling of its key that counts begins with one of these. They are in order, and none begins with another. */
+  /** A row exists if the current spelling of its key begins with one of these prefixes. They are sorted, and none begins with another. */
   readonly prefixes: Prefixes;
-  /** The prefixes to which the client has the right, in the order of the access file. undefined: it has the right to all keys. */
+  /** The prefixes to which the client has the right, in the order of the access file. It is undefined if the client has the right to all keys. */
   readonly granted: Prefixes | undefined;
-  /** In a table of records, the record's own key begins with one of these. */
+  /** In a table of records, a row exists only if the record's own key begins with one of these prefixes. */
   readonly recordKeys: Prefixes | undefined;
   readonly hasAllKeys: boolean;
   /** This member is set for a view of the configuration file. Only `ask` applies it; the other methods judge rows by their keys alone. */
@@ -34,14 +34,14 @@ export class View {
   #name: string | undefined;
   #hasRow: ((key: Buffer) => boolean) | undefined;
 
-  /** `known`: the prefixes of further rows that the client knows of, such as those that a writer may only read. */
+  /** Returns the view of a table of keys. `known` has the prefixes of further rows that the client knows of, such as those that a writer may only read. */
   static ofKeys(granted: Prefixes, known: Prefixes = []): View {
     return granted.some(({ length }) => length === 0)
       ? View.all
       : new View(withoutOverlap([...granted, ...known]), granted);
   }
 
-  /** The prefixes judge the record's own key, and say nothing about the keys of rows. */
+  /** Returns the view of a table of records. The prefixes apply to each record's own key, not to the key of its row. */
   static ofRecords(granted: Prefixes): View {
     if (granted.some(({ length }) => length === 0)) return View.all;
     return new View(granted.length === 0 ? [] : everyKey, [], withoutOverlap(granted));
@@ -127,7 +127,7 @@ export class View {
     };
   }
 
-  /** Whether a row with this key exists for the client. In a table of records, `seesRecord` has to agree. */
+  /** Whether a row with this key exists for the client. In a table of records, `seesRecord` must also return true. */
   has(key: Buffer): boolean {
     return (
       (this.hasAllKeys || this.prefixes.some((prefix) => beginsWith(key, prefix))) && this.#hasRow?.(key) !== false
@@ -151,7 +151,9 @@ export class View {
     return this.recordKeys === undefined || (stored !== undefined && hasRecordKey(stored.value, 0, this.recordKeys));
   }
 
-  /** With `#` in its name, TypeScript would compile `all` to use an alias of the class that is not set yet. */
+  /**
+   * Narrows the view to a prefix. The method is not `#within`, because TypeScript would then compile `all` to use an alias of the class that is not set yet.
+   */
   private within(prefix: Buffer): View {
     const both = this.prefixes.flatMap((each) =>
       beginsWith(prefix, each) ? [prefix] : beginsWith(each, prefix) ? [each] : [],
@@ -160,7 +162,7 @@ export class View {
   }
 }
 
-/** The prefixes in order, without those that begin with another. */
+/** Returns the prefixes in order, without those that begin with another prefix. */
 export function withoutOverlap(all: Prefixes): Buffer[] {
   const prefixes: Buffer[] = [];
   for (const prefix of all.toSorted(Buffer.compare))

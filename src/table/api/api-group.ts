@@ -2,7 +2,7 @@ import type { OtherTables } from '../include/includes.ts';
 import type { Rights } from '../rights.ts';
 import type { Table } from '../table.ts';
 
-/** One group of `TableApi`, for one request. */
+/** The base class of the groups of methods in `TableApi`, such as reads or writes. An instance serves one request. */
 export class ApiGroup {
   protected readonly rights: Rights;
   protected readonly table: Table;

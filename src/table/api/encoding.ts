@@ -9,26 +9,26 @@ import type { Rights } from '../rights.ts';
 import { errorAsAnswer, fitOneSlice, inSlicesOfBytes } from '../slices.ts';
 import { ttlMsMax } from '../write/write-checks.ts';
 
-/** A value as text that the table's format encodes. `recordName`: the type that the client has named. */
+/** A value as text, which the table's format encodes. `recordName` is the record type that the client has named. */
 export interface ValueText {
   readonly text: Buffer;
   readonly form: Form;
   readonly recordName?: string | undefined;
 }
 
-/** What a client asks to write. */
+/** A write as a client has requested it. */
 export interface Write extends Pick<OwnedWrite, 'onlyIf' | 'headers' | 'keepsHeaders'> {
   readonly key: Key;
   /** Bytes are stored as they are, and null deletes the key. */
   readonly value: Buffer | ValueText | null;
   readonly ttlMs?: number | undefined;
-  /** In place of `ttlMs`. */
+  /** The time at which the value expires, as an alternative to `ttlMs`. */
   readonly expiresAtMs?: number | undefined;
-  /** It is not stored if the format has converted the text. */
+  /** The content type of the value. It is not stored if the format has converted the text. */
   readonly contentType?: string | undefined;
 }
 
-/** Sets these bytes, whatever the key has. */
+/** A write that sets a key to these bytes without a condition. */
 export interface PlainWrite {
   readonly key: Buffer;
   readonly value: Buffer;
@@ -38,18 +38,18 @@ export interface PlainWrite {
 /** A write with the bytes of its value, and all headers that its record needs. */
 export interface EncodedWrite extends Omit<OwnedWrite, 'key' | 'beatsMs' | 'author'> {
   readonly key: Key;
-  /** The client may not write the key, so the value is not encoded: an error about it would tell of the stored one. */
+  /** Set if the client may not write the key. The value is then not encoded, because an encoding error could reveal something about the stored value. */
   readonly isRefused?: true;
 }
 
-/** Returns a promise only if the format has to look at stored values or ask the registry. Throws or rejects. */
+/** Encodes the value of a write. Returns a promise only if the format has to look at stored values or ask the registry. Throws or rejects. */
 export function encode(rights: Rights, write: Write): EncodedWrite | Promise<EncodedWrite> {
   const { key, value } = write;
   const { format, kind } = rights.table;
   if (kind.refusesRequests) checkTakesWrites(kind);
   const text = value === null || Buffer.isBuffer(value) ? undefined : value;
   const given = text?.text ?? (value as Buffer | null);
-  // The table refuses the write.
+  // A read-only table refuses the write later, so the value need not be encoded.
   if (kind.whyReadOnly !== undefined) return encoded(rights, write, given);
   if (text?.recordName !== undefined && format.value.jsonOf === undefined) throw noRecordNames();
   const mayNeedHeaders = !Buffer.isBuffer(key) && format.key.keyHeaders !== undefined;
@@ -60,7 +60,7 @@ export function encode(rights: Rights, write: Write): EncodedWrite | Promise<Enc
 
 type EncodedWrites = readonly EncodedWrite[] | Promise<readonly EncodedWrite[]>;
 
-/** Like `encode`. It also returns a promise if there is too much text for one turn. */
+/** Runs `encode` on each write. It also returns a promise if there is too much text for one turn. */
 export function encodeAll(rights: Rights, writes: readonly Write[]): EncodedWrites {
   if (rights.table.format.isPlain || fitOneSlice(writes, textBytesOf)) return encodeSlice(rights, writes);
   return inSlicesOfBytes(writes, textBytesOf, (slice) => encodeSlice(rights, slice));
@@ -71,20 +71,20 @@ function encodeSlice(rights: Rights, writes: readonly Write[]): EncodedWrites {
   try {
     for (const write of writes) all.push(encode(rights, write));
   } catch (error) {
-    // The rejections of the earlier ones must not count as unhandled.
+    // Throwing here would leave the rejections of earlier writes unhandled.
     all.push(Promise.reject(error));
   }
   return all.some((each) => each instanceof Promise) ? Promise.all(all) : (all as EncodedWrite[]);
 }
 
-/** The key counts too, because a format may look up the value that it has. */
+/** Returns the size of a write's text. The key counts too, because a format may look up the key's stored value. */
 function textBytesOf({ key, value }: Write): number {
   return (
     (Buffer.isBuffer(key) ? 0 : key.text.length) + (value === null || Buffer.isBuffer(value) ? 0 : value.text.length)
   );
 }
 
-/** When a value expires that is written now. Throws `parameter_invalid`. */
+/** Returns the expiry time of a value that is written now. Throws `parameter_invalid`. */
 export function expiryOf({ table }: Rights, ttlMs: number | undefined): number | undefined {
   if (ttlMs === undefined) return undefined;
   if (Number.isInteger(ttlMs) && ttlMs >= 1 && ttlMs <= ttlMsMax) return table.clock.nowMs() + ttlMs;
@@ -112,7 +112,7 @@ async function encodeLikeStored(rights: Rights, write: Write, text: ValueText | 
   return encoded(rights, write, bytes, keyHeaders);
 }
 
-/** What tells the type of a new value for the key. undefined: the client may not write it. */
+/** Returns the stored values from which the format infers the type of the key's new value. Returns undefined if the client may not write the key. */
 async function likenessOf(rights: Rights, key: Key): Promise<Likeness | undefined> {
   const { table } = rights;
   const look = async () => {
@@ -122,13 +122,13 @@ async function likenessOf(rights: Rights, key: Key): Promise<Likeness | undefine
     return (table.shard === undefined ? table.recall(row!.key) : await table.read(row!.key))?.found;
   };
   const found = await errorAsAnswer(look);
-  // After an error, the write itself says what is wrong.
+  // An error from the look-up is ignored here, because the write itself will report it.
   return found === 'refused'
     ? undefined
     : { stored: found instanceof BitacoraError ? undefined : found, others: table.samples.values };
 }
 
-/** Names each field, because a spread is slow. */
+/** Builds the encoded write. It lists each member, because a spread is slow. */
 function encoded(rights: Rights, write: Write, made: Encoded | null, keyHeaders?: HeaderList): EncodedWrite {
   const { key, onlyIf, keepsHeaders } = write;
   const hasHeaders = made !== null && !Buffer.isBuffer(made);

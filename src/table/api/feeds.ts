@@ -39,12 +39,12 @@ export interface Moment {
 }
 
 export interface FeedBatch {
-  /** The reader names it in its next pull. */
+  /** The number of the batch. The reader passes it to its next `pull`. */
   readonly serial: number;
-  /** Each row replaces the one with its id. */
+  /** Each of these rows replaces the reader's row with the same id. */
   readonly rows: RowBatch;
   readonly removedIds: readonly number[];
-  /** It is set in the last batch of a pass. The reader then has the table as it was at this moment. */
+  /** Set only in the last batch of a pass. The reader then has the table as it was at this moment. */
   readonly moment: Moment | undefined;
 }
 
@@ -56,13 +56,13 @@ const sliceMs = 4;
 const batchBytesMax = 1024 * 1024;
 const batchIdsMax = 8_192;
 const batchSlicesMax = 64;
-/** A pass gives up its moment if more than this changes ahead of it. */
+/** A pass gives up its moment if the copies of rows that changed before their turn take more than this. */
 const savedBytesMax = 16 * 1024 * 1024;
 const savedRowBytes = 256;
 
 /** Feeds the rows that the client may read to somebody who keeps a copy of them. */
 export class FeedApi extends ApiGroup {
-  /** Waits until memory is as `asked`. Rejects as a query does. */
+  /** Waits until memory meets the consistency `asked`. Rejects as a query does. */
   async reach(asked: Consistency): Promise<void> {
     const { table } = this;
     this.#view();
@@ -76,7 +76,7 @@ export class FeedApi extends ApiGroup {
     await table.keys.whole(consistency.deadline);
   }
 
-  /** Returns `earlier` if that can go on, and else a new feed, which the caller has to close. Call `reach` first. */
+  /** Returns the feed `earlier` if it is still usable, or else a new feed, which the caller has to close. Call `reach` first. */
   open(earlier: RowFeed | undefined): RowFeed {
     const { table } = this;
     const view = this.#view();
@@ -117,7 +117,7 @@ export class FeedApi extends ApiGroup {
  * the pass began, because the feed saves a row that changes before its turn. Calls must not overlap.
  */
 export class RowFeed {
-  /** It is undefined once the feed has ended, because any row may have changed. */
+  /** The table, or undefined once the feed has ended. A feed ends when any row may have changed unnoticed. */
   #table: Table | undefined;
   readonly #view: View;
   readonly #stopListening: () => void;
@@ -128,13 +128,13 @@ export class RowFeed {
   /** The ids that the pass has yet to look at. None is below `#next`. */
   readonly #due = new IdSet();
   #next = 0;
-  /** The ids that the reader may have. It learns of no others. */
+  /** The ids that the reader may have received. Removals of other ids are not sent. */
   #sent = new IdSet();
   #saved: Saved[] = [];
   #savedBytes = 0;
-  /** It is undefined if the pass has given it up. Another pass follows then. */
+  /** The moment that the pass shows. It is undefined if the pass has given up its moment, and another pass follows then. */
   #moment: Moment | undefined;
-  /** The last batch, which may not have arrived, and the serial of the one before. */
+  /** The last batch, which may not have arrived. `after` is the serial of the batch before it. */
   #last = { serial: 0, after: 0, ids: [] as number[] };
 
   constructor(table: Table, view: View) {
@@ -148,10 +148,10 @@ export class RowFeed {
       rowChanged: (id) => {
         this.#changed.add(id);
         this.#hasChanged = true;
-        // The id is that of a new key.
+        // An id that is still due here belongs to a new key, so it had no row at the moment of the pass.
         if (this.#due.delete(id)) this.#save(id, undefined);
       },
-      // The index of keys begins again if their schemas change.
+      // The key index is rebuilt if the schemas of the keys change, which ends the feed.
       keysChanged: () => void (finder!.index.isBuilt || finder!.values.areUnique || close()),
       ...{ invalidated: close, cleared: close, withdrawn: close },
     });
@@ -199,7 +199,7 @@ export class RowFeed {
       for (let goesOn = true; goesOn && lacking === undefined && hasRoom(); ) {
         const before = writer.byteLength;
         lacking = this.#step(writer, removedIds);
-        // A look at the clock takes longer than passing over an id without a row.
+        // Reading the clock takes longer than skipping an id without a row.
         if (writer.byteLength > before || this.#next % 256 === 0 || this.#view.named !== undefined)
           goesOn = budget.spend(256 + writer.byteLength - before);
       }
@@ -245,7 +245,10 @@ export class RowFeed {
     return [...asShown, ...[...exact, ...short].flatMap((value) => finder.spellings(value)[0]?.key ?? [])];
   }
 
-  /** Keys that are strings are shown in another way once the table also has other keys. */
+  /**
+   * Returns whether the feed is open. It closes the feed if the table has begun to mix string keys with others, because string keys are
+   * then shown differently.
+   */
   #isOpen(): boolean {
     if (this.#table?.keys.finder?.values.isMixed !== this.#hadMixedKeys) this.close();
     return this.#table !== undefined;
@@ -265,7 +268,7 @@ export class RowFeed {
     this.#sent = new IdSet();
   }
 
-  /** Without all keys in their index, nobody knows which spelling of a key is current. */
+  /** Whether the key index is incomplete, so that the current spelling of a key is not known. */
   get #lacksKeys(): boolean {
     const finder = this.#table?.keys.finder;
     return Boolean(finder?.haveSpellings && !finder.isWhole);
@@ -288,7 +291,7 @@ export class RowFeed {
     this.#moment = this.#now();
   }
 
-  /** The next pass has the rows that were saved, since they have changed. */
+  /** Drops the moment and the saved rows. These rows have changed, so the next pass sends them. */
   #giveUpMoment(): void {
     [this.#moment, this.#saved, this.#savedBytes] = [undefined, [], 0];
   }

@@ -2,7 +2,7 @@ import type { CallOutcome, HolderAnswer, HolderQuestion, OwnerCall, Peeked } fro
 import type { Rehomed, RehomeRequest } from '../write/rehome.ts';
 import { ApiGroup } from './api-group.ts';
 
-/** What other nodes and administrators ask of a table. Any client with the rights may send these requests too. */
+/** Serves the requests of other nodes and administrators. Any client with the rights may send these requests too. */
 export class PeerApi extends ApiGroup {
   peek(key: Buffer): Peeked {
     this.rights.check('read', key);
@@ -13,7 +13,7 @@ export class PeerApi extends ApiGroup {
     const rights = this.rights;
     const { keys, meant, query, orders, range } = question;
     for (const key of keys) rights.check('read', key);
-    // These look at all keys, or tell of their fields.
+    // These questions look at all keys, or reveal their fields, so they need the right to the whole table.
     if (meant !== undefined || query !== undefined || orders !== undefined || range?.byValue) rights.check('read');
     if (range !== undefined) rights.check('read', range.prefix);
     return rights.table.hold(question);

@@ -16,21 +16,23 @@ import { atOnce, inSteps } from '../steps.ts';
 import type { ViewedQuery } from '../view.ts';
 import { ApiGroup } from './api-group.ts';
 
-/** More would keep other requests waiting. */
+/** The most bytes of values that `pageAtOnce` handles. More would keep other requests waiting. */
 const atOnceBytesMax = 128 * 1024;
-/** Consoles ask for `/tables` every two seconds, and a view without an index may have to read its whole table for it. */
+/**
+ * The time limit of `timeFieldsOfView`. Consoles ask for `/tables` every two seconds, and a view without an index may have to read its whole table each time.
+ */
 const timeFieldsWithinMs = 250;
 
 /** Answers queries from the rows that the client may read. */
 export class QueryApi extends ApiGroup {
-  /** The matches with their stored bytes. */
+  /** Returns the matches with their stored bytes. */
   async result(query: Query, consistency: Consistency): Promise<QueryResult> {
     this.rights.checkIsTable();
     const within = this.#readable(query);
     return this.running(() => this.table.queryLog.measure(within, false, () => this.table.query(within, consistency)));
   }
 
-  /** The matches with their stored bytes, and the hints that a page would have. */
+  /** Returns the matches with their stored bytes, and the hints that a page would have. */
   async explained(query: Query, asked: Consistency): Promise<QueryResult & Pick<QueryPage, 'hints'>> {
     const consistency = timed(asked, this.table);
     const result = await this.result(query, consistency);
@@ -38,7 +40,7 @@ export class QueryApi extends ApiGroup {
     return { ...result, hints: await inSteps(hintsOf(this.table, this.#readable(query), result, options)) };
   }
 
-  /** The matches with their values as JSON, and what they include. */
+  /** Returns the matches with their values as JSON, and their included rows. */
   async page(query: Query, asked: Consistency, options: PageOptions): Promise<QueryPage> {
     const { table } = this;
     const within = this.#readable(query);
@@ -54,7 +56,7 @@ export class QueryApi extends ApiGroup {
     return this.running(() => table.queryLog.measure(within, false, run));
   }
 
-  /** A local query that takes little work and no wait. It logs no refusal. undefined: `page` knows more. */
+  /** Answers a local query that takes little work and no wait. Otherwise it returns undefined; call `page` then. It logs no refusal. */
   pageAtOnce(query: Query, options: PageOptions): QueryPage | undefined {
     const { table } = this;
     if (!this.rights.mayRead) return undefined;
@@ -88,12 +90,12 @@ export class QueryApi extends ApiGroup {
     }
   }
 
-  /** The slowest recent queries of all clients. undefined: this client is no admin of the whole table. It logs no refusal. */
+  /** Returns the slowest recent queries of all clients, or undefined if this client is not an admin of the whole table. It logs no refusal. */
   get slowest(): readonly SlowQuery[] | undefined {
     return this.rights.allow('admin') ? this.table.queryLog.slowest : undefined;
   }
 
-  /** The fields that queries compare as points in time, as far as a few rows that the client may read show. It logs no refusal. */
+  /** Returns the fields that queries compare as points in time, judged by a few rows that the client may read. It logs no refusal. */
   get timeFields(): TimeFields {
     return timeFieldsOf(this.table, this.rights.view('read'));
   }
@@ -106,7 +108,7 @@ export class QueryApi extends ApiGroup {
     return found instanceof BitacoraError ? timeFieldsOf(table, view, []) : found;
   }
 
-  /** The JSON of the relations of whose tables the client may read something. undefined: there is none. It logs no refusal. */
+  /** Returns, as JSON, the relations to tables in which the client may read something, or undefined if there are none. It logs no refusal. */
   get relations(): string | undefined {
     const listed = this.rights.named?.settings.relations;
     if (listed !== undefined) {
@@ -121,7 +123,7 @@ export class QueryApi extends ApiGroup {
     if (this.rights.view('read').isEmpty) return undefined;
     const usable = [...membersOf(json)].filter(([name]) => {
       const includes = orError(() => this.#includes(name, true));
-      // The parts of a key are checked after all rights. The client should learn that they do not fit.
+      // `parameter_invalid` comes only after all rights have passed. The relation stays listed, so that the client can learn that its key parts do not fit.
       return !(includes instanceof BitacoraError) || includes.code === 'parameter_invalid';
     });
     return usable.length === 0 ? undefined : `{${usable.map(([name, each]) => `${JSON.stringify(name)}:${each}`)}}`;

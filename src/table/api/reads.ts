@@ -15,20 +15,20 @@ import type { Readings } from '../table.ts';
 import type { View } from '../view.ts';
 import { ApiGroup } from './api-group.ts';
 
-/** What a key has, and the bytes that it stands for. */
+/** The reading of a key, with the bytes of the key that was read. */
 export interface Found {
   readonly key: Buffer;
   readonly reading: Reading;
 }
 
-/** Adds what the value includes. The members are undefined if the key has no value. */
+/** A reading with its included rows. The added members are undefined if the key has no value. */
 export interface FoundIncluding extends Found {
   readonly included?: Included | undefined;
   readonly tables?: IncludedTables | undefined;
   readonly hints?: readonly Hint[] | undefined;
 }
 
-/** One of many keys. Without `key`, the client may not know the bytes. */
+/** The result for one of many keys. `key` is undefined if the client may not know its bytes. */
 export interface EachFound {
   readonly key: Buffer | undefined;
   readonly reading: Reading | BitacoraError;
@@ -62,7 +62,10 @@ export class ReadApi extends ApiGroup {
     return this.running(async () => inSteps(including(found, inclusion, isLatest ? [...replica.positions] : before)));
   }
 
-  /** A row in memory that the client may read, with the rows that `include` asks for. It logs no refusal. undefined: `get` knows more. */
+  /**
+   * Returns a row from memory that the client may read, with the rows that `include` asks for.
+   * Returns undefined if memory alone cannot answer; call `get` then. It logs no refusal.
+   */
   recall(text: Buffer, include?: string): FoundIncluding | undefined {
     const { table } = this;
     const view = this.rights.view('read');
@@ -100,19 +103,19 @@ export class ReadApi extends ApiGroup {
     await this.table.keys.rowsToRead(keys, this.rights.view('read'), local);
   }
 
-  /** Reads exactly these bytes. Returns at once if there is nothing to wait for. */
+  /** Reads the key with exactly these bytes. Returns at once if there is nothing to wait for. */
   read(key: Buffer, consistency?: Consistency): Reading | Promise<Reading> {
     this.rights.check('read', key);
     return this.table.read(key, consistency);
   }
 
-  /** Reads exactly these bytes. Each key gets its reading or its error. */
+  /** Reads the keys with exactly these bytes. Each key gets its reading or its error. */
   async readMany(keys: readonly Buffer[], consistency: Consistency, valueBytesMax: number): Promise<Readings> {
     if (this.rights.allow('read')) return this.table.readMany(keys, consistency, valueBytesMax);
     return (await this.getMany(keys, consistency, valueBytesMax)).map(({ reading }) => reading);
   }
 
-  /** The value in memory, without copying it: only valid until other code runs. undefined: `read` knows more. */
+  /** Returns the value in memory without copying it, so it is valid only until other code runs. Returns undefined if memory has no value; call `read` then. */
   view(key: Buffer): ValueView | undefined {
     this.rights.check('read', key);
     return this.table.view(key);
@@ -124,13 +127,13 @@ export class ReadApi extends ApiGroup {
     return this.table.keys.recallOrAbsent(text);
   }
 
-  /** For a value that a read has returned. See `Table.headersOf`. */
+  /** Returns the headers of a value that a read has returned. See `Table.headersOf`. */
   async headersOf({ key, reading: { found } }: Found): Promise<HeaderList | undefined> {
     this.rights.checkIsTable();
     return found === undefined ? [] : this.table.headersOf(key, found);
   }
 
-  /** A page of the key's records in Kafka, the newest first. A client with prefixes gets only those whose own bytes have one of them. */
+  /** Returns a page of the key's records in Kafka, the newest first. A client with prefixes gets only the records whose key bytes begin with one of them. */
   async history(
     key: Key,
     request: Omit<HistoryRequest, 'text' | 'consistency'>,
@@ -159,7 +162,7 @@ export class ReadApi extends ApiGroup {
     return { key, reading: counting ? reading : withoutValue(reading) };
   }
 
-  /** The records of others must not use up the room of the response. */
+  /** Reads only the records that the client may see. Hidden records must not count against the size limit of the response. */
   async #ownRecords(keys: readonly Buffer[], consistency: Consistency, bytesMax: number): Promise<Readings> {
     const room = new ValueRoom(bytesMax);
     return inSlices([...(await this.table.readMany(keys, consistency, 0)).entries()], async ([i, reading]) => {

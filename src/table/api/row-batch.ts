@@ -128,7 +128,7 @@ export class BatchWriter {
   }
 }
 
-/** Returns the key as reads show it. One with a character that SQL's texts cannot have is in base64, as other binary keys are. */
+/** Returns the key as reads show it. A key with a character that SQL's texts cannot hold is returned in base64, like other binary keys. */
 export function shownKey(format: Format, latin1: string): string {
   const members = format.members(latin1);
   const isPlain = members.indexOf('"', keyOpening.length) === members.length - 1 && !members.includes('\\');

@@ -10,21 +10,21 @@ import type { Table } from '../table.ts';
 import { ApiGroup, asRunningQuery } from './api-group.ts';
 import { QueryApi } from './queries.ts';
 
-/** The keys that a client asks for. Without `limit`, it reads `all`. */
+/** The range of keys that a client asks for. A client that gives no `limit` reads the range with `all`. */
 export interface Range extends Omit<KeyRange, 'limit' | 'byValue'> {
   readonly limit?: number;
 }
 
-/** For rows, `from` and `to` are keys as text. */
+/** A range of rows, in which `from` and `to` are keys as text. */
 export interface RowRange extends Range {
-  /** By default, `key` with `from` or `to`, and else `bytes`. */
+  /** The order of the scan. The default is `key` if `from` or `to` is given, and `bytes` otherwise. */
   readonly order?: 'bytes' | 'key' | undefined;
 }
 
 /** A scan of one range that the client may read. Its methods throw as those of `Scan` do. */
 export type RangeScan = ReturnType<typeof rangeScan>;
 
-/** A scan counts among the user's running queries while its pages are read. */
+/** Binds a scan to a range. The scan counts among the user's running queries while its pages are read. */
 function rangeScan(rights: Rights, scan: Scan, range: KeyRange, deadline?: Deadline) {
   async function* running<T>(pages: AsyncIterable<T>): AsyncGenerator<T, void, undefined> {
     const release = rights.client?.hold?.('queries');
@@ -39,7 +39,7 @@ function rangeScan(rights: Rights, scan: Scan, range: KeyRange, deadline?: Deadl
     get positions(): readonly number[] {
       return scan.positions;
     },
-    /** Gets the first page. The returned function reads it, so that it need not wait in memory. */
+    /** Prepares the first page, and returns a function that reads it. The page therefore takes no memory until it is needed. */
     async first(): Promise<() => ScanPage> {
       await asRunningQuery(rights, async () => scan.fetch(range, deadline));
       return () => scan.page(range);
@@ -97,12 +97,12 @@ export class ScanApi extends ApiGroup {
     return { positions: result.positions, notJson: result.notJson, hints: result.hints, pages: () => [page] };
   }
 
-  /** The table with its counts. undefined: they would tell of keys that the client may not read. */
+  /** Returns the table for its counts, or undefined if they would reveal keys that the client may not read. */
   get totals(): Pick<Table, 'count' | 'randomKey' | 'expiring'> | undefined {
     return this.rights.allow('read') ? this.table : undefined;
   }
 
-  /** How many of the rows that the status pages may tell of this node keeps. undefined: it cannot tell now. */
+  /** Counts this node's rows among those that the status pages may show to the client. Returns undefined if it cannot count them now. */
   async rowCount(): Promise<number | undefined> {
     const { table, shown } = this.rights;
     if (!shown.isPrivate) return table.rowCount;

@@ -56,7 +56,7 @@ export class TableApi {
   readonly #others: OtherTables | undefined;
   readonly #onWritten: OnWritten | undefined;
 
-  /** Without a client, it has all rights. Without `others`, it refuses includes. */
+  /** Without a `client`, the caller has all rights. Without `others`, includes are refused. */
   constructor(table: Table, client?: Client, others?: OtherTables, onWritten?: OnWritten, view?: NamedView) {
     this.name = view?.name ?? table.name;
     this.tableName = table.name;
@@ -108,7 +108,7 @@ export class TableApi {
     this.#rights.table.kind.refuse?.('bytes', this.name);
   }
 
-  /** The same table, which also tells of each record that it has written for a request. */
+  /** Returns a copy of this API that calls `onWritten` for each record that it writes. */
   telling(onWritten: OnWritten): TableApi {
     return new TableApi(this.#rights.table, this.#rights.client, this.#others, onWritten, this.view);
   }

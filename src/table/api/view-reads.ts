@@ -14,12 +14,12 @@ import { errorAsAnswer, inSlices } from '../slices.ts';
 import { atOnce, inSteps, type Steps } from '../steps.ts';
 import { type EachFound, type FoundIncluding, including, ReadApi } from './reads.ts';
 
-/** A batch copies up to this many stored bytes at a time. Rows that are copied together are of one moment. */
+/** A batch copies up to this many stored bytes at a time. Rows that are copied together show the same moment. */
 const copiedBytesMax = 4 * 1024 * 1024;
 
 /**
- * Reads keys through a named view. A table asks peers, or answers 503 while it loads, only for a missing key. That would tell a missing row
- * from a hidden one, so a view never asks peers, and answers nothing until the node has read the whole topic.
+ * Reads keys through a named view. A table asks peers, or answers 503 while it loads, only if a key is missing.
+ * A client could tell a missing row from a hidden one by that. So a view never asks peers, and answers nothing until the node has read the whole topic.
  */
 export class ViewReadApi extends ReadApi {
   override get(text: Buffer, consistency: Consistency): FoundIncluding | Promise<FoundIncluding> {
@@ -110,7 +110,7 @@ export class ViewReadApi extends ReadApi {
     if (!this.table.replica.hasCaughtUp) throw notCaughtUp('A view needs all of it.');
   }
 
-  /** Returns undefined if the row is outside of the view. */
+  /** Returns the row with only the fields that the view shows, or undefined if the row is outside of the view. */
   *#shown(key: Buffer, stored: StoredValue, inclusion?: Inclusion): Steps<FoundIncluding | undefined> {
     const { format, replica, kind } = this.table;
     const view = this.rights.readable;

@@ -16,7 +16,7 @@ type Prefix = { readonly prefix: Buffer };
 
 /** Follows changes. A client gets nothing after it has lost its rights. */
 export class WatchApi extends ApiGroup {
-  /** The filter of one watcher, until the signal aborts. */
+  /** Returns the filter for one watcher. It is in use until the signal aborts. */
   filter(filter: Filter, signal: AbortSignal): WatchFilter {
     const { kind, format } = this.table;
     kind.checkQuery?.({ filter });
@@ -55,7 +55,7 @@ export class WatchApi extends ApiGroup {
     const stopListening = this.table.listen(prefix, {
       changed: (key, record) => {
         if (rights.renew().allow('read', prefix)) return listener.changed(key, record);
-        // It logs the refusal.
+        // This call only logs the refusal.
         rights.refusal('read');
         stop();
         listener.refused?.();
@@ -66,7 +66,7 @@ export class WatchApi extends ApiGroup {
     return stop;
   }
 
-  /** Checks the rights before and after each wait. */
+  /** Returns a watch that checks the client's rights before and after each wait. */
   #watch(keys: WatchRequest['keys'], rows: Omit<WatchedRows, 'view'> | undefined): NextChanges {
     const { rights, table } = this;
     const latestView = (): View => {
@@ -78,7 +78,7 @@ export class WatchApi extends ApiGroup {
       const before = latestView();
       const page = await table.watch(request, rows && { text: rows.text, showsBytes: rows.showsBytes, view: before });
       const view = latestView();
-      // A text may name rows under other prefixes of the client.
+      // A text may name rows under other prefixes of the client, so the key of each change is checked too.
       if ('key' in keys && page.changes.some(({ key }) => !view.has(key))) throw rights.refusal('read');
       return page;
     };

@@ -21,14 +21,14 @@ export interface Amendment {
   readonly key: Key;
   /** A JSON merge patch (RFC 7396). */
   readonly patch?: Buffer | undefined;
-  /** undefined: a patch keeps the expiry, and otherwise the value no longer expires. */
+  /** The new time to live. If it is undefined, a patch keeps the present expiry, and an amendment without a patch removes it. */
   readonly ttlMs: number | undefined;
   readonly onlyIf: Condition | undefined;
 }
 
-/** A write among many that has failed. */
+/** The outcome of a failed write in a request with many writes. */
 export interface Failed {
-  /** undefined: the client may not know. */
+  /** The bytes of the key, or undefined if the client may not know them. */
   readonly key: Buffer | undefined;
   readonly error: BitacoraError;
 }
@@ -50,7 +50,7 @@ export class WriteApi extends ApiGroup {
     this.#onWritten = onWritten;
   }
 
-  /** Sets or deletes a row. Deleting one that does not exist is a write like any other. Without `async`, which would take a fifth of the time. */
+  /** Sets or deletes a row. Deleting a missing row is a write like any other. The method is not `async`, because that would take a fifth of its time. */
   one(write: Write, wait: Wait): Promise<Written> {
     try {
       const encoded = encode(this.rights, write);
@@ -78,7 +78,7 @@ export class WriteApi extends ApiGroup {
     return this.#told(written, written);
   }
 
-  /** Whether `all` begins these writes by bytes at once, so that later writes cannot overtake them. */
+  /** Whether `all` begins these writes at once if their keys are bytes, so that later writes cannot overtake them. */
   beginsAtOnce(writes: readonly Write[]): boolean {
     return this.table.keys.beginsAtOnce(writes);
   }
@@ -106,7 +106,7 @@ export class WriteApi extends ApiGroup {
     return keys.areBytes && shard === undefined ? Number.POSITIVE_INFINITY : costlyWritesMax;
   }
 
-  /** Like `one` for each, in one call. The keys must differ. All have begun when it returns, so later writes cannot overtake them. */
+  /** Makes each write as `one` would, in a single call. The keys must differ. All writes have begun when it returns, so later writes cannot overtake them. */
   async setEach(writes: readonly PlainWrite[], wait: Wait): Promise<readonly WriteOutcome[]> {
     const { kind } = this.table;
     if (kind.refusesRequests) checkTakesWrites(kind);
@@ -135,7 +135,7 @@ export class WriteApi extends ApiGroup {
     const { table, author } = this.rights;
     const { format, writes } = table;
     const expiresAtMs = expiryOf(this.rights, ttlMs);
-    // A bad patch need not travel to the owner.
+    // Checks the patch here, so that an invalid one is not sent to the owner.
     if (patch !== undefined) patchText(patch);
     const make = async ([plan]: readonly WritePlan[]): Promise<Written> => {
       const args = { key: plan!.key, expiresAtMs, onlyIf: plan!.onlyIf, beatsMs: plan!.beatsMs };
@@ -144,13 +144,16 @@ export class WriteApi extends ApiGroup {
         : writes.execute(patchOperation(format), { ...args, patch, format: valueReading(format) }, wait, author));
       return writtenOf(executed.records[0]!, executed);
     };
-    // The error for a value that does not fit its schema may show a part of it. A new expiry shows nothing.
+    // A patch needs the right to read, because the error for a value that does not fit its schema may show a part of it. A new expiry shows nothing.
     const check = ([row]: readonly Row[]): void => patch && this.rights.check('read', row!.key);
     const changes = [{ key, effect: 'change', onlyIf } as const];
     return table.keys.write(this.#checked({ changes, wait, check, make, recordsOf: () => [] }));
   }
 
-  /** Runs an operation on exact bytes, and resolves when this node's reads see its writes. `replaced`: the keys to which it gives a value whatever they have. */
+  /**
+   * Runs an operation on exact bytes, and resolves when this node's reads see its writes.
+   * `replaced` lists the keys that the operation overwrites, whatever value they have.
+   */
   execute<Args, Result>(operation: Operation<Args, Result>, args: Args, replaced = noKeys): Promise<Executed<Result>> {
     try {
       const { table, client, author } = this.rights;
@@ -164,7 +167,7 @@ export class WriteApi extends ApiGroup {
     }
   }
 
-  /** Does now what the node does by itself within seconds, so it needs no right. See `Expiry.remove`. */
+  /** Removes expired values now. It needs no right, because the node would do so by itself within seconds. See `Expiry.remove`. */
   removeExpired(keys?: readonly Buffer[]): Promise<boolean> {
     return this.table.writes.removeExpired(keys);
   }
@@ -230,7 +233,7 @@ export class WriteApi extends ApiGroup {
   #planDirectPut({ key, value, onlyIf, keepsHeaders }: EncodedWrite, found: Row | undefined): DirectPut | undefined {
     if (value === null || onlyIf !== undefined || keepsHeaders) return undefined;
     const direct = orError(() => this.table.keys.planDirectPut(key, this.rights.view('write'), found));
-    // The write meets the error again when it runs by itself.
+    // The error is dropped here, because the write meets it again when it runs by itself.
     return direct instanceof BitacoraError ? undefined : direct;
   }
 
@@ -244,7 +247,7 @@ export class WriteApi extends ApiGroup {
     const changes = operation
       .keys(args)
       .writes.map((key): RowChange => ({ key, effect: names.has(key.toString('latin1')) ? 'put' : 'unknown' }));
-    // An operation takes two spellings for two keys, so what it does to one would miss the other.
+    // An operation treats two spellings as two keys, so its change to one would miss the other.
     const check = (rows: readonly Row[]): void => {
       const keys = new Map<string | undefined, number>();
       for (const { value } of rows) keys.set(value, (keys.get(value) ?? 0) + 1);
@@ -261,7 +264,7 @@ export class WriteApi extends ApiGroup {
     );
   }
 
-  /** Makes the request one of this client. */
+  /** Adds the client's view, its name and the check of its rights to the request. */
   #checked<T>({ changes, wait, make, recordsOf, check: checkMore }: Request<T>): RowRequest<T> {
     const rights = this.rights;
     const check = (rows: readonly Row[]): void => {
@@ -271,13 +274,13 @@ export class WriteApi extends ApiGroup {
     return { changes, view: rights.view('write'), author: rights.author, wait, check, make, recordsOf };
   }
 
-  /** Only memory that has the tombstone of a row shows all spellings that it hides. */
+  /** Returns what the writes wait for. Deletions wait until they are applied, because only then does memory show all spellings that a tombstone hides. */
   #waitFor(writes: readonly EncodedWrite[], wait: Wait): Wait {
     const { finder } = this.table.keys;
     return finder?.haveSpellings && writes.some(({ value }) => value === null) ? 'applied' : wait;
   }
 
-  /** Returns the record of a write that needs no other. Throws if the client may not write it. */
+  /** Returns the record of a write that needs no further records. Throws if the client may not write it. */
   #plainRecord(write: EncodedWrite, found?: Buffer, beatsMs?: number): OwnedWrite {
     if (write.isRefused) throw this.rights.refusal('write');
     const key = found ?? this.table.keys.bytesOf(write.key);
@@ -285,7 +288,7 @@ export class WriteApi extends ApiGroup {
     return this.#recordOf(write, { key, onlyIf: write.onlyIf, beatsMs });
   }
 
-  /** Names each field, because a spread is slow. */
+  /** Builds the record of a write. It lists each member, because a spread is slow. */
   #recordOf(write: EncodedWrite, { key, onlyIf, beatsMs }: Pick<WritePlan, 'key' | 'onlyIf' | 'beatsMs'>): OwnedWrite {
     const { value, expiresAtMs, contentType, headers, keepsHeaders } = write;
     const { author } = this.rights;
@@ -304,7 +307,7 @@ function changeOf({ key, value, onlyIf }: EncodedWrite): RowChange {
   return { key, effect: value === null ? 'delete' : 'put', onlyIf };
 }
 
-/** Notes that a write to the row begins. Returns false if an earlier one of the same batch has. */
+/** Notes that a write to the row begins. Returns false if the same batch has already begun a write to that row. */
 function isFirst({ value }: Row, begun: Set<string>): boolean {
   return value === undefined || begun.size < begun.add(value).size;
 }

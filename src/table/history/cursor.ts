@@ -2,17 +2,17 @@ import { createHash } from 'node:crypto';
 import type { TopicDescription } from '../../kafka/log.ts';
 import { BitacoraError } from '../../runtime/errors.ts';
 
-/** Where a search goes on in one partition. */
+/** The place at which a search continues in one partition. */
 export interface Place {
   /** The offsets below this one have yet to be searched. */
   readonly below: number;
-  /** The time that its next version is expected to have at most. It decides only which partition comes first. */
+  /** The latest time that the partition's next version is expected to have. It only decides which partition is searched first. */
   readonly latestMs: number;
 }
 
-/** All that the next page needs, so that no node keeps anything between pages. */
+/** Holds all the state that the next page needs, so that no node keeps anything between pages. */
 export interface Cursor {
-  /** By partition. */
+  /** One place for each partition. */
   readonly places: readonly Place[];
   readonly hasHoles: boolean;
 }
@@ -32,7 +32,7 @@ export function formatCursor(name: string, { places, hasHoles }: Cursor): string
   return [formatVersion, name, Number(hasHoles), ...texts].join('.');
 }
 
-/** Throws `parameter_invalid`. */
+/** Parses the result of `formatCursor`. Throws `parameter_invalid` if the text is malformed or belongs to another search. */
 export function parseCursor(name: string, text: string, partitions: number): Cursor {
   const [version, given, holes, ...texts] = text.split('.', partitions + 4);
   if (version !== formatVersion || given !== name || texts.length === 0 || texts.length > partitions) throw badCursor();

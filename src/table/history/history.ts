@@ -27,36 +27,36 @@ export interface HistoryRequest {
   readonly limit: number;
   /** The `after` of the previous page. */
   readonly after: string | undefined;
-  /** Linearizable, so that memory knows which record counts. */
+  /** Always linearizable, so that memory knows which record is current. */
   readonly consistency: Consistency;
 }
 
 export interface KeyVersion extends FoundRecord, Verdict {
-  /** It is a tombstone, or a change event that deletes the row. */
+  /** Whether the record is a tombstone, or a change event that deletes the row. */
   readonly isDeletion: boolean;
 }
 
 export interface HistoryPage {
   /** The bytes by which the table knows the key now. */
   readonly key: Buffer;
-  /** The newest first. There may be none, although `after` is set. */
+  /** The versions, the newest first. The list may be empty even if `after` is set. */
   readonly versions: readonly KeyVersion[];
   readonly after: string | undefined;
-  /** `offsets` counts this page, and both count all partitions. */
+  /** How many offsets this page has searched, and how many are left. Both are sums over all partitions. */
   readonly searched: { readonly offsets: number; readonly offsetsLeft: number };
-  /** Kafka has removed records where this page and those before it have searched. */
+  /** Whether Kafka has removed records from the offsets that this page and earlier ones have searched. */
   readonly mayBeCompacted: boolean;
 }
 
 const searchesMax = 4;
 const searchBytesMax = 64 * 1024 * 1024;
 const searchMsMax = 2_000;
-/** A page that has something to show does not make its client wait for more. */
+/** A page that has found a version stops searching after this time. */
 const patienceMs = 500;
 const pageBytesMax = 2 * 1024 * 1024;
-/** The JSON of a header has so many bytes besides its name and value. */
+/** The bytes that the JSON of a header takes besides its name and value. */
 const headerJsonBytes = 24;
-/** After all times that `rankMs` returns. */
+/** A time later than any that `rankMs` returns, so a partition with this time is searched first. */
 const firstMs = 2 ** 42;
 
 /** Reads the records of a key from Kafka, on demand. It writes nothing there, and keeps nothing between requests. */
@@ -68,7 +68,7 @@ export class History {
     this.#parts = parts;
   }
 
-  /** `find` reads the row linearizably. Only records within `view` exist for the client. */
+  /** Returns a page of a key's history. `find` must read the row linearizably. Only records within `view` exist for the client. */
   async page(request: HistoryRequest, find: () => Promise<Row>, view: View): Promise<HistoryPage> {
     if (this.#searches >= searchesMax) {
       const detail = `The node searches this table for ${searchesMax} histories already. Try again in a moment.`;
@@ -84,7 +84,7 @@ export class History {
     const row = await find();
     checkWrittenKey(row.key);
     const contest = await this.#contestOf(row, view, request.consistency);
-    // These come last, so that they are beyond all that memory has told of.
+    // The ends are fetched last, so that they include every record that memory has shown.
     const ends = await log.ends();
     const { topic } = replica;
     if (topic === undefined) throw notCaughtUp('It is opening the topic again.');
@@ -113,7 +113,7 @@ export class History {
     };
   }
 
-  /** Takes records from the partition that has the latest time, until a limit is reached. `favoured` wins a tie, as its current record has. */
+  /** Takes records from the partition with the latest time, until a limit is reached. `favoured` wins a tie, because it has the current record. */
   async #merge(
     searches: readonly PartitionSearch[],
     limit: number,
@@ -166,8 +166,8 @@ export class History {
   }
 
   /**
-   * Memory tells which partitions have the key, and those come first. The others are searched too, because a node forgets a tombstone
-   * before Kafka has to.
+   * Returns the cursor for the first page. The partitions in which memory has the key come first.
+   * The others are searched too, because a node may forget a tombstone before Kafka does.
    */
   #start(row: Row, { lasts, winner }: Contest, ends: readonly PartitionEnds[]): Cursor {
     const { replica, homes, holders, finder } = this.#parts;
@@ -183,7 +183,7 @@ export class History {
     return { places, hasHoles: false };
   }
 
-  /** The record as the table applies it. */
+  /** Returns the record's value as the table would store it. */
   async #asApplied(record: KeyRecord): Promise<Pick<KeyVersion, 'value' | 'contentType' | 'isDeletion'>> {
     const { value, contentType } = record;
     const { decoding, kept } = this.#parts.replica.kind;

@@ -15,24 +15,24 @@ export interface FoundRecord extends KeyRecord {
 
 export interface SearchParts {
   readonly log: Pick<Log, 'readStretch' | 'ends'>;
-  /** The indexes of the key's records among the slices, in their order. */
+  /** Returns the indexes of the key's records in the slices, in order. */
   readonly matches: (slices: RecordSlices) => Promise<readonly number[]>;
   /** A window keeps no more records than a page can use. */
   readonly recordsMax: number;
 }
 
-/** A window that has more is given up for a shorter one. */
+/** A window of offsets with more bytes than this is given up for a shorter one. */
 const windowBytesMax = 4 * 1024 * 1024;
-/** A header of two bytes takes a hundred in memory, so a window keeps only its newest records once they have this many. */
+/** A window keeps only its newest records once they have this many headers, because even a header of two bytes takes a hundred in memory. */
 const windowHeadersMax = 50_000;
 const firstSpan = 1_024;
 const growthMax = 8;
 
 /** Finds a key's records in one partition, from the newest to the oldest. Kafka reads only forwards, so it goes back window by window. */
 export class PartitionSearch {
-  /** Whether offsets were missing where it has searched. */
+  /** Whether the searched part of the partition has missing offsets. */
   hasHoles = false;
-  /** What it has read from Kafka. */
+  /** How many bytes the search has read from Kafka. */
   bytes = 0;
   readonly #parts: SearchParts;
   readonly #partition: number;
@@ -41,7 +41,7 @@ export class PartitionSearch {
   #latestMs: number;
   /** How many offsets the next window has. */
   #span = firstSpan;
-  /** The newest is last. */
+  /** The records that have been found and not taken yet, the newest last. */
   #found: FoundRecord[] = [];
 
   constructor(parts: SearchParts, partition: number, earliest: number, { below, latestMs }: Place) {
@@ -52,7 +52,7 @@ export class PartitionSearch {
     this.#latestMs = latestMs;
   }
 
-  /** Where to go on, so that the records which nobody has taken are found again. */
+  /** Returns the place at which a later search continues. That search finds the records again that were not taken. */
   get place(): Place {
     const next = this.#found.at(-1);
     if (next !== undefined) return { below: next.offset + 1, latestMs: Math.max(0, rankMs(next.timestampMs)) };
@@ -63,7 +63,7 @@ export class PartitionSearch {
     return Math.max(0, this.place.below - this.#earliest);
   }
 
-  /** The next record. undefined: `readWindow` has to come first. */
+  /** Returns the next record, or undefined if `readWindow` has to be called first. */
   take(): FoundRecord | undefined {
     return this.#found.pop();
   }
@@ -73,7 +73,7 @@ export class PartitionSearch {
     while (this.#below > this.#earliest && !(await this.#tryWindow()));
   }
 
-  /** Returns false if the window was too large, or Kafka has deleted its beginning. */
+  /** Searches the next window. Returns false if the window was too large, or Kafka has deleted its beginning. */
   async #tryWindow(): Promise<boolean> {
     const { log, matches, recordsMax } = this.#parts;
     const [partition, to] = [this.#partition, this.#below];
@@ -121,7 +121,7 @@ export class PartitionSearch {
   }
 }
 
-/** The index from which on the records have `windowHeadersMax` headers, or 0 if they have fewer. */
+/** Returns the index at which the newest records reach `windowHeadersMax` headers, or 0 if all records together have fewer. */
 function oldestToKeep(records: readonly FoundRecord[]): number {
   let headerCount = 0;
   for (let i = records.length - 1; i > 0; i -= 1) {

@@ -2,16 +2,16 @@ import { rankMs } from '../../store/copies.ts';
 import type { Spelled } from '../index/spelled.ts';
 import type { KeyRecord } from '../protocol/records.ts';
 
-/** What a table knows of a row: the last record of each spelling in each partition, and the one that counts. */
+/** The records that compete for a row: the last record of each spelling in each partition, and the winner among them. */
 export interface Contest {
   readonly lasts: readonly Spelled[];
   readonly winner: Spelled | undefined;
 }
 
 export interface Verdict {
-  /** The record is the state of the key. */
+  /** Whether the record is the current state of the key. */
   readonly isCurrent: boolean;
-  /** Why it does not count, although no record with the same bytes follows it in its partition. */
+  /** Says why the record is not current, although no record with the same key bytes follows it in its partition. */
   readonly lost: string | undefined;
 }
 
@@ -24,7 +24,7 @@ export function verdictOn(record: KeyRecord, { lasts, winner }: Contest): Verdic
     : { isCurrent: false, lost: whyLost(record, lasts, winner) };
 }
 
-/** Explains `beats` and `ranked`. */
+/** Explains to users why `beats` and `ranked` have preferred the winner to this record. */
 function whyLost(record: KeyRecord, lasts: readonly Spelled[], winner: Spelled): string {
   const named = ({ copy }: Spelled): string => `offset ${copy.offset} of partition ${copy.partition}`;
   const later = lasts.find(({ copy }) => copy.partition === record.partition && copy.offset > record.offset);

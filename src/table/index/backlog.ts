@@ -4,33 +4,33 @@ import { SharedWork } from '../../runtime/promises.ts';
 import { nextTurn, stepUnits, WorkBudget } from '../../runtime/turns.ts';
 import type { Rows } from '../../store/rows.ts';
 
-/** Indexes follow changes at once for so long in one turn. Only a large batch takes longer. */
+/** In one turn, indexes are updated at once for this long, and further changes go to the backlog. Only a large batch takes that long. */
 const turnMsMax = 15;
-/** Each query depends on the whole backlog, so it holds little more than the largest request. The bytes are those of earlier and new values. */
+/** The limits of the backlog. Each query depends on all of it, so it holds little more than the largest request. The bytes count earlier and new values. */
 const keysMax = 2_000;
 const bytesMax = 16 * 1024 * 1024;
-/** A full backlog means that changes come faster than they are indexed. It takes no more until no turn has been long for this time. */
+/** A full backlog means that changes come faster than they are indexed. It then takes no keys until no turn has exceeded `turnMsMax` for this long. */
 const restMs = 1_000;
 
 interface Waiting {
-  /** The value whose entries the indexes have. undefined: the key had none. */
+  /** The value whose entries are in the indexes, or undefined if the key had no value. */
   readonly earlier: Bytes | undefined;
   newBytes: number;
 }
 
-/** Keys that have changed, and whose entries in the indexes are still those of an earlier value. A query waits for them, and examines those that are left. */
+/** Holds the changed keys whose index entries still belong to an earlier value. A query waits for the backlog, and examines the keys that are left in it. */
 export class Backlog {
-  /** The backlog has been full, and has turned the last key away. */
+  /** Whether the backlog has turned the last key away because it is, or recently was, full. */
   isOverrun = false;
-  /** By id. */
+  /** The waiting keys, by their ids. */
   readonly #waiting = new Map<number, Waiting>();
   readonly #rows: Rows;
   readonly #clock: Clock;
   #bytes = 0;
   #taken = 0;
-  /** All queries that wait share one turn. With one each, they would take the turns that work the backlog off. */
+  /** All waiting queries share one turn. With a turn each, they would crowd out the turns that empty the backlog. */
   readonly #turn = new SharedWork();
-  /** Begins with the first change of a turn. */
+  /** The time budget of this turn. It starts with the turn's first change. */
   #budget: WorkBudget | undefined;
   #restsUntilMs = Number.NEGATIVE_INFINITY;
 
@@ -51,7 +51,7 @@ export class Backlog {
     return this.#waiting.size > 0 && this.#waiting.has(id);
   }
 
-  /** Adds the key if this turn has been long. Unless the key is new, call this before it changes. */
+  /** Adds the key if this turn has used up its budget, and returns whether it was added. Unless the key is new, call this before it changes. */
   offer(id: number, isNew: boolean): boolean {
     const isLong = this.#budget?.spend(stepUnits) === false;
     if (this.#budget === undefined) {
@@ -82,7 +82,7 @@ export class Backlog {
     waiting.newBytes = newBytes;
   }
 
-  /** Waits until the keys that are here now are gone, but no longer than `msMax`. */
+  /** Waits until the keys that are in the backlog now have been indexed, but no longer than `msMax`. */
   async workedOff(msMax: number): Promise<void> {
     const [takenThen, budget] = [this.#taken + this.size, new WorkBudget(this.#clock, msMax)];
     while (this.size > 0 && this.#taken < takenThen && budget.spend(stepUnits)) await this.#turn.join(nextTurn);
@@ -90,7 +90,7 @@ export class Backlog {
     await nextTurn();
   }
 
-  /** Removes each key as it is passed. */
+  /** Yields the waiting keys, and removes each one from the backlog as it does so. */
   *take(): Generator<[id: number, earlier: Bytes | undefined], void> {
     for (const [id, { earlier, newBytes }] of this.#waiting) {
       this.#waiting.delete(id);

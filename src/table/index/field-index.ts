@@ -4,13 +4,13 @@ import { Path } from '../../formats/query/path.ts';
 import { writeText } from '../../formats/query/value-text.ts';
 import { copyText, IdSet, SortedTexts, TextList, TextSorter } from '../../store/sorted-texts.ts';
 
-/** The first character of an entry. A query looks into each section. */
+/** The sections of an index. The first character of an entry names its section, and a query looks into all sections. */
 export const sections = {
-  /** Documents with one whole value for each field. Only here is the order that of a sort. */
+  /** Holds documents with one uncut value for each field. Only this section is in the order of a sort. */
   single: 's',
-  /** Documents with arrays, or with values that were cut. They have an entry for each combination. */
+  /** Holds documents with arrays, or with values that were cut. They have an entry for each combination of values. */
   several: 'm',
-  /** Documents with too many combinations, or whose schema was missing. Each query examines them. */
+  /** Holds documents with too many combinations, or whose schema was missing. Each query examines them. */
   unindexed: 'u',
 } as const;
 
@@ -42,20 +42,20 @@ export class FieldIndex {
   readonly fields: readonly string[];
   readonly paths: readonly Path[];
   readonly texts = new SortedTexts();
-  /** It has the keys with ids below this. */
+  /** The index is complete for the ids below this one. */
   builtTo = 0;
-  /** The entries of ids below this come in order, from `sorter` or `saved`. It has those of them that are loaded and have not changed. */
+  /** The entries of ids below this one are loaded in bulk, from `sorter` or `saved`. The index has those that are loaded so far and have not changed. */
   sortedTo = 0;
   /** The ids below `sortedTo` whose sorted entries are out of date. */
   changed = new IdSet();
-  /** Each of these is set until its entries are loaded. */
+  /** `sorter` and `saved` are each set until their entries are loaded. */
   sorter: TextSorter | undefined = new TextSorter();
   saved: SavedIndex | undefined;
-  /** Why it was given up, as text for users. */
+  /** Tells users why the index was given up. */
   failure: string | undefined;
-  /** Set if it was given up for lack of memory: it is tried again once so much is free. */
+  /** Set if the index was given up for lack of memory. It is built again once this many bytes are free. */
   retryBytes: number | undefined;
-  /** Counts how often it has lost its entries. */
+  /** Counts how often the index has been cleared. */
   clearings = 0;
 
   constructor(fields: readonly string[]) {
@@ -68,12 +68,12 @@ export class FieldIndex {
     return this.builtTo === Number.POSITIVE_INFINITY;
   }
 
-  /** Whether its entries come from a snapshot. */
+  /** Whether the index's entries come from a snapshot. */
   get isRestored(): boolean {
     return this.sortedTo === Number.MAX_SAFE_INTEGER;
   }
 
-  /** The memory of its entries, including those from a snapshot that are not loaded yet. */
+  /** The bytes that the entries take, including those from a snapshot that are not loaded yet. */
   get heldBytes(): number {
     return this.texts.bytes + (this.saved?.pieces.reduce((sum, { length }) => sum + length, 0) ?? 0);
   }
@@ -82,7 +82,7 @@ export class FieldIndex {
     return this.texts.bytes + (this.sorter?.bytes ?? 0);
   }
 
-  /** Adds the entries of a row to the list, and returns that. One may come several times. */
+  /** Adds the entries of a row to the list, and returns the list. The same entry may be added several times. */
   writeEntries(document: Document | NoDocument, id: number, list: TextList): TextList {
     if (typeof document === 'string') return document === 'lacking' ? writeEntry(list, unindexedByte, 0, 0, id) : list;
     const { paths } = this;
@@ -109,7 +109,7 @@ export class FieldIndex {
     return Array.from({ length: list.count }, (_, i) => list.stringAt(i).slice(0, -idBytes));
   }
 
-  /** Takes its entries from a snapshot. `changed`: the ids that have changed since the dump began. */
+  /** Takes the entries from a snapshot. `changed` has the ids that have changed since the snapshot's dump began. */
   restore(saved: SavedIndex, changed: IdSet): void {
     this.clear();
     this.saved = saved;
@@ -118,12 +118,12 @@ export class FieldIndex {
     this.sortedTo = Number.MAX_SAFE_INTEGER;
   }
 
-  /** Call this for a row from `builtTo` on that has changed. The build then inserts its entries. */
+  /** Call this when a row with an id of `builtTo` or more has changed. The build then inserts its entries. */
   outdate(id: number): void {
     if (id < this.sortedTo) this.changed.add(id);
   }
 
-  /** Once all sorted entries are loaded: moves `builtTo` to the next id that it lacks, and returns that. */
+  /** Moves `builtTo` to the next id that the index lacks, and returns that id. Call this only after all sorted entries are loaded. */
   passSorted(): number {
     if (this.builtTo < this.sortedTo) this.builtTo = Math.min(this.changed.firstFrom(this.builtTo), this.sortedTo);
     return this.builtTo;
@@ -152,7 +152,7 @@ function addValue(document: Document, at: number, isSpread: boolean): boolean {
   return values.count > valuesMax;
 }
 
-/** Adds one of the combinations of `values`. */
+/** Adds the entry for one combination of `values` to the list. */
 function writeEntry(list: TextList, section: number, fields: number, combination: number, id: number): TextList {
   const { bytes, starts } = values;
   const to = list.reserve(1 + fields * textBytesMax + idBytes);

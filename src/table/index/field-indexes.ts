@@ -13,7 +13,7 @@ import { Backlog } from './backlog.ts';
 import { FieldIndex, type SavedIndex, sections } from './field-index.ts';
 import { IndexBuilder, type IndexParts } from './index-builder.ts';
 
-/** For each index, its fields. */
+/** Lists the fields of each index. */
 export type IndexList = readonly (readonly string[])[];
 
 export interface IndexStatus {
@@ -25,21 +25,24 @@ export interface IndexStatus {
 
 type FieldIndexesOptions = IndexParts & Pick<Basics, 'logger'>;
 
-/** While the backlog is overrun, each change indexes so many of its keys. */
+/** While the backlog is overrun, each change also indexes this many keys of the backlog. */
 const keysPerChange = 2;
 const lookForRoomMs = 2_000;
-/** Each attempt needs this much more room than the last one has filled, so there are few. */
+/** An index that ran out of memory is retried only with this factor of the room that it had filled, so that there are few attempts. */
 const retryFactor = 1.1;
 const retryBytesMin = 64 * 1024;
 
-/** Keeps the indexes of a table equal to its store. They have all stored values, also superseded ones, because snapshots save them. See docs/adr/0027-queries.md. */
+/**
+ * Keeps the indexes of a table in step with its store. They cover all stored values, even superseded ones, because snapshots save the indexes.
+ * See docs/adr/0027-queries.md.
+ */
 export class FieldIndexes implements Listener, Indexes {
   all: readonly FieldIndex[] = [];
   /** Whether memory has the whole topic, and the table is in use. */
   isComplete = false;
   /** Counts how often the store was cleared, or its values got another meaning. */
   clearings = 0;
-  /** It grows only while no index is being built, and no build goes on until it is empty. */
+  /** The backlog grows only while no index is being built, and builds wait until it is empty. */
   readonly backlog: Backlog;
   readonly #options: FieldIndexesOptions;
   readonly #reader: DocumentReader;
@@ -82,18 +85,18 @@ export class FieldIndexes implements Listener, Indexes {
     }));
   }
 
-  /** Keeps the indexes that it has already. Throws `parameter_invalid`. */
+  /** Sets the list of indexes, and keeps those that exist already. Throws `parameter_invalid`. */
   set(list: IndexList): void {
     const known = new Map(this.all.map((index) => [JSON.stringify(index.fields), index]));
     const all = list.map((fields) => known.get(JSON.stringify(fields)) ?? new FieldIndex(fields));
-    // A query that is under way notices that its index is no longer built.
+    // Clearing a removed index lets a running query notice that it is no longer built.
     for (const index of this.all) if (!all.includes(index)) index.clear();
     this.all = all;
     this.#before = all.map(() => new TextList());
     void this.#build();
   }
 
-  /** Memory has the whole topic. */
+  /** Starts to build the indexes. Call this when memory has the whole topic. */
   begin(): void {
     this.isComplete = true;
     void this.#build();
@@ -124,7 +127,7 @@ export class FieldIndexes implements Listener, Indexes {
     return this.backlog.has(id) || this.#withLeftovers.has(id);
   }
 
-  /** For a row that has been indexed. See `DocumentReader.staysDocument`. */
+  /** Returns whether the value of an indexed row is known to be a document, and caches a yes. See `DocumentReader.staysDocument`. */
   isSurelyDocument(id: number, entry: EntryCursor): boolean {
     if (this.#checked.has(id)) return true;
     const reader = this.#reader;
@@ -160,13 +163,16 @@ export class FieldIndexes implements Listener, Indexes {
       }
       const entries = index.writeEntries(document, id, this.#before[i]!.clear());
       if (id < builtTo) continue;
-      // The build may have loaded them, and will insert the new ones.
+      // The build may have loaded the row's former entries already. It will insert the new ones.
       texts.deleteAll(index.writeEntries('lacking', id, entries));
       entries.clear();
     }
   }
 
-  /** Removes the entry of a former value that cannot be decoded. If it could be when it was indexed, its entries cannot be found. */
+  /**
+   * Removes the `unindexed` entry of a former value that cannot be decoded.
+   * If the value was decodable when it was indexed, its entries cannot be found, and the id is noted instead.
+   */
   #removeUnread({ texts }: FieldIndex, id: number): void {
     if (!texts.delete(sections.unindexed + uint32Text(id))) this.#withLeftovers.add(id);
   }
@@ -177,7 +183,7 @@ export class FieldIndexes implements Listener, Indexes {
     if (isNew ? this.#waits(id, true) : this.backlog.has(id)) this.backlog.changed(id);
     else {
       this.#replaceEntries(id);
-      // Queries that a backlog slows down would take the turns that it needs, so the changes themselves work it off.
+      // Queries that a backlog slows down would take the turns that it needs, so each change also indexes a part of the backlog.
       if (this.backlog.isOverrun && this.backlog.size > 0) this.#catchUp(keysPerChange);
     }
   }
@@ -205,7 +211,7 @@ export class FieldIndexes implements Listener, Indexes {
     }
   }
 
-  /** Takes at most one turn. */
+  /** Indexes keys of the backlog for at most one turn. */
   #catchUp(keysMax = Number.POSITIVE_INFINITY): void {
     const budget = new WorkBudget(this.#options.clock);
     let keys = 0;
@@ -215,7 +221,7 @@ export class FieldIndexes implements Listener, Indexes {
       for (const [i, index] of this.all.entries()) {
         if (typeof read === 'object' && index.isBuilt) index.writeEntries(read, id, this.#before[i]!.clear());
         if (read === 'lacking' && index.isBuilt) this.#removeUnread(index, id);
-        // A value that cannot be decoded has this entry.
+        // A value that cannot be decoded has an entry in the section `unindexed`.
         if (read === 'not JSON') index.texts.delete(sections.unindexed + uint32Text(id));
       }
       this.#replaceEntries(id);
@@ -230,7 +236,7 @@ export class FieldIndexes implements Listener, Indexes {
     this.#rebuild();
   }
 
-  /** The values are gone, or mean something else because a schema has changed. */
+  /** Builds all indexes again, because the values are gone or a changed schema has given them another meaning. */
   #rebuild(): void {
     this.clearings += 1;
     this.#checked = new IdSet();
@@ -272,7 +278,7 @@ export class FieldIndexes implements Listener, Indexes {
         const loaded = open.filter(({ sorter, saved }) => sorter === undefined && saved === undefined);
         const first = loaded.length > 0 ? undefined : open.find(({ saved }) => saved !== undefined);
         const next = loaded.length > 0 ? loaded : open;
-        // An index from a snapshot has its memory already, so it goes only when a built one would.
+        // An index from a snapshot has its memory already, so it is given up only when a built index would be.
         const fresh = open.filter(({ isRestored }) => !isRestored);
         if (fresh.length < open.length || memory?.hasRoomForIndex(0) !== false)
           await (first === undefined ? this.#builder.buildSome(next) : this.#loadSome(first, first.saved!));
@@ -299,7 +305,7 @@ export class FieldIndexes implements Listener, Indexes {
     void this.#build();
   }
 
-  /** Takes one turn. An index that cannot be loaded is built from all values. */
+  /** Loads pieces of a saved index for one turn. An index that cannot be loaded is built from all values instead. */
   async #loadSome(index: FieldIndex, saved: SavedIndex): Promise<void> {
     const { format, clock, logger } = this.#options;
     const { pieces, schemas } = saved;
@@ -320,7 +326,7 @@ export class FieldIndexes implements Listener, Indexes {
     }
   }
 
-  /** Without a `fault`, memory is short, and the indexes are tried again when there is room for them. */
+  /** Gives up the indexes. Without a `fault`, the reason is lack of memory, and they are built again when there is room for them. */
   #giveUp(indexes: readonly FieldIndex[], fault?: string): void {
     const { logger } = this.#options;
     const takenBytes = indexes.reduce((sum, { heldBytes }) => sum + heldBytes, 0);
@@ -343,7 +349,7 @@ export function documentIn(reader: DocumentReader, entry: EntryCursor): Document
   return reader.read(entry.chunk.bytes, entry.valueStart, entry.valueEnd, typeFor(reader, entry));
 }
 
-/** The result is valid until the store changes. */
+/** Returns the row as reads show it. The result is valid until the store changes. */
 export function shownRowIn(format: RowFormat, reader: DocumentReader, entry: EntryCursor): ShownRow {
   return new ShownRow(format, entry, typeFor(reader, entry));
 }

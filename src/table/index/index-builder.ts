@@ -16,7 +16,7 @@ export interface IndexParts extends Pick<Basics, 'memory' | 'clock'> {
 
 type IndexBuilderOptions = IndexParts & { documentOf(entry: EntryCursor): Document | NoDocument };
 
-/** A turn looks at the clock after so many bytes of values and entries. */
+/** A turn reads the clock each time that it has handled this many bytes of values and entries. */
 const bytesPerLook = 32 * 1024;
 
 /**
@@ -34,18 +34,18 @@ export class IndexBuilder {
     this.#options = options;
   }
 
-  /** Takes one turn. If it meets a value whose schema is missing, it returns the request for that. */
+  /** Builds for one turn. If it meets a value whose schema is missing, it returns the request for that schema. */
   buildSome(open: readonly FieldIndex[]): Promise<unknown> | undefined {
     this.#budget = new WorkBudget(this.#options.clock);
     this.#bytes = 0;
     this.#schema = undefined;
     const collecting = open.filter(({ sorter }) => sorter?.isMerging === false);
-    // Each step returns whether it is done, and the turn goes on.
+    // Each step returns true if it is done and the turn can go on.
     if (this.#collect(collecting) && open.every((index) => this.#fill(index))) this.#insert(open);
     return this.#schema;
   }
 
-  /** Reads each row once for all indexes. */
+  /** Collects the entries to sort. It reads each row once for all indexes. */
   #collect(indexes: readonly FieldIndex[]): boolean {
     const { rows, memory } = this.#options;
     for (let id = Math.min(...indexes.map(({ sortedTo }) => sortedTo)); id < rows.idEnd; ) {
@@ -54,7 +54,7 @@ export class IndexBuilder {
         sorter!.endRun();
         if (!this.#hasTime()) return false;
       }
-      // Runs may take more memory than the index will. If that is short, the remaining rows are inserted instead.
+      // Sorted runs may take more memory than the index will. If memory is short, the remaining rows are inserted one by one instead.
       const ownBytes = indexes.reduce((sum, { bytes }) => sum + bytes, 0);
       if (memory?.hasRoom(3 * Math.max(ownBytes, memory.runBytes)) === false) break;
       for (let isFull = false; id < rows.idEnd && !isFull; id += 1) {

@@ -6,8 +6,8 @@ import type { FieldIndex } from './field-index.ts';
 import type { FieldIndexes } from './field-indexes.ts';
 
 /**
- * Increase this with every change to what `FieldIndex.writeEntries` writes for a stored value, to the JSON that a format makes of it, or to the leaves of `SortedTexts`. Nodes then
- * rebuild their indexes once.
+ * Increase this with every change to what `FieldIndex.writeEntries` writes for a stored value, to the JSON that a format makes of a
+ * value, or to the leaves of `SortedTexts`. Nodes then rebuild their indexes once.
  */
 const version = 3;
 /** This text stands for the schemas of a table without a registry. */
@@ -16,7 +16,7 @@ const noSchemas = 'null';
 /** Writes the indexes of a table into its snapshots, and hands them back at a start. */
 export class IndexKeeper implements PartKeeper {
   readonly #indexes: FieldIndexes;
-  /** How values become documents. An index that was made in another way is not used. */
+  /** Describes how values become documents. A saved index that was made in another way is not used. */
   readonly #reading: string;
   readonly #schemas: Format['schemas'];
   readonly #types: Format['types'];
@@ -60,7 +60,7 @@ export class IndexKeeper implements PartKeeper {
 
   *#piecesOf(index: FieldIndex, changed: IdSet, clearings: number): Generator<Buffer, void> {
     yield* index.texts.pieces();
-    // An index that was removed from the settings meanwhile, given up or built again, has lost its entries. Values without their schema have none.
+    // The saved index is incomplete if it was cleared meanwhile (removed from the settings, given up or built again), or if some values lack their schema.
     const isWhole = clearings === index.clearings && !this.#schemas?.lacksSome;
     yield Buffer.from(changed.bits);
     yield Buffer.from(isWhole ? (this.#schemas?.toText() ?? noSchemas) : '');

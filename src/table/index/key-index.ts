@@ -14,51 +14,52 @@ import { lastsOf, ranked, type Spelled } from './spelled.ts';
 
 export interface KeyIndexOptions extends Pick<Basics, 'store' | 'memory' | 'clock'> {
   readonly values: KeyValues;
-  /** Leave out keys that are only bytes, as long as no key has a value. */
+  /** Whether to leave out keys that are plain bytes, as long as no key decodes to a value. */
   readonly skipsBytes: boolean;
 }
 
 const hashChars = 4;
-/** A few milliseconds. */
+/** Indexing this many keys takes a few milliseconds. */
 const keysPerTurn = 1_024;
-/** Listing more spellings than these takes too long to do it for each record. */
+/** Listing more spellings than this is too slow to do for each record. */
 const fewSpellingsMax = 8;
-/** The last spellings of one row take about this many bytes. */
+/** One entry of `#lasts` takes about this many bytes. */
 const lastsBytes = 400;
 const retryMs = 1_000;
-/** With more keys that wait for their schema, it is cheaper to look at all keys again. */
+/** If more keys than this wait for their schema, it is cheaper to index all keys again. */
 const waitingMax = 100_000;
 
 /**
- * Finds the stored keys that have a value, in the order of the values. For each key, it has the sort text and the hash by which the store
- * finds the bytes. It alone decides which spelling of a row is current, and stores that in `Rows`. See docs/adr/0025-keys-by-value.md.
+ * Finds stored keys by their decoded values, and lists them in the order of these values.
+ * For each key, it has the sort text and the hash by which the store finds the bytes.
+ * It alone decides which spelling of a row is current, and stores that in `Rows`. See docs/adr/0025-keys-by-value.md.
  */
 export class KeyIndex implements Listener {
-  /** Whether it has all keys, except those that have come since and wait for their schema. */
+  /** Whether the index has all keys, except those that came after the build and wait for their schema. */
   isBuilt = false;
-  /** Whether it has been built since the store was last cleared. */
+  /** Whether the index has been built since the store was last cleared. */
   wasBuilt = false;
-  /** Why it waits, as text for users; undefined: it does not. */
+  /** Tells users why the index is stalled. It is undefined if there is no problem. */
   problem: string | undefined;
-  /** The newest key, if it has a value: producers write theirs like this. */
+  /** The newest key, if it decodes to a value. It shows how producers spell their keys. */
   example: Buffer | undefined;
-  /** How many stored keys have the value of another one. */
+  /** How many stored keys are a further spelling of another stored key. */
   respelled = 0;
   /** How many stored values do not count, because another spelling has a later record. */
   hidden = 0;
   readonly #options: KeyIndexOptions;
   readonly #texts = new SortedTexts();
-  /** For each key whose value has several spellings: its hash, then the sort text. */
+  /** Has an entry for each key whose value has several spellings: the key's hash, followed by the sort text. */
   readonly #shared = new SortedTexts();
   /** The entries of `#shared` whose values are superseded, if the store has no ids. */
   readonly #superseded = new SortedTexts();
-  /** By value, the hashes of the spellings that have changed in this batch. */
+  /** Maps each value to the hashes of its spellings that have changed in this batch. */
   readonly #unsettled = new Map<string, number[]>();
-  /** By value, `lastsOf` its spellings after the last batch, if it has many more than those. A row may have thousands. */
+  /** Caches `lastsOf` for each value that has many more spellings than last ones, as of the previous batch. A row may have thousands of spellings. */
   readonly #lasts = new Map<string, HashedKey[]>();
-  /** Hashes of keys to add. */
+  /** The hashes of the keys that have yet to be added. */
   #waiting: number[] = [];
-  /** Where the walk through the store goes on. undefined: the index is not kept. */
+  /** The hash at which the walk through the store continues. It is undefined while the index is not maintained. */
   #next: number | undefined;
   #working: Promise<void> | undefined;
   #trying = deferred();
@@ -81,7 +82,7 @@ export class KeyIndex implements Listener {
     return this.#texts.bytes + this.#shared.bytes + this.#superseded.bytes + lastsBytes * this.#lasts.size;
   }
 
-  /** Resolves when the index has all keys of the store. undefined: it has. */
+  /** Returns a promise that resolves when the index has all keys of the store, or undefined if no work is under way. */
   get working(): Promise<void> | undefined {
     return this.#working;
   }
@@ -91,7 +92,7 @@ export class KeyIndex implements Listener {
     return this.problem === undefined ? this.#working && this.#trying.promise : undefined;
   }
 
-  /** Starts to keep the index, unless it is kept. */
+  /** Starts to build and maintain the index, unless that has begun already. */
   build(): void {
     const wasEarly = this.#isEarly;
     this.#isEarly = false;
@@ -159,7 +160,7 @@ export class KeyIndex implements Listener {
     }
   }
 
-  /** Ranks the changed spellings and the former last ones, since all others stay superseded. Returns undefined if another may be last now. */
+  /** Ranks only the changed spellings and the former last ones, since all others stay superseded. Returns undefined if any other spelling may be last now. */
   #contenders(value: string, changed: readonly number[]): HashedKey[] | undefined {
     const lasts = this.#lasts.get(value);
     if (lasts === undefined) return undefined;
@@ -190,7 +191,7 @@ export class KeyIndex implements Listener {
     [this.example, this.#exampleMs] = [undefined, Number.NEGATIVE_INFINITY];
   }
 
-  /** Without its last record, an older spelling might count again. */
+  /** Returns whether the key's last record must stay in memory, because an older spelling might become current without it. */
   needs(key: Buffer): boolean {
     if (this.#options.values.areUnique) return false;
     if (!this.isBuilt || this.#working !== undefined) return true;
@@ -201,19 +202,19 @@ export class KeyIndex implements Listener {
     return spellings.some((each) => each !== own && each.copy.isLive && isHiddenByIt(each));
   }
 
-  /** Takes the orders of fields that another node has seen. */
+  /** Learns the orders of key fields that another node has seen. */
   learn(orders: readonly (readonly string[])[]): void {
     for (const names of orders) this.#options.values.orders.learn(names);
     const lacksKeys = this.#hasSkipped && this.#options.values.hasAny;
     if (this.#next !== undefined && (this.#isOutdated || lacksKeys)) this.#restart();
   }
 
-  /** The sort text of a key whose schema is here, also if it is only bytes. */
+  /** Returns the sort text of a key, even of one that is plain bytes. The key's schema must have been fetched. */
   placeOf(key: Buffer): string {
     return this.#options.values.valueOf(key, false) ?? bytesSortText(key);
   }
 
-  /** The stored keys that have the value, the one that counts first. */
+  /** Returns the spellings of a value, the current one first. */
   spellings(value: string): HashedKey[] {
     const hashes = this.#hashesOf(value);
     // `flatMap` is slow, and most values have one spelling.
@@ -231,20 +232,20 @@ export class KeyIndex implements Listener {
     return [];
   }
 
-  /** Like `respelledAs`. undefined: there are too many to list them for each record. */
+  /** Returns what `respelledAs` does, or undefined if there are too many spellings to list them for each record. */
   fewSpellings(key: Buffer): Spelled[] | undefined {
     const isCrowded = (value: string): boolean => this.#hashesOf(value, fewSpellingsMax + 1).length > fewSpellingsMax;
     return this.#sharedValuesOf(key).some(isCrowded) ? undefined : this.respelledAs(key);
   }
 
-  /** Whether another spelling has a later record than this key, which has a value. The store must keep order. */
+  /** Returns whether a later record of another spelling hides the value of this key. The store must keep its keys in order. */
   isSuperseded(key: Buffer): boolean {
     const { store } = this.#options;
     const stored = this.hidden === 0 ? [] : store.keysWithHash(this.#hashOf(key), 0);
     return stored.some((each) => each.key.equals(key) && store.rows!.currentOf(each.id) === undefined);
   }
 
-  /** Each value from `first` on, with its spellings. Neither the index nor the store may change meanwhile. */
+  /** Yields each value from `first` on, with its spellings. Neither the index nor the store may change meanwhile. */
   *from(first: string): Generator<readonly [value: string, spellings: Spelled[]], void> {
     let [value, spellings]: [string | undefined, Spelled[]] = [undefined, []];
     for (const text of this.#texts.from(first)) {
@@ -261,13 +262,14 @@ export class KeyIndex implements Listener {
     return this.#valuesVersion !== this.#options.values.version;
   }
 
-  /** Returns false if the key waits for its schema. */
+  /** Adds a key to the index. Returns false if the key has to wait for its schema. */
   #add(key: Buffer, hash: number, timestampMs: number): boolean {
     const { values, store } = this.#options;
     const value = values.valueOf(key);
     if (value === null) return false;
     if (rankMs(timestampMs) >= this.#exampleMs && (value !== undefined || !values.mayHaveValue(key))) {
-      // While the index is built, keys come in any order. Later, a producer's clock must not keep others from being the example.
+      // During the build, keys come in any order, so the time decides.
+      // Later the time is ignored, so that a producer with a fast clock cannot pin the example.
       this.#exampleMs = this.isBuilt ? 0 : rankMs(timestampMs);
       this.example = values.mayHaveValue(key) ? Buffer.from(key) : undefined;
     }
@@ -286,7 +288,7 @@ export class KeyIndex implements Listener {
     return true;
   }
 
-  /** Takes note if the key that was just added is not the only spelling of its value. */
+  /** Records the spellings in `#shared` if the key that was just added is not the only spelling of its value. */
   #share(value: string, hash: number): void {
     const hashes = this.#hashesOf(value, 3);
     if (hashes.length < 2) return;
@@ -300,7 +302,7 @@ export class KeyIndex implements Listener {
     return this.respelled === 0 ? [] : this.#sharedValues(this.#hashOf(key));
   }
 
-  /** The values with several spellings that keys with this hash have: nearly always one or none. */
+  /** Returns the values with several spellings that belong to keys with this hash. There is nearly always one or none. */
   #sharedValues(hash: number): string[] {
     const start = uint32Text(hash);
     const values: string[] = [];
@@ -320,7 +322,7 @@ export class KeyIndex implements Listener {
     return hashes;
   }
 
-  /** Other keys may have the same hash. */
+  /** Returns the keys that have this value. A hash alone is not enough, because other keys may share it. */
   #having(value: string, keys: readonly HashedKey[]): HashedKey[] {
     return keys.filter(({ key }) => this.placeOf(key) === value);
   }
@@ -388,7 +390,7 @@ export class KeyIndex implements Listener {
     this.#endTrying();
   }
 
-  /** Adds some of the waiting keys. Returns one whose schema is missing. */
+  /** Adds some of the waiting keys. If it meets a key whose schema is missing, it stops and returns that key. */
   #addWaiting(): Buffer | undefined {
     const { store } = this.#options;
     const waiting = this.#waiting;

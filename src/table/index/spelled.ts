@@ -1,15 +1,15 @@
 import { beats } from '../../store/copies.ts';
 import type { KeyCopy } from '../../store/store.ts';
 
-/** One spelling of a key, and its record that counts. */
+/** One spelling of a key, with the winning record among its copies. */
 export interface Spelled {
   readonly key: Buffer;
   readonly copy: KeyCopy;
-  /** The record is a tombstone, and an older one in another partition has a value. */
+  /** Whether the record is a tombstone that hides an older value in another partition. */
   readonly hidesValue?: boolean;
 }
 
-/** `copies` are those of the key, the one that counts first. */
+/** Returns the spelling for a key and its copies. The winning copy must be first. */
 export function spelledOf(key: Buffer, copies: readonly KeyCopy[]): Spelled {
   const copy = copies[0]!;
   return copy.isTombstone && copies.some(({ isLive }) => isLive) ? { key, copy, hidesValue: true } : { key, copy };
@@ -20,7 +20,7 @@ export function holdsValue({ copy, hidesValue }: Spelled): boolean {
   return !copy.isTombstone || hidesValue === true;
 }
 
-/** Puts the spelling that counts first. As between copies of a key, the offset decides within a partition and the time between them. */
+/** Puts the current spelling first. As with the copies of a key, the offset decides within a partition, and the time decides between partitions. */
 export function ranked<T extends Spelled>(spellings: T[]): T[] {
   if (spellings.length < 2) return spellings;
   const first = lastsOf(spellings).reduce((a, b) => (beats(b.copy, a.copy) ? b : a));

@@ -3,9 +3,9 @@ import type { Rows } from '../../store/rows.ts';
 import { hasPrefix, type View } from '../view.ts';
 
 /**
- * Gives ids to `examine` until that returns false, and returns whether none is left. The next call goes on after the last id given.
- * Ids may come in any order, twice, or without a row. A walk may miss rows that change or come after it was opened: the `Moment` has those.
- * With `first`, an index says that the row matches, and that this is `Place.first` and all that the sort needs.
+ * Passes ids to `examine` until that returns false, and returns whether no id is left. The next call continues after the last id passed.
+ * Ids may come in any order, twice, or without a row. A walk may miss rows that change or are added after it was opened; the `Moment` has those.
+ * An index passes `first` if it knows that the row matches. That text is the row's `Place.first`, and the sort needs nothing else.
  */
 export type Walk = (examine: (id: number, first?: string) => boolean) => boolean;
 
@@ -27,7 +27,7 @@ export function listWalk(ids: Iterable<number>): Walk {
   };
 }
 
-/** Entries of neighboring ids mostly lie side by side in memory. */
+/** Walks all ids in order. That is fast, because the entries of neighboring ids mostly lie side by side in memory. */
 export function idWalk(rows: Rows): Walk {
   let next = 0;
   return (examine) => {

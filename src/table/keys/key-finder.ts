@@ -14,7 +14,10 @@ import type { Writes } from '../write/writes.ts';
 import { NewKeys } from './new-keys.ts';
 import { type Key, type Lookup, type Row, rowOfBytes } from './row.ts';
 
-/** `put`: a write without a condition. `change`: a deletion or a new expiry. `condition`: any write with one. */
+/**
+ * Says why a row is looked up: to read it, to `put` a value without a condition, to `change` it by a deletion or new expiry, or for a
+ * write with a `condition`.
+ */
 export type Purpose = 'read' | 'put' | 'change' | 'condition';
 
 export interface Search {
@@ -24,14 +27,14 @@ export interface Search {
 }
 
 export interface KeyFinderOptions extends ReadParts {
-  /** false: this process writes like any other producer, without conditions. */
+  /** If this is false, the process writes like any other producer, without conditions. */
   readonly isOwner?: boolean;
   readonly values: KeyValues;
   readonly writes: Writes;
   read(key: Buffer, consistency: Consistency): Reading | Promise<Reading>;
 }
 
-/** Asks the nodes that keep the table for all that the texts and keys may mean. */
+/** Asks the holders of the table for all stored keys that the texts and keys may mean. */
 export type Gather = (texts: readonly Buffer[], keys: readonly Buffer[], consistency: Consistency) => Promise<Lookup>;
 
 const sampledKeys = 16;
@@ -40,7 +43,7 @@ const sampledKeys = 16;
 export class KeyFinder implements Lookup {
   readonly index: KeyIndex;
   readonly values: KeyValues;
-  /** undefined: this node keeps the whole table. */
+  /** Set with SHARD. It is undefined if this node keeps the whole table. */
   gather: Gather | undefined;
   readonly #options: KeyFinderOptions;
   readonly #newKeys: NewKeys;
@@ -75,23 +78,23 @@ export class KeyFinder implements Lookup {
     return index.isBuilt && index.working === undefined && index.problem === undefined;
   }
 
-  /** Changes whenever `placeOf` a key may change. */
+  /** Returns a number that changes whenever `placeOf` may return another result for some key. */
   get placesVersion(): number {
     return 2 * this.values.version + Number(this.values.hasAny);
   }
 
-  /** Whether a scan can be by value. Nodes of release 0.1.0 that keep a part of the table know only bytes. */
+  /** Whether a scan can be ordered by the values of keys. Holders of release 0.1.0 can order only by bytes. */
   get haveOrder(): boolean {
     const { peers, topic } = this.#options;
     return !this.isPlain && (this.gather === undefined || peers?.oldNode(topic) === undefined);
   }
 
-  /** Whether nodes have agreed on how to spell new keys, which they do for conditions. */
+  /** Whether the nodes have agreed on how to spell new keys, which conditional writes need. */
   get isAgreed(): boolean {
     return this.#options.isOwner !== false && this.#options.writes.agreement.spelling !== undefined;
   }
 
-  /** Why look-ups have to wait, as text for users; undefined if they need not. */
+  /** Tells users why look-ups have to wait. Returns undefined if they need not wait. */
   get delay(): string | undefined {
     if (this.values.areUnique || this.index.isBuilt || this.isPlain) return undefined;
     return this.index.problem === undefined
@@ -99,12 +102,12 @@ export class KeyFinder implements Lookup {
       : `the node cannot read its keys yet: ${this.index.problem}`;
   }
 
-  /** Like `delay`, but a node stays ready while it indexes its keys again: one record makes all nodes do that at the same moment. */
+  /** Returns `delay`, except while the node indexes its keys again. It stays ready then, because one record makes all nodes do that at the same moment. */
   get whyNotReady(): string | undefined {
     return this.index.wasBuilt && this.index.problem === undefined ? undefined : this.delay;
   }
 
-  /** Memory has the whole topic. Keys with one spelling need the index only for ranges. */
+  /** Call this when memory has the whole topic. If keys have only one spelling, the index is not built yet, because only ranges need it. */
   begin(): void {
     if (!this.values.areUnique) this.index.build();
   }
@@ -119,13 +122,13 @@ export class KeyFinder implements Lookup {
     return copies.length === 0 ? undefined : spelledOf(key, copies);
   }
 
-  /** A row that has a value in this node's memory. undefined: `find` knows more. */
+  /** Returns the row if it has a value in this node's memory. Otherwise it returns undefined; call `find` then. */
   recall(text: Buffer, view: View): Row | undefined {
     const row = this.#isHere ? this.#stored(text, this, view) : undefined;
     return row?.isAbsent ? undefined : row;
   }
 
-  /** For readers that cannot wait: the bytes of a row that has a value. Throws `not_caught_up`. */
+  /** Returns the key bytes of a row that has a value, or undefined if there is none. It serves readers that cannot wait. Throws `not_caught_up`. */
   recallOrAbsent(text: Buffer): Buffer | undefined {
     if (!this.index.isBuilt) throw notCaughtUp('It does not know all keys yet.');
     const stored = this.#stored(text, this, View.all);
@@ -136,7 +139,7 @@ export class KeyFinder implements Lookup {
     return typeof value === 'string' ? liveAmong([value], this, View.all)?.key : undefined;
   }
 
-  /** The row of a key in bytes, if this node can tell it without a wait. undefined: `find` knows more. */
+  /** Returns the row of a key that is given as bytes. Returns undefined if that needs a wait; call `find` then. */
   rowAtOnce(key: Buffer, view: View): Row | undefined {
     if (this.values.areUnique || (this.isPlain && !this.values.mayHaveValue(key))) return rowOfBytes(key);
     // A key whose schema is on its way may be another spelling.
@@ -145,12 +148,12 @@ export class KeyFinder implements Lookup {
     return value === null ? undefined : this.#rowOfKey(key, value, this, view);
   }
 
-  /** The row of a key in bytes, by the spellings that this node has indexed so far. */
+  /** Returns the row of a key that is given as bytes, judged by the spellings that this node has indexed so far. */
   rowSoFar(key: Buffer, view: View): Row {
     return this.#rowOfKey(key, this.values.valueOf(key, false) ?? undefined, this, view);
   }
 
-  /** One row for each key. Rejects with `parameter_invalid` if a text is no key of the table, as reads do, and with `schema_unavailable`. */
+  /** Returns one row for each key. Rejects with `parameter_invalid` if a text is no key of the table, with `schema_unavailable`, and as reads do. */
   async find(keys: readonly Key[], search: Search): Promise<readonly Row[]> {
     const { replica, reads, readTimeoutMs, clock } = this.#options;
     const { purpose, consistency, view } = search;
@@ -169,7 +172,7 @@ export class KeyFinder implements Lookup {
     } else {
       if (consistency.level !== 'local') await reads.reach(consistency);
       const isBytesWrite = purpose !== 'read' && keys.every((key) => Buffer.isBuffer(key));
-      // A deletion has to know all spellings. Programs that name a key by its bytes do not expect to be refused for that.
+      // A deletion has to know all spellings. It waits for the node to catch up, because programs that name a key by its bytes do not expect a refusal.
       if (isBytesWrite && purpose === 'change' && !replica.hasCaughtUp)
         await withDeadline(replica.caughtUp, readTimeoutMs, clock);
       if (!replica.hasCaughtUp) return this.#findEarly(keys, search);
@@ -181,11 +184,11 @@ export class KeyFinder implements Lookup {
       if (Buffer.isBuffer(key)) rows.push(this.#rowOfKey(key, await this.valueOf(key), lookup, view));
       else rows.push(await this.#rowOfText(key.text, search, lookup));
     }
-    // A row may have been looked up under a place that it no longer has.
+    // If the sort texts have changed meanwhile, a row may have been looked up under an outdated one, so the search is repeated.
     return this.gather !== undefined && version !== this.placesVersion ? this.find(keys, search) : rows;
   }
 
-  /** The values of the rows that the text names, or would name if they were written, the closest first. */
+  /** Returns the sort texts of the rows that the text names, or would name if they were written, the closest match first. */
   candidates(text: Buffer, view: View): readonly string[] {
     const { exact, short } = this.values.meanings(text);
     const value = this.#stored(text, this, view)?.value;
@@ -195,8 +198,8 @@ export class KeyFinder implements Lookup {
   }
 
   /**
-   * Waits for the index. `isWhole`: also for keys that have come since it was built, and wait for their schema. `givesUp`: not
-   * while the registry is down. Returns false if the time ran out, and the index lacks only such keys.
+   * Waits until the index is built. With `isWhole`, it also waits for keys that came after the build and lack their schema.
+   * With `givesUp`, it does not wait while the registry is down. Returns false if the time ran out while the index lacked only such later keys.
    */
   async ready(isWhole: boolean, givesUp = false, deadline?: Deadline): Promise<boolean> {
     const { replica, readTimeoutMs, clock } = this.#options;
@@ -217,13 +220,13 @@ export class KeyFinder implements Lookup {
     if (!(await this.ready(true, false, deadline)) && deadline !== undefined) throw stillIndexing();
   }
 
-  /** With SHARD: for each stored key, the spellings of its row in all partitions, the one that counts first. */
+  /** With SHARD, returns for each stored key the spellings of its row in all partitions, the current one first. */
   async spellingsEverywhere(keys: readonly Buffer[], consistency: Consistency): Promise<(readonly Spelled[])[]> {
     const lookup = await this.gather!([], keys, consistency);
     return keys.map((key) => lookup.spellings(this.index.placeOf(key)));
   }
 
-  /** The stored keys here that any of the texts may mean, and those with the value of any of the keys. `wait` waits for the index. */
+  /** Returns this node's stored keys that any of the texts may mean, and all spellings of `keys`. `wait` must wait for the index. */
   async meant(texts: readonly Buffer[], keys: readonly Buffer[], wait: () => Promise<unknown>): Promise<Buffer[]> {
     for (const key of keys) await this.values.prepare(key);
     // A table with a schema can look plain while its index is built again, so `isPlain` is read only once.
@@ -240,13 +243,14 @@ export class KeyFinder implements Lookup {
       // Another request, or a schema that these look-ups have met, may have made the index begin again.
     } while (!isPlain && !this.index.isBuilt);
     const hasSchema = (key: Buffer): boolean => this.values.mayHaveValue(key);
-    // The other node takes a key in plain text for a spelling only once it has met a schema. It may also keep no key to spell a new one like.
+    // The asking node needs an example: it treats a key in plain text as a spelling only once it has met a schema, and it may have no key
+    // to model new ones on.
     const needsSchema = keys.some(hasSchema) && !stored.some(hasSchema);
     const example = this.index.example ?? (needsSchema ? this.values.example : undefined);
     return example !== undefined && (needsSchema || stored.length < texts.length) ? [...stored, example] : stored;
   }
 
-  /** What the index would have for keys that other nodes keep. */
+  /** Returns the sort texts that the index would have for keys that other nodes keep. */
   async placesOf(keys: readonly Buffer[]): Promise<string[]> {
     for (const key of keys) await this.values.prepare(key);
     // A key may change the order of fields, and no request may use the index before it knows that.
@@ -255,15 +259,15 @@ export class KeyFinder implements Lookup {
     return keys.map((key) => this.index.placeOf(key));
   }
 
-  /** The sort text of any key. `learns`: it is stored somewhere. undefined: it is only bytes. */
+  /** Returns the sort text of a key, or undefined if the key is plain bytes. Set `learns` if the key is stored on some node. */
   async valueOf(key: Buffer, learns = false): Promise<string | undefined> {
     await this.values.prepare(key);
     return this.values.valueOf(key, learns) ?? undefined;
   }
 
   /**
-   * The first meaning of a text such as `42`, if Connect's keys are records of one integer. It differs from that of `1` only in the
-   * number, which saves trying the schemas.
+   * Returns the first meaning of a text such as `42`, if Connect's keys are records of one integer.
+   * That meaning differs from the meaning of `1` only in the number, so no schemas have to be tried.
    */
   #shortMeaning(text: Buffer): string | undefined {
     if (text.length > 9 || this.#options.format.names.key !== 'connect') return undefined;
@@ -284,8 +288,8 @@ export class KeyFinder implements Lookup {
   }
 
   /**
-   * The stored row that the text names. A row that is exactly the text counts even if it is deleted, or the same request would go on to
-   * delete the next closest one.
+   * Returns the stored row that the text names.
+   * An exact match counts even if it is deleted, because a repeated deletion would otherwise delete the next closest row.
    */
   #stored(text: Buffer, lookup: Lookup, view: View): Row | undefined {
     const likely = this.#shortMeaning(text);
@@ -297,7 +301,7 @@ export class KeyFinder implements Lookup {
       const [first] = spellings;
       if (first === undefined || !view.has(first.key)) continue;
       if (first.copy.isLive) return { key: first.key, value, spellings };
-      // Beside records with a schema, a bare key was a mistake, and its tombstone must not go on hiding a row.
+      // If the table's keys are records with a schema, a bare key was written by mistake, and its tombstone must not keep hiding a row.
       const isMistake = short.length > 0 && this.#options.format.names.key !== 'json';
       if (!isMistake) return { key: first.key, value, spellings, isAbsent: true };
     }
@@ -335,7 +339,7 @@ export class KeyFinder implements Lookup {
       const isAstray = this.isAgreed && !home?.equals(found.key);
       return { key: found.key, value: found.value, spellings: withCopies(found.spellings, lookup), isAstray };
     }
-    // A value that has expired is about to get a tombstone, whose condition protects only these bytes.
+    // An expired value keeps its bytes, because it is about to get a tombstone whose condition protects only these bytes.
     const isExpired = stored !== undefined && !stored.spellings[0]!.copy.isTombstone;
     let key = home ?? (isExpired ? stored.key : await this.#newKey(text, view, stored));
     if (key === undefined) return { ...rowOfBytes(text), isRefused: true };
@@ -343,12 +347,12 @@ export class KeyFinder implements Lookup {
     if (stored !== undefined && value !== stored.value) ({ key, value } = stored);
     const spellings = value === undefined ? [] : withCopies(lookup.spellings(value), lookup);
     const [first] = spellings;
-    // The schema of a new key has led to a row that the text did not.
+    // Spelling the new key with its schema may lead to an existing row that the text alone did not find.
     if (first?.copy.isLive && view.has(first.key)) return { key: first.key, value, spellings };
     return { key, value, spellings, isAbsent: value !== undefined };
   }
 
-  /** A row that was deleted can be written again, even if no new key could be spelled like its text. */
+  /** Spells a new key. A deleted row falls back on its former bytes, so it can be written again even if its text cannot be spelled as a new key. */
   async #newKey(text: Buffer, view: View, deleted: Row | undefined): Promise<Buffer | undefined> {
     if (deleted === undefined) return this.#newKeys.spell(text, view);
     return (await this.#newKeys.spell(text, view).catch(() => undefined)) ?? deleted.key;
@@ -358,7 +362,7 @@ export class KeyFinder implements Lookup {
     const { agreement, admission } = this.#options.writes;
     if (agreement.spelling !== undefined) return;
     const own = found?.key ?? (await this.#newKeys.spell(text, view));
-    // A request that is going to be refused agrees on nothing.
+    // A request that is going to be refused must not fix the spelling for all nodes.
     if (own === undefined || !view.grants(own)) return;
     const example = this.#newKeys.example(view) ?? own;
     if (!this.values.mayHaveValue(example) || (await this.valueOf(example)) === undefined) return;
@@ -366,14 +370,14 @@ export class KeyFinder implements Lookup {
     await agreement.agreeOnSpelling(example);
   }
 
-  /** The latest schema may fill in fields that the text leaves out. */
+  /** Finds the row by encoding the text, because the latest schema may have defaults for fields that the text leaves out. */
   async #byDefaults(text: Buffer, lookup: Lookup, view: View): Promise<Row | undefined> {
     const key = await this.#newKeys.encoded(text);
     const value = Buffer.isBuffer(key) ? await this.valueOf(key) : undefined;
     return value === undefined ? undefined : liveAmong([value], lookup, view);
   }
 
-  /** While the node reads the topic, only bytes find a key, and it cannot know that there is no other spelling. */
+  /** Finds rows before the node has caught up. It can only look for the encoded bytes then, and cannot rule out other spellings. */
   async #findEarly(keys: readonly Key[], { purpose, view }: Search): Promise<readonly Row[]> {
     const encoded = await this.#encoded(keys);
     const isUsable = async (key: Buffer | BitacoraError): Promise<boolean> =>
@@ -403,7 +407,7 @@ function liveAmong(values: readonly string[], lookup: Lookup, view: View): Row |
   return undefined;
 }
 
-/** Reads need only the record that counts for each spelling. Writes also have to know what a tombstone hides. */
+/** Adds to each tombstone whether it hides a value in another partition. Writes have to know that; reads do not. */
 function withCopies(spellings: readonly Spelled[], lookup: Lookup): readonly Spelled[] {
   return spellings.map((each) => (each.copy.isTombstone ? (lookup.exactly(each.key) ?? each) : each));
 }

@@ -9,7 +9,7 @@ import { RowScan } from './row-scan.ts';
 import { type WatchedRows, watchRows } from './row-watch.ts';
 import { RowWrites } from './row-writes.ts';
 
-/** A key is its value, which producers may spell in several ways. See docs/adr/0025-keys-by-value.md. */
+/** The `Keys` of a table that identifies keys by their decoded values, which producers may spell in several ways. See docs/adr/0025-keys-by-value.md. */
 export class KeysByValue extends RowWrites {
   override recall(text: Buffer, view: View, { level }: Consistency = local): Buffer | undefined {
     return level === 'local' ? this.finder.recall(text, view)?.key : undefined;
@@ -24,14 +24,14 @@ export class KeysByValue extends RowWrites {
     const search = { purpose: 'read', consistency, view } as const;
     const found = (await inSlicesOfBytes(texts, lengthOf, (slice) => this.finder.find(slice, search))).values();
     const rows = keys.map((key) => (Buffer.isBuffer(key) ? rowOfBytes(key) : found.next().value!));
-    // The search for a stored row has asked Kafka already.
+    // The search has already waited for Kafka's ends, so the read only has to see the records that were found.
     const hasAsked = consistency.level === 'linearizable' && rows.every(({ spellings }) => spellings.length > 0);
     if (!hasAsked) return { rows, consistency };
     const session = sessionAfter(rows.map(({ spellings }) => spellings[0]!.copy));
     return { rows, consistency: { ...session, deadline: consistency.deadline } };
   }
 
-  /** A key that waits for its schema may be a new row, or the latest spelling of one. */
+  /** Waits until all keys are indexed, because a key that lacks its schema may be a new row, or the latest spelling of one. */
   override async whole(deadline?: Deadline): Promise<void> {
     if (this.finder.haveSpellings) await this.finder.whole(deadline);
   }

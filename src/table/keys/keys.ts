@@ -26,21 +26,21 @@ export interface RowChange extends Intent {
 export interface RowRequest<T> {
   readonly changes: readonly RowChange[];
   readonly view: View;
-  /** The tombstones of other spellings get this name too. */
+  /** The name of the client. The tombstones of other spellings get it too. */
   readonly author: string | undefined;
   readonly wait: Wait;
-  /** Throws if the client may not write these rows, one for each change. */
+  /** Throws if the client may not write these rows. There is one row for each change. */
   check(rows: readonly Row[]): void;
   /** Writes the records, with one plan for each change. */
   make(plans: readonly WritePlan[]): Promise<T>;
-  /** The records that `make` has written, in their order. */
+  /** Returns the records that `make` has written, in their order. */
   recordsOf(made: T): readonly Pick<WrittenRecord, 'key' | 'isDeletion'>[];
 }
 
-/** The rows of a request's changes, for which the caller has looked already. */
+/** The rows of a request's changes, which the caller has looked up already. */
 export interface FoundRows {
   readonly rows: readonly Row[];
-  /** They only give the request its turn, and are found again then. */
+  /** If this is set, the rows only decide the request's place in the queue, and are looked up again when its turn comes. */
   readonly mayBeOld: boolean;
 }
 
@@ -50,15 +50,15 @@ export interface DirectPut {
   readonly plan: WritePlan;
 }
 
-/** The rows to read, and what is left to wait for. */
+/** The rows to read, and the consistency that the read still has to wait for. */
 export interface RowsToRead {
   readonly rows: readonly Row[];
   readonly consistency: Consistency;
 }
 
-/** Finds, lists, watches and writes the rows that keys name. Here a key is its bytes; `KeysByValue` and `RecordKeys` differ. */
+/** Finds, lists, watches and writes the rows that keys name. This class identifies a key by its bytes; `KeysByValue` and `RecordKeys` override that. */
 export class Keys {
-  /** Set if keys have values. It serves what only such tables do, such as scans in the order of these values. */
+  /** Set if keys are identified by their decoded values. It serves the features of such tables, such as scans in the order of these values. */
   readonly finder: KeyFinder | undefined;
   protected readonly options: KeysOptions;
 
@@ -72,12 +72,12 @@ export class Keys {
     return this.finder === undefined;
   }
 
-  /** The bytes that a read of the text needs, if they are known without a wait. undefined: `rowsToRead` knows more. */
+  /** Returns the key bytes to read for the text. Returns undefined if finding them needs a wait; call `rowsToRead` then. */
   recall(text: Buffer, _view: View, _consistency?: Consistency): Buffer | undefined {
     return this.bytesOf({ text });
   }
 
-  /** For readers that cannot wait, and have all rights: the bytes to read. undefined: there is no such row. Throws `not_caught_up`. */
+  /** Returns the key bytes to read, or undefined if there is no such row. It serves readers that have all rights and cannot wait. Throws `not_caught_up`. */
   recallOrAbsent(text: Buffer): Buffer | undefined {
     return this.bytesOf({ text });
   }
@@ -90,7 +90,7 @@ export class Keys {
   /** Waits until every stored key is known. Rejects with `not_caught_up` or `schema_unavailable`. */
   async whole(_deadline?: Deadline): Promise<void> {}
 
-  /** The partition that the key names. undefined: its records may be in any. */
+  /** Returns the partition that the key names, or undefined if its records may be in any partition. */
   partitionOf(_key: Buffer): number | undefined {
     return undefined;
   }
@@ -100,12 +100,12 @@ export class Keys {
     return new Scan(this.options);
   }
 
-  /** The stored key that a client means by the `after` of a scan. */
+  /** Returns the stored key that a client means by the `after` of a scan. */
   afterOf(after: Buffer): Buffer {
     return after;
   }
 
-  /** The bytes of `from` or `to`. With the format `auto`, text that does not fit the subject stands for itself. */
+  /** Returns the bytes of a scan's `from` or `to`. With the format `auto`, a text that does not fit the key schema is used as it is. */
   async boundOf(text: Buffer): Promise<Buffer> {
     const { key, names } = this.options.format;
     const bytes = await errorAsAnswer(() => key.bytesOf(text, 'text'));
@@ -117,12 +117,12 @@ export class Keys {
     return watch;
   }
 
-  /** The rows that the changes would go to. */
+  /** Returns the rows that the changes would be written to. */
   async rowsToWrite(changes: readonly RowChange[], _view: View): Promise<readonly Row[]> {
     return changes.map(({ key }) => rowOfBytes(this.bytesOf(key)));
   }
 
-  /** Plans the request, and has it make its records. Throws or rejects. */
+  /** Plans the writes of the request, and calls its `make` with the plans. Throws or rejects. */
   write<T>({ changes, check, make }: RowRequest<T>, _found?: FoundRows): Promise<T> {
     const rows = changes.map(({ key }) => rowOfBytes(this.bytesOf(key)));
     check(rows);
@@ -157,13 +157,13 @@ export class Keys {
     await this.options.writes.write(tombstone, 'logged');
   }
 
-  /** Only for keys without values, whose formats need nothing that takes time. */
+  /** Encodes a key without a wait. Use it only if keys are not identified by value, because other formats may have to ask the registry. */
   bytesOf(key: Key): Buffer {
     return Buffer.isBuffer(key) ? key : (this.options.format.key.bytesOf(key.text, 'text') as Buffer);
   }
 }
 
-/** The key of a record's row names its partition and offset, and clients always give it as text. */
+/** The `Keys` of a table of records. The key of a row names the record's partition and offset, and clients always give it as text. */
 export class RecordKeys extends Keys {
   override partitionOf(key: Buffer): number {
     return partitionAt(key, 0);

@@ -18,12 +18,15 @@ export class NewKeys {
     this.#options = options;
   }
 
-  /** What the format makes of the text without regard to the table. */
+  /** Encodes the text by the format alone, without regard to the table's existing keys. */
   encoded(text: Buffer): Promise<Buffer | BitacoraError> {
     return errorAsAnswer(() => this.#options.format.key.bytesOf(text, 'text'));
   }
 
-  /** A key to spell new ones like: the newest, or one of the client's own, since those of others must not change what it gets. */
+  /**
+   * Returns the key on which new keys are modeled: the newest one.
+   * A client with a private view gets one of its own, since the keys of others must not affect it.
+   */
   example(view: View): Buffer | undefined {
     const { index, values, store, clock } = this.#options;
     // With SHARD, only other nodes may have keys.
@@ -36,8 +39,9 @@ export class NewKeys {
   }
 
   /**
-   * As the example is written, or else as the format does it, or else like any key or as a prefix of the client begins. undefined: none of these is
-   * within the view. Rejects with `parameter_invalid` or `schema_unavailable`.
+   * Spells a new key. It tries, in this order, the spelling of the example, that of the format, and that of any stored key or of one of
+   * the client's prefixes.
+   * Returns undefined if no result is within the view. Rejects with `parameter_invalid` or `schema_unavailable`.
    */
   async spell(text: Buffer, view: View): Promise<Buffer | undefined> {
     const { values, format } = this.#options;
@@ -57,16 +61,16 @@ export class NewKeys {
       const key = values.spellWith(text, prefix);
       if (key !== undefined) return key;
     }
-    // Whether Connect's format takes a text depends on the keys of others.
+    // The error of Connect's format is not thrown, because it depends on the keys of other clients.
     if (like === undefined && encoded instanceof BitacoraError && format.names.key !== 'connect') throw encoded;
     return undefined;
   }
 
-  /** A refusal shows what the keys of the table look like. */
+  /** Returns the key, or throws its error. The error for an invalid key shows what the table's keys look like. */
   orThrow(key: Buffer | BitacoraError): Buffer {
     const { values, index } = this.#options;
     if (Buffer.isBuffer(key)) return key;
-    // The keys of the table show that the text is none, even if the registry has no schema for new ones.
+    // The table's keys show that the text is invalid, even if the registry has no schema for new keys.
     if (key.code === 'schema_unavailable' && index.example !== undefined)
       throw values.refusal("The key does not fit the schema of the table's keys.");
     throw key.code === 'parameter_invalid' ? values.refusal(key.detail) : key;

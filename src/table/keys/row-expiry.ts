@@ -18,7 +18,7 @@ export interface RowParts extends Pick<ReplicaParts, 'replica' | 'writeTimeoutMs
   latest(key: Buffer): Promise<StoredValue | undefined>;
 }
 
-/** By then, a write that another node began before the value expired has arrived. */
+/** Within this time after an expiry, a write that another node began before the expiry has arrived. */
 const graceMs = 2_000;
 
 /**
@@ -53,7 +53,7 @@ function hasValue({ spellings }: Row): boolean {
   return spellings[0]?.copy.isLive ?? false;
 }
 
-/** Writes a value again that came under any spelling while the row expired, if one of the tombstones hides it. */
+/** Rewrites a value that was written under any spelling while the row expired, if one of the expiry's tombstones hides it. */
 async function restore(parts: RowParts, before: Row, now: Row, tombstones: readonly Written[]): Promise<void> {
   const { writes, latest } = parts;
   const [first, ...others] = now.spellings;

@@ -10,7 +10,7 @@ import type { KeyFinder } from './key-finder.ts';
 const pageBytesMax = 256 * 1024;
 const passedPerTurn = 1_000;
 
-/** Lists each row of this node's memory once, in the spelling that counts. */
+/** Lists each row of this node's memory once, in its current spelling. */
 export class RowScan extends Scan {
   readonly #finder: KeyFinder;
   #fetched: ScanPage | undefined;
@@ -38,7 +38,10 @@ export class RowScan extends Scan {
       : { ...page, entries: page.entries.filter(([key]) => !index.isSuperseded(key)) };
   }
 
-  /** With a prefix, a page ends only at one of its own entries, so that neither its `after` nor its length tells of other keys. */
+  /**
+   * Returns a page in the order of the keys' values.
+   * With a prefix, it ends only at one of its own entries, so that neither `after` nor its length reveals other keys.
+   */
   async #pageByValue(range: KeyRange): Promise<ScanPage> {
     const { store, clock } = this.options;
     const { index, values } = this.#finder;
@@ -50,7 +53,7 @@ export class RowScan extends Scan {
       (text) => text && (values.bound(text) ?? ''),
     );
     const last = after && index.placeOf(after);
-    // No sort text is the beginning of another, and the index has four more characters after each.
+    // This suffix sorts after all entries of the value: no sort text is a prefix of another, and the index appends only four characters to each.
     const behind = (value: string): string => `${value}\xff\xff\xff\xff\xff`;
     const entries: (readonly [Buffer, StoredValue])[] = [];
     let bytes = 0;
@@ -86,7 +89,7 @@ export class RowScan extends Scan {
       if (next === undefined) break;
       await nextTurn();
       if (prefix === undefined) continue;
-      // The rows of others may be many, and so may the keys with the prefix. The walk through the fewer finds the next row first.
+      // There may be many rows outside the prefix, or many keys within it. Both sets are walked in turns, so the smaller one finds the next row.
       search ??= this.#firstFrom(next, prefix);
       const { done, value: first } = await search.next();
       if (!done) continue;
@@ -96,7 +99,7 @@ export class RowScan extends Scan {
     return { entries, after: undefined };
   }
 
-  /** The lowest sort text from `start` on that a key with the prefix has. It yields after each page of keys. */
+  /** Finds the lowest sort text from `start` on among the keys with the prefix. It yields after each page of keys. */
   async *#firstFrom(start: string, prefix: Buffer): AsyncGenerator<void, string | undefined> {
     let first: string | undefined;
     for await (const entries of new Scan(this.options).all({ prefix, keysOnly: true })) {

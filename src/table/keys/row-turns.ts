@@ -1,25 +1,25 @@
 import type { Row } from './row.ts';
 
 interface Turn {
-  /** The bytes that the latest writes go to. undefined: the latest one writes to several spellings. */
+  /** The key bytes that the latest writes go to. It is undefined if the latest write goes to several spellings. */
   readonly key: Buffer | undefined;
-  /** Resolves when these writes may look for their rows. undefined: they did not have to wait. */
+  /** Resolves when the latest writes may look up their rows. It is undefined if they did not have to wait. */
   readonly opens: Promise<unknown> | undefined;
-  /** Resolves when the next write may begin, with true if it has to find its rows again. undefined: it may. */
+  /** Resolves when the next write may begin, with true if that write has to look up its rows again. It is undefined if the next write may begin now. */
   begun: Promise<boolean> | undefined;
   /** Resolves when the latest write and all before it have ended. */
   readonly ended: Promise<unknown>;
 }
 
 export interface Work<T> {
-  /** As they were found before the turn. */
+  /** The rows as they were found before the turn. */
   readonly rows: readonly Row[];
   /** Whether the work on these rows needs more than one record under their bytes, so that no other may overlap with it. */
   needsRowsAlone(rows: readonly Row[]): boolean;
-  /** An earlier write may have changed the rows since they were found. */
+  /** Whether an earlier write may have changed the rows since they were found. */
   readonly mayBeOld?: boolean | undefined;
   find(): Promise<readonly Row[]>;
-  /** `isAlone`: no later write to the rows begins before the end of this one. */
+  /** Does the work. With `isAlone`, no later write to the rows begins before this one has ended. */
   run(rows: readonly Row[], isAlone: boolean): Promise<T>;
 }
 

@@ -7,22 +7,22 @@ import type { WatchRequest } from '../watch/watch-filter.ts';
 import type { WatchPosition } from '../watch/watch-position.ts';
 import type { KeyFinder } from './key-finder.ts';
 
-/** Says that a watch is of rows. */
+/** The options that make a watch follow rows instead of stored keys. */
 export interface WatchedRows {
-  /** The text for which the request has the bytes of a key. undefined: it has a prefix. */
+  /** The key's text, from which the bytes in the request were found. It is undefined for a watch of a prefix. */
   readonly text: Buffer | undefined;
-  /** The watcher gets the bytes of keys, so two spellings differ even if their texts do not. */
+  /** Whether the watcher gets the bytes of keys. Two spellings then differ even if their texts are the same. */
   readonly showsBytes: boolean;
   readonly view: View;
 }
 
 export interface RowWatchOptions extends WatchedRows, Pick<Basics, 'store' | 'clock'> {
   readonly finder: KeyFinder;
-  /** Watches bytes. */
+  /** Watches stored keys by their bytes. */
   watch(request: WatchRequest): Promise<ChangePage>;
 }
 
-/** Returns the next changes of rows: a watcher that keeps the last event of each text has what a scan lists. */
+/** Returns the next changes of rows. A watcher that keeps the last event for each key text has the same rows as a scan lists. */
 export async function watchRows(options: RowWatchOptions, request: WatchRequest): Promise<ChangePage> {
   const { finder, view, clock } = options;
   const { keys } = request;
@@ -31,7 +31,7 @@ export async function watchRows(options: RowWatchOptions, request: WatchRequest)
   for (let { after } = request; ; ) {
     const page = await nextPage(options, { ...request, after, waitMs: Math.max(0, untilMs - clock.monotonicMs()) });
     if (page === undefined) continue;
-    // A spelling that Kafka has deleted is no longer counted.
+    // `respelled` no longer counts a spelling that Kafka has deleted, so an expiry always goes through `rowChanges`.
     const isAsItIs =
       finder.index.respelled === 0 && page.changes.every(({ key, gone }) => gone !== 'expired' && isWatched(key));
     if (page.changes.length === 0 || finder.isPlain || isAsItIs) return page;
@@ -39,19 +39,19 @@ export async function watchRows(options: RowWatchOptions, request: WatchRequest)
     const changes = page.changes.flatMap((change, i) =>
       rowChanges(options, change, page.changes[i - 1]?.position ?? start, isWatched),
     );
-    // A page without changes would pass for a bookmark.
+    // The client would mistake a page without changes for a bookmark, so the watch goes on.
     if (changes.length > 0) return { ...page, changes };
     after = page.position;
   }
 }
 
-/** The changes of all keys that may spell the watched rows. undefined: these are others by now, so the same request has to be made again. */
+/** Returns the changes of all keys that may spell the watched rows. Returns undefined if that set of keys has changed; repeat the request then. */
 async function nextPage(options: RowWatchOptions, request: WatchRequest): Promise<ChangePage | undefined> {
   const { finder, text, view, watch } = options;
   const { index } = finder;
   const given = request.keys;
   const { after } = request;
-  // A walk has come to only a part of the keys.
+  // A watch that is still walking through the stored keys has covered only a part of them.
   const isWalking = after === 'start' || (after !== 'now' && after.walk !== undefined);
   const isPart = isWalking || ('prefix' in given ? given.prefix.length > 0 : view.isPrivate);
   const needsIndex = text !== undefined || isPart || request.query !== undefined;
@@ -89,8 +89,8 @@ function listen({ listeners }: RowWatchOptions['store'], values: readonly string
 }
 
 /**
- * What a change of one spelling means for its row, which the watcher has while the spelling that counts `isWatched`. `before`: the position
- * from which a watcher gets the change again.
+ * Turns the change of one spelling into changes of its row. The watcher has the row as long as `isWatched` accepts its current spelling.
+ * `before` is the position from which a watcher would get the change again.
  */
 function rowChanges(
   { finder, showsBytes, store, clock }: RowWatchOptions,
@@ -102,7 +102,7 @@ function rowChanges(
   const { key, record, gone, position } = change;
   const others = index.spellings(index.placeOf(key)).filter((each) => !each.key.equals(key));
   if (others.length === 0) return isWatched(key) ? [change] : [];
-  // A recent change of the key at which the walk stands has a buffer of its own.
+  // Identity tells the walk's own entry from a recent change of the same key, because that change has another buffer.
   const isWalked = position.walk?.after === key;
   const isFirstWalk = isWalked && position.walk!.since === undefined;
   const seen = others.filter(({ copy }) => isWalked || copy.offset < (position.seen[copy.partition] ?? 0));
@@ -110,7 +110,7 @@ function rowChanges(
   // Kafka may have deleted the record.
   const isDropped = seen.length > 0 && store.state(key, clock.nowMs()) === undefined;
   const first = ranked(isDropped ? seen : [own, ...seen])[0]!;
-  // The former value of this spelling is the watcher's only if it can have had no other.
+  // The watcher's former value is that of this spelling only if it cannot have had the value of another spelling.
   const isFormerKnown = change.transition === firstSight || !others.some((each) => isWatched(each.key));
   const ownChange = isFormerKnown ? change : { key, record, gone, position };
   const counting = first === own ? ownChange : { ...store.state(first.key, clock.nowMs())!, position };

@@ -16,12 +16,12 @@ import { type Intent, leftoversOf, planWrite, tombstoneIfUnchanged, type WritePl
 
 type Manner = Pick<RowRequest<unknown>, 'wait' | 'author'>;
 
-/** What a request has written. */
+/** The outcome of a request's writes. */
 interface Made<T> {
   readonly result: T;
-  /** The rows that it has left without a value. */
+  /** The rows that the request has left without a value. */
   readonly deleted: readonly Row[];
-  /** The versions of the spellings that it has written tombstones for. */
+  /** The versions of the spellings that the request has written tombstones for. */
   readonly buried: ReadonlySet<string>;
 }
 
@@ -76,7 +76,7 @@ export abstract class RowWrites extends Keys {
     return resolve;
   }
 
-  /** One row for each change. */
+  /** Returns one row for each change. */
   async #find(changes: readonly RowChange[], view: View, consistency: Consistency = local): Promise<readonly Row[]> {
     const { finder } = this;
     const keys = changes.map(({ key }) => key);
@@ -107,7 +107,7 @@ export abstract class RowWrites extends Keys {
       .then((rows) => this.write(request, { rows, mayBeOld: false }));
   }
 
-  /** The search for the rows of long keys takes several turns. */
+  /** Returns whether the keys fit into one slice. Finding the rows of more or longer keys takes several turns. */
   override beginsAtOnce(changes: readonly { readonly key: Key }[]): boolean {
     return fitOneSlice(changes, keyLengthOf);
   }
@@ -132,7 +132,9 @@ export abstract class RowWrites extends Keys {
     return made.then((each) => (each.deleted.length === 0 ? each.result : this.#sweep(each, request)));
   }
 
-  /** `isAlone`: no later write to the rows has begun, so none can come before a tombstone that this one writes last. */
+  /**
+   * Plans and writes the records. With `isAlone`, no later write to the rows has begun, so none can come before the tombstones that this request writes last.
+   */
   async #make<T>(request: RowRequest<T>, found: readonly Row[], isAlone: boolean): Promise<Made<T>> {
     const { changes, view } = request;
     let rows = withOneSpellingEach(found, changes);
@@ -161,7 +163,7 @@ export abstract class RowWrites extends Keys {
         if (!isDoubtful || !rows.some(({ spellings }, i) => isByText(i) && spellings.length > 0)) throw error;
         const before = rows;
         rows = await findAgain();
-        // The owner has seen a value go that this node may not have read yet.
+        // The owner has seen that the value is gone, but this node may not have read that deletion yet.
         const isGone =
           (error as BitacoraError).current === undefined && before.some((row) => row.isAstray || row.isAbsent);
         if ((isGone && attempt === 1) || rows.some((row, i) => hasMoved(before[i]!, row))) continue;
@@ -183,7 +185,7 @@ export abstract class RowWrites extends Keys {
     throw new BitacoraError('log_unavailable', 'The key keeps changing its bytes. Nothing was written. Try again.');
   }
 
-  /** Writes the tombstones that come first. Returns plans that beat them, and whether a spelling has changed since it was found. */
+  /** Writes the tombstones of `WritePlan.before`. Returns plans whose times beat these tombstones, and whether a spelling has changed since it was found. */
   async #prepare(
     planned: readonly WritePlan[],
     manner: Manner,
@@ -214,19 +216,19 @@ export abstract class RowWrites extends Keys {
     const leftIn = (rows: readonly Row[]): Spelled[] =>
       rows.flatMap(leftoversOf).filter(({ copy }) => !buried.has(versionOf(copy)));
     try {
-      // In other partitions than the tombstone's, the node may lack what was written just before. If Kafka cannot say, memory has to do.
+      // The node may not have read the latest writes to other partitions than the tombstone's, so it asks Kafka. If that fails, it relies on memory.
       const rows = await (this.#options.replica.partitions === 1 ? findHere() : find().catch(findHere));
       const run = (found: readonly Row[]) => this.#buryAll(leftIn(found), manner);
       if (leftIn(rows).length > 0)
         await this.#turns.take({ rows, needsRowsAlone: () => true, mayBeOld: true, find, run });
     } catch (error) {
-      // A node that is still reading the topic cannot tell.
+      // A node that has not caught up cannot tell which spellings are left, which is not an error.
       if (!hasCode(error, 'not_caught_up')) notAllDeleted(error);
     }
     return result;
   }
 
-  /** Returns the tombstone of each different spelling. Where conditions are in use, one gets none if another node was faster. */
+  /** Writes a tombstone for each distinct spelling. Where conditions are in use, the result is undefined for a spelling that another node changed first. */
   #buryAll(spellings: readonly Spelled[], manner: Manner, ifUnchanged = false): Promise<(Written | undefined)[]> {
     const { wait, author } = manner;
     const { finder, writes, clock } = this.#options;
@@ -243,7 +245,7 @@ export abstract class RowWrites extends Keys {
   }
 }
 
-/** Whether the write needs more than its own record, as the client has asked for it. */
+/** Returns whether the plan is more than the one record, with the same condition, that the client has asked for. */
 function needsMore({ before, after, onlyIf, refusal }: WritePlan, intent: Intent): boolean {
   // An earlier write that is under way may change what the condition has to be.
   const dependsOnRow = refusal !== undefined || onlyIf !== intent.onlyIf;
@@ -271,7 +273,7 @@ function withOneSpellingEach(rows: readonly Row[], changes: readonly RowChange[]
   });
 }
 
-/** The places of the rows whose last record is a tombstone, one for each row. */
+/** Returns the indexes in `rows` of the rows whose last record is a tombstone, one index for each row. */
 function lastDeletions(records: ReturnType<RowRequest<unknown>['recordsOf']>, rows: readonly Row[]): number[] {
   const places = new Map(rows.map(({ key }, i) => [key.toString('latin1'), i]));
   const last = new Map<string, number | undefined>();

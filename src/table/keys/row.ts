@@ -4,36 +4,36 @@ import type { View } from '../view.ts';
 /** A key as its exact bytes, or as text in the format of the table. */
 export type Key = Buffer | { readonly text: Buffer };
 
-/** What a key means in a table, at one moment. */
+/** The row that a key names in a table, at one moment. */
 export interface Row {
   /** The bytes to read or write. */
   readonly key: Buffer;
-  /** The sort text, which is the same for all spellings. undefined: the key is only bytes. */
+  /** The sort text, which is the same for all spellings. It is undefined if the key is plain bytes. */
   readonly value: string | undefined;
-  /** The stored keys with this value, the one that counts first. */
+  /** The stored keys with this value, the current one first. */
   readonly spellings: readonly Spelled[];
-  /** The key was given as text, and the client has no such row, whatever these bytes have in the store. */
+  /** Set if the key was given as text and the client has no such row, whatever the store has under these bytes. */
   readonly isAbsent?: boolean;
-  /** Another node that finds the row deleted would write it under other bytes, so a write must make sure that it is not. */
+  /** Set if another node that finds the row deleted would write it under other bytes. A write must then make sure that the row is not deleted. */
   readonly isAstray?: boolean;
-  /** The text names no key within the client's prefixes. `key` is the text then. */
+  /** Set if the text names no key within the client's prefixes. `key` is the text then. */
   readonly isRefused?: boolean;
-  /** The key was given as bytes, and the client's row has its value under others. */
+  /** Set if the key was given as bytes, and the client's row has its value under another spelling. */
   readonly isElsewhere?: boolean;
-  /** The key was given as bytes that the table lacks, and that as text name a row with another value. */
+  /** Set if the key was given as bytes that the table lacks, but that name a different row when they are read as text. */
   readonly wouldHide?: boolean;
 }
 
 /** The stored keys of a table, at one moment. */
 export interface Lookup {
   spellings(value: string): readonly Spelled[];
-  /** One key with all that its copies tell. */
+  /** Returns the spelling with exactly these bytes, judged by all its copies. */
   exactly(key: Buffer): Spelled | undefined;
 }
 
 const none: readonly Spelled[] = [];
 
-/** The row of a key that has no other spellings. */
+/** Returns the row of a key that has no other spellings. */
 export function rowOfBytes(key: Buffer): Row {
   return { key, value: undefined, spellings: none };
 }
@@ -43,7 +43,7 @@ export function isWithin(view: View, { key, isRefused }: Row): boolean {
   return !isRefused && view.has(key);
 }
 
-/** The bytes that tell the state of a row for a reader. undefined: the row is another client's, and so it has no value for this one. */
+/** Returns the key bytes of the row's current spelling. Returns undefined if that spelling is outside the view, so the row has no value for this client. */
 export function countingKey(view: View, { key, spellings: [first] }: Row): Buffer | undefined {
   if (first === undefined) return key;
   return view.has(first.key) ? first.key : undefined;

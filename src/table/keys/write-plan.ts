@@ -4,36 +4,36 @@ import { holdsValue, type Spelled } from '../index/spelled.ts';
 import type { Condition, OwnedWrite } from '../protocol/operation.ts';
 import type { Row } from './row.ts';
 
-/** What a write does to a row, as far as its other spellings care. */
+/** Describes what a write does to a row, as far as that matters to the row's other spellings. */
 export interface Intent {
-  /** `unknown`: an operation decides. `expire`: it is the tombstone of an expired value. */
+  /** The effect is `unknown` if an operation decides it, and `expire` for the tombstone of an expired value. */
   readonly effect: 'put' | 'change' | 'delete' | 'unknown' | 'expire';
   readonly onlyIf?: Condition | undefined;
 }
 
 /** The records of one write to a row, in their order. */
 export interface WritePlan {
-  /** These spellings get tombstones first. The row has no value then, so they hide nothing. */
+  /** The spellings that get tombstones before the write. The row has no value at that point, so these tombstones hide nothing. */
   readonly before: readonly Spelled[];
   /** The spelling that gets the write's own record. */
   readonly key: Buffer;
-  /** The condition of that record, which its owner checks by its bytes alone. */
+  /** The condition of the write's own record. The owner checks it only against the bytes in `key`. */
   readonly onlyIf: Condition | undefined;
-  /** The time that it has to beat, because between partitions the time decides. */
+  /** The time that the record has to beat, because the time decides between partitions. */
   readonly beatsMs: number | undefined;
-  /** These get tombstones last, if the write has left the row without a value. */
+  /** The spellings that get tombstones after the write, if it has left the row without a value. */
   readonly after: readonly Spelled[];
-  /** The write cannot be made on the row as it was found. */
+  /** The error to throw if the write cannot be made on the row as it was found. */
   readonly refusal: BitacoraError | undefined;
 }
 
-/** No key has this version, so the owner only tells which one it has. */
+/** A condition that always fails, because no key has this version. The owner then only reports the key's present version. */
 const impossible: Condition = { partition: 0, offset: Number.MAX_SAFE_INTEGER };
 const none: readonly Spelled[] = [];
 
 /**
- * Plans a write so that, once it is acknowledged, every text that names the row reads it or a later one, also after compaction. Kafka
- * takes each spelling for a key of its own, and removes tombstones in the end, so a row without a value must leave none under any.
+ * Plans a write so that, once it is acknowledged, every text that names the row reads this write or a later one, even after compaction.
+ * Kafka treats each spelling as a key of its own, and removes tombstones in the end. So a deleted row must not leave a value under any spelling.
  * See docs/adr/0029-one-layer-under-every-door.md.
  */
 export function planWrite(row: Row, intent: Intent): WritePlan {
@@ -43,14 +43,14 @@ export function planWrite(row: Row, intent: Intent): WritePlan {
   const own = spellings.find((each) => each.key.equals(key));
   const others = spellings.length === Number(own !== undefined) ? none : spellings.filter((each) => each !== own);
   const holding = others.filter(holdsValue);
-  // The bytes still have a value that another spelling hides, which their owner would take for the row's.
+  // These bytes may still have a value that another spelling hides. Their owner would mistake it for the row's value.
   const isDeleted = own?.copy.isLive === true && !first!.copy.isLive;
   const isHidden =
     own?.copy.isLive === true && (isAbsent || (isDeleted && !(effect === 'delete' && intent.onlyIf === 'present')));
   let { onlyIf } = intent;
   let refusal: BitacoraError | undefined;
   if (isElsewhere && effect === 'delete' && onlyIf === 'present') onlyIf = undefined;
-  // The owner would look at these bytes, and so not at the row's value.
+  // The owner would check these bytes, which do not hold the row's value.
   else if (wouldHide || (isElsewhere && (onlyIf !== undefined || effect === 'change' || effect === 'unknown')))
     refusal = ambiguous();
   else if (isAstray) onlyIf = onlyIf === 'absent' ? impossible : (onlyIf ?? 'present');
@@ -61,7 +61,7 @@ export function planWrite(row: Row, intent: Intent): WritePlan {
       refusal = new BitacoraError('condition_failed', 'The key has no value now, so nothing was written.');
     }
   }
-  // A tombstone that came after the new value would hide it, and one may be on its way for any value that is left.
+  // Leftover values are deleted first, because a tombstone for one of them may be on its way, and would hide the new value if it came after it.
   const mayCreate = effect === 'put' || effect === 'unknown' || effect === 'expire';
   const isClearedFirst = mayCreate && first !== undefined && !first.copy.isLive;
   return {
@@ -81,18 +81,18 @@ export function ambiguous(): BitacoraError {
   return new BitacoraError('key_ambiguous', detail);
 }
 
-/** The spellings that would come back, of a row that has no value. */
+/** Returns the spellings of a deleted row whose values would come back after compaction. */
 export function leftoversOf({ spellings }: Row): readonly Spelled[] {
   return spellings[0]?.copy.isLive ? none : spellings.filter(holdsValue);
 }
 
 /**
- * Deletes a spelling that does not count, but only if it has had no record since: a second tombstone could come after the next value of
- * the row, and hide it.
+ * Returns a tombstone for a superseded spelling, on the condition that the spelling has had no record since.
+ * Without the condition, a second tombstone could come after the row's next value, and hide it.
  */
 export function tombstoneIfUnchanged({ key, copy }: Spelled, nowMs: number, author?: string): OwnedWrite {
   // Only the tombstone of an expiry can have a condition on a record without a live value.
   const expiresAtMs = copy.isLive ? undefined : nowMs;
-  // Without `beatsMs`, the owner would date it back, and it might replace a later tombstone that hides another spelling.
+  // Without `beatsMs`, the owner would backdate the tombstone, which might then replace a later tombstone that hides another spelling.
   return { key, value: null, author, onlyIf: copy, expiresAtMs, beatsMs: expiresAtMs };
 }

@@ -7,11 +7,11 @@ import type { Deadline } from '../consistency.ts';
 const lightBytesMax = 64 * 1024;
 const mebibyte = 1024 * 1024;
 
-/** Returns whether a query may go on with so many bytes. */
+/** Returns whether a query may go on while it holds this many bytes. */
 export type Fits = (bytes: number) => boolean;
 
 /**
- * The memory of the queries that run at a time. They share a fixed amount, and one at a time has the *turn*, in which only its own limits apply.
+ * Limits the memory of concurrent queries. They share a fixed amount. In addition, one query at a time has the *turn*, in which only its own limits apply.
  * A query that finds no room drops what it has, waits for the turn, and begins again.
  */
 export class Allowance {
@@ -24,7 +24,7 @@ export class Allowance {
     this.#freeBytes = Math.min(Math.max(memoryMax / 16, 4 * mebibyte), 128 * mebibyte);
   }
 
-  /** Repeats `attempt` until it has a result. It must end without one as soon as `fits` refuses the bytes that it holds. */
+  /** Repeats `attempt` until it returns a result. `attempt` must return undefined as soon as `fits` refuses the bytes that it holds. */
   async run<Result>(deadline: Deadline, attempt: (fits: Fits) => Promise<Result | undefined>): Promise<Result> {
     const own = { bytes: 0, hasTurn: false, needsTurn: false };
     const hold = (bytes: number): void => {

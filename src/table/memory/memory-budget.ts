@@ -5,16 +5,16 @@ import { withCommas } from '../../runtime/with-commas.ts';
 import type { Store } from '../../store/store.ts';
 import { Allowance } from './allowance.ts';
 
-/** The rest is for requests, snapshots, and overwritten values that are not cleared yet. */
+/** The default budget is this share of the memory. The rest is for requests, snapshots, and overwritten values that are not cleared yet. */
 const defaultShare = 0.75;
-/** Writes are refused when rows alone take this share. Caches and builds of indexes end here too. */
+/** Writes are refused when rows alone take this share of the budget. Caches and index builds have the same limit. */
 const writableShare = 0.9;
-/** Tables of records take this much together by default, and drop records to keep all tables below the second. */
+/** By default, tables of records together take `recordsShare` of the budget. They drop records to keep all tables below `withRecordsShare`. */
 const [recordsShare, withRecordsShare] = [0.5, 0.8];
 
 /** The part of the container's or machine's memory that keys and values may take by default. */
 export function defaultMemoryMax(): number {
-  // 0 or an enormous number if nothing limits the process.
+  // `constrainedMemory` returns 0 or an enormous number if nothing limits the process.
   const constrained = process.constrainedMemory() || Number.POSITIVE_INFINITY;
   return Math.floor(Math.min(constrained, totalmem()) * defaultShare);
 }
@@ -24,27 +24,30 @@ type Counted = Pick<Store, 'memory' | 'rows'>;
 /** Memory that can be filled again from the stores. */
 export interface Cache {
   readonly bytes: number;
-  /** When the part that would go first was last used. */
+  /** When the part that `dropOldest` would drop was last used. */
   readonly oldestUseMs: number;
-  /** With its last part, the cache leaves `MemoryBudget.caches`. */
+  /** Drops the least recently used part. After dropping its last part, the cache removes itself from `MemoryBudget.caches`. */
   dropOldest(): void;
 }
 
-/** The indexes of one table. Their bytes are part of their store's. */
+/** The indexes of one table. Their bytes are included in the memory of the table's store. */
 export interface Indexes {
   readonly bytes: number;
   giveUpLargest(): void;
 }
 
 /**
- * The memory that the tables of a node may take together. When rows need room, it takes back caches, then old records, and last indexes. None of
- * these is limited by those before it. See docs/adr/0041-one-memory-budget.md.
+ * The memory that the tables of a node may take together. When rows need room, the budget takes back first caches, then old records, and last indexes.
+ * Each of these may also displace the ones before it in that list. See docs/adr/0041-one-memory-budget.md.
  */
 export class MemoryBudget {
   readonly bytesMax: number;
-  /** Running queries have room beside `bytesMax`. Those that merge the parts of nodes wait for local ones, so the two kinds must not share a turn. */
+  /**
+   * The memory of running queries, which is in addition to `bytesMax`.
+   * Queries that merge the results of several nodes wait for local ones, so the two kinds must not share a turn.
+   */
   readonly queries: { readonly local: Allowance; readonly merging: Allowance };
-  /** They use the room that keys and values leave, and never keep those out. */
+  /** Caches use the room that keys and values leave free, and never keep keys or values out. */
   readonly caches = new Set<Cache>();
   /** Builds of indexes borrow free room for their runs. No write is refused and no record dropped because of them. */
   readonly builds = new Set<{ readonly runBytes: number }>();
@@ -52,7 +55,7 @@ export class MemoryBudget {
   readonly indexes = new WeakMap<object, Indexes>();
   /** The share of the writable memory that was free at the last `takeBack`. Stores compact sooner when it is small. */
   freeShare = 1;
-  /** Called when a store has grown. It may `remove` stores, and returns false if this one has to be given up. */
+  /** Called when a store has grown. It may `remove` stores, and returns false if the grown store has to be given up. */
   makeRoom: ((store: Counted) => boolean) | undefined;
   readonly #stores = new Set<Counted>();
   readonly #guests = new Set<Counted>();
@@ -64,7 +67,7 @@ export class MemoryBudget {
     this.queries = { local: new Allowance(bytesMax), merging: new Allowance(bytesMax) };
   }
 
-  /** Only a table of records has `trim`. */
+  /** Adds a store to the budget. Only a table of records passes `trim`. */
   add(store: Counted, trim?: () => void): void {
     this.#stores.add(store);
     if (trim !== undefined) this.#yielding.set(store, trim);
@@ -76,14 +79,17 @@ export class MemoryBudget {
     this.#yielding.delete(store);
   }
 
-  /** What a table of records may take now. If memory is short, each such table gives up the same part of what it has. */
+  /** Returns the bytes that a table of records may take now. If memory is short, each such table gives up the same fraction of what it has. */
   shareOf(store: Counted, wantedBytes = (this.bytesMax * recordsShare) / this.#yielding.size): number {
     const yieldingBytes = bytesOf(this.#yielding.keys());
     const roomBytes = Math.max(0, this.bytesMax * withRecordsShare - (this.usedBytes - yieldingBytes));
     return Math.min(wantedBytes, roomBytes * (yieldingBytes > roomBytes ? bytesOf([store]) / yieldingBytes : 1));
   }
 
-  /** A guest is being filled beside tables that are in use. It has to leave them room for writes, and never makes one of them give up. */
+  /**
+   * Marks a store as a guest, which is being filled beside tables that are in use.
+   * A guest has to leave them room for writes, and never makes one of them give up.
+   */
   setGuest(store: Counted, isGuest: boolean): void {
     if (isGuest && !this.#yielding.has(store)) this.#guests.add(store);
     else this.#guests.delete(store);
@@ -103,7 +109,7 @@ export class MemoryBudget {
     return bytesOf(this.#stores);
   }
 
-  /** The stores of tables of keys. */
+  /** Returns the stores of all tables except tables of records. */
   get #keyed(): Counted[] {
     return [...this.#stores].filter((store) => !this.#yielding.has(store));
   }
@@ -112,7 +118,7 @@ export class MemoryBudget {
     return rows && this.indexes.get(rows);
   }
 
-  /** The memory that cannot be taken back from these stores. */
+  /** Returns the memory that cannot be taken back from these stores. */
   #rowBytes(stores = this.#keyed): number {
     return stores.reduce((bytes, store) => bytes - (this.#indexesOf(store)?.bytes ?? 0), bytesOf(stores));
   }
@@ -135,11 +141,11 @@ export class MemoryBudget {
       [...this.caches].reduce((a, b) => (b.oldestUseMs < a.oldestUseMs ? b : a)).dropOldest();
   }
 
-  /** Call this when rows or indexes have grown. */
+  /** Takes memory back from caches, old records and indexes as needed. Call this when rows or indexes have grown. */
   takeBack(): void {
     this.shed();
     for (const trim of this.#yielding.values()) trim();
-    // Records leave in steps. They count as gone, so that no index is lost because of them.
+    // Tables of records shrink in steps. Their bytes are not counted here, so that no index is lost because of them.
     const keyed = this.#keyed;
     while (bytesOf(keyed) > this.bytesMax) {
       const indexed = keyed.filter((store) => this.#indexesOf(store)?.bytes);
@@ -151,7 +157,7 @@ export class MemoryBudget {
     this.freeShare = (this.roomBytes - this.#cachedBytes) / (this.bytesMax * writableShare);
   }
 
-  /** The room below 90% of the budget that only caches use. */
+  /** Returns the room that the stores leave below 90% of the budget. Caches may be using it. */
   get roomBytes(): number {
     return this.bytesMax * writableShare - this.usedBytes;
   }
@@ -160,7 +166,7 @@ export class MemoryBudget {
     return bytes <= this.roomBytes;
   }
 
-  /** Old records make way for an index. */
+  /** Returns whether an index of this size fits. Tables of records are not counted, because their old records make way for an index. */
   hasRoomForIndex(bytes: number): boolean {
     return bytesOf(this.#keyed) + bytes <= this.bytesMax * writableShare;
   }
@@ -187,8 +193,7 @@ export class MemoryBudget {
   }
 
   /**
-   * Says how much memory the node needs. `readPart` is the part of the store's topic that has been read, from which follows how much the whole
-   * takes.
+   * Returns a message that says how much memory the node needs. It extrapolates from `readPart`, the fraction of the store's topic that has been read.
    */
   excess(store: Counted, readPart: number): string {
     const [usedBytes, bytesMax] = [this.#rowBytes(), this.bytesMax];

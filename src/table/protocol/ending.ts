@@ -6,12 +6,12 @@ import type { Version } from './operation.ts';
 export const endingHeader = 'bitacora-ends';
 
 export interface Ending {
-  /** The offsets mean something only in this topic. undefined: Kafka has no topic ids. */
+  /** The id of the topic that the offsets refer to. It is undefined if Kafka has no topic ids. */
   readonly topicId: string | undefined;
-  /** The owner that wrote the tombstone. A copy of the record has another producer. */
+  /** The producer id of the owner that wrote the tombstone. A record that was copied from elsewhere has another producer id. */
   readonly producerId: number;
   readonly ended: Version;
-  /** The owner's position in the tombstone's partition. It did not know of the records from there on. */
+  /** The owner's position in the tombstone's partition. The owner did not know of the records from there on. */
   readonly readTo: number;
   /** Whether the next record of the batch belongs to the tombstone, and gives the key a new state. */
   readonly isFollowed: boolean;
@@ -30,7 +30,7 @@ export function readEnding(
   batch: Pick<RecordSlices, 'producerId'>,
 ): Ending | undefined {
   const text = headers.get(endingHeader)?.toString('latin1');
-  // Nodes of earlier releases let clients set the header, but never together with this one on a tombstone.
+  // Nodes of earlier releases let clients set `endingHeader`, but never on a tombstone that also has the expiry header.
   const fields = text !== undefined && headers.has(timeHeaders.expiresAt) ? version1.exec(text) : null;
   if (fields === null || fields[1] !== (topicId ?? '-')) return undefined;
   const producerId = Number(fields[2]);

@@ -2,9 +2,9 @@ import type { Appended } from '../../kafka/log.ts';
 import { type PartitionerName, partitioners } from '../../kafka/partitioner.ts';
 import { hasPrefixAt } from '../view.ts';
 
-// Nodes of release 0.1.0 keep their agreement in the table's own topic. Later ones read these records, and write them only while they must.
+// Nodes of release 0.1.0 keep their agreement in the table's own topic. Later releases read these records, and write them only while they must.
 
-/** Begins their keys. They are not part of the table. */
+/** The keys of old records begin with this prefix. Such keys are not part of the table. */
 const prefix = Buffer.from('\0bitacora/');
 export const homesKey = Buffer.from('\0bitacora/homes');
 /** The longest `host:port` of a node. */
@@ -18,14 +18,14 @@ export function isReserved(buffer: Buffer, keyStart: number, keyEnd: number): bo
 export interface Fence {
   readonly producerId: number;
   readonly producerEpoch: number;
-  /** `host:port`; undefined: the producer id was retired, and there is no new owner yet. */
+  /** The owner's `host:port`. It is undefined if the producer id was retired, and there is no new owner yet. */
   readonly node: string | undefined;
-  /** The place and time of its record. */
+  /** The offset and time of the fence's record. */
   readonly offset: number;
   readonly timestampMs: number;
 }
 
-/** How all nodes choose the partition of a key. If they differed, a new key could get two owners. */
+/** Says how all nodes choose the partition of a key. If nodes differed in this, a new key could get two owners. */
 export interface AgreedHomes {
   readonly partitioner: PartitionerName;
   readonly partitions: number;
@@ -47,13 +47,15 @@ export class OldRecords {
     return this.#fences.get(partition);
   }
 
-  /** Where they are, the agreement first. */
+  /** Returns the partition and key of each old record, the agreement first. */
   get all(): readonly Pick<ReservedRecord, 'partition' | 'key'>[] {
     const fences = [...this.#fences.keys()].map((partition) => ({ partition, key: fenceKey(partition) }));
     return this.homes === undefined ? fences : [{ partition: 0, key: homesKey }, ...fences];
   }
 
-  /** `partitions`: how many the topic has. Ignores records that no node would write, because any producer may write to the topic. */
+  /**
+   * Applies a record. `partitions` is the topic's partition count. It ignores records that no node would write, because any producer may write to the topic.
+   */
   applied(record: ReservedRecord, partitions: number): void {
     const { partition, offset, key, value } = record;
     if (key.equals(fenceKey(partition)) && offset >= (this.fence(partition)?.offset ?? 0)) {
@@ -68,13 +70,13 @@ export class OldRecords {
     }
   }
 
-  /** Kafka has deleted the records before these offsets, so a node that starts now does not know them either. */
+  /** Forgets the records before these offsets. Kafka has deleted them, so a node that starts now does not know them either. */
   dropBefore(starts: readonly number[]): void {
     for (const [partition, { offset }] of this.#fences) if (offset < starts[partition]!) this.#fences.delete(partition);
     if ((this.#homesOffset ?? 0) < starts[0]!) this.homes = undefined;
   }
 
-  /** The text to keep in a snapshot. */
+  /** Returns the text to keep in a snapshot. */
   toText(): string {
     if (this.all.length === 0) return '';
     return JSON.stringify({ fences: [...this.#fences], homes: this.homes, homesOffset: this.#homesOffset });

@@ -2,15 +2,16 @@ import type { Appended, HeaderList } from '../../kafka/log.ts';
 import type { KeyCopy, StoredValue } from '../../store/store.ts';
 
 /**
- * A change that runs at the owner of its keys' partition, where no other write can come between its reads and its writes. Every node has
- * it under its name. Arguments and results are plain data: they may travel between nodes. If the arguments have a member `beatsMs`, it
- * counts for all writes of the operation.
+ * A change that runs at the owner of its keys' partition, where no other write can come between its reads and its writes.
+ * Every node knows the operation by its name.
+ * Arguments and results are plain data, because they may travel between nodes.
+ * If the arguments have a member `beatsMs`, it applies to all writes of the operation.
  */
 export interface Operation<Args = never, Result = unknown> {
   readonly name: string;
-  /** Decides the partition and the rights. `reads` are the keys whose values the result may show; `run` may look at both kinds. */
+  /** Returns the keys, which decide the partition and the rights. `reads` are the keys whose values the result may show; `run` may look at both kinds. */
   keys(args: Args): OperationKeys;
-  /** Returns about the size of the arguments, faster than a walk through all their members would. */
+  /** Estimates the size of the arguments, faster than a walk through all their members would. */
   bytesOf?(args: Args): number;
   /** Whether `run` looks at no key. It then need not wait until the owner has read the partition. */
   isBlind?(args: Args): boolean;
@@ -30,7 +31,7 @@ export interface Operation<Args = never, Result = unknown> {
   run(transaction: Transaction, args: Args): Result;
 }
 
-/** Limits what a result may have besides one value. */
+/** The most bytes that a result may have in addition to one value. */
 export const resultBytesMax = 16 * 1024 * 1024;
 
 export interface OperationKeys {
@@ -38,13 +39,15 @@ export interface OperationKeys {
   readonly writes: readonly Buffer[];
 }
 
-/** Shows the writes of earlier operations that Kafka has yet to acknowledge, then the store. Its writes are made together or not at all. */
+/**
+ * An operation's access to the table. Reads see the store, and also earlier writes that Kafka has yet to acknowledge. Writes are made together or not at all.
+ */
 export interface Transaction {
-  /** By the owner's clock. */
+  /** The present time by the owner's clock. */
   readonly nowMs: number;
-  /** `withValue` false: the bytes of the value may be missing, which saves copying them. */
+  /** Returns the key's value. If `withValue` is false, the bytes of the value may be missing, which saves copying them. */
   get(key: Buffer, withValue?: boolean): StoredValue | undefined;
-  /** The record that counts for the key, even if it is a tombstone or has expired. */
+  /** Returns the key's current record, even if it is a tombstone or has expired. */
   last(key: Buffer): KeyCopy | undefined;
   write(write: KeyWrite): void;
 }
@@ -56,24 +59,24 @@ export interface KeyWrite {
   readonly expiresAtMs?: number | undefined;
   readonly contentType?: string | undefined;
   readonly headers?: HeaderList | undefined;
-  /** Also give the record the headers of the present value, except ids and those that `headers` names. */
+  /** Whether the record also gets the headers of the present value, except ids and those that `headers` names. */
   readonly keepsHeaders?: boolean | undefined;
   /** The time of another spelling of the key, which the record has to beat. */
   readonly beatsMs?: number | undefined;
-  /** The name of the client, for the record's header. In an operation, that of the call counts. */
+  /** The name of the client, for the record's header. In an operation, the author of the call is used instead. */
   readonly author?: string | undefined;
-  /** The record that this tombstone of an expiry is meant for. Only an operation sets it, at the owner. */
+  /** The expired record that this tombstone ends. Only an operation sets it, at the owner. */
   readonly ends?: KeyCopy | undefined;
-  /** Marks the two records of a restore, and is the time that counts for them. Only an operation sets it, at the owner. */
+  /** Marks the two records that restore an overrun, and is their time when partitions are compared. Only an operation sets it, at the owner. */
   readonly restoredAsOfMs?: number | undefined;
 }
 
-/** What must be true of the key: it has no value, it has any value, or it has the value of this record. */
+/** The condition of a write: the key must have no value, any value, or the value of this version. */
 export type Condition = 'absent' | 'present' | Version;
 
 export type Version = Pick<KeyCopy, 'partition' | 'offset'>;
 
-/** Names a record. */
+/** Returns the version of a record as `partition:offset`. */
 export function versionOf({ partition, offset }: Version): string {
   return `${partition}:${offset}`;
 }
@@ -90,10 +93,10 @@ export interface WrittenRecord extends Appended {
   readonly isDeletion: boolean;
 }
 
-/** Kafka has acknowledged the records, and all that the result depends on. */
+/** The outcome of an operation. Kafka has acknowledged its records, and all records that its result depends on. */
 export interface Outcome<Result = unknown> {
   readonly result: Result;
-  /** In the order of the writes. */
+  /** The written records, in the order of the writes. */
   readonly records: readonly WrittenRecord[];
 }
 
@@ -101,7 +104,7 @@ export interface Outcome<Result = unknown> {
 export interface NamedCall {
   readonly name: string;
   readonly args: unknown;
-  /** See `KeyWrite`. */
+  /** See `KeyWrite.author`. */
   readonly author?: string | undefined;
 }
 

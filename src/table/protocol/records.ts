@@ -15,7 +15,7 @@ import type { KeyWrite } from './operation.ts';
 
 const contentTypeHeader = 'content-type';
 const authorHeader = 'bitacora-author';
-/** No token has a longer name, but any producer may set the header. */
+/** Authors are cut to this length. No token has a longer name, but any producer may set the header. */
 const authorBytesMax = 1_024;
 
 /** The headers that nodes make from a value's expiry, content type and place. */
@@ -27,7 +27,7 @@ const ownHeaders: ReadonlySet<string> = new Set([
 ]);
 
 export interface Authorship {
-  /** A client's records get a header with its name. Otherwise that header is like any other. */
+  /** Whether a client's records get a header with its name. If not, that header is treated like any other. */
   readonly recordsAuthors?: boolean | undefined;
 }
 
@@ -41,11 +41,11 @@ export function hasForeignHeaders(headers: RecordHeaders, authorship: Authorship
   return headers.list?.some(([name]) => !isOwnHeader(name, authorship)) ?? false;
 }
 
-/** Consumers drop a record whose id they have seen, so a changed value must not keep it. */
+/** Matches headers that hold a message id. Consumers drop a record whose id they have seen, so a changed value must not keep such a header. */
 const idHeader = /^(id|ce[-_]id|(x[-_])?(message|event|idempotency)[-_.]?(id|key))$/i;
 
 export interface HomeRecord extends AppendRecord {
-  /** The time that counts between partitions; undefined: the record's timestamp in the log. */
+  /** The time by which the record competes with copies in other partitions. If it is undefined, the record's timestamp in Kafka is used. */
   readonly asOfMs: number | undefined;
 }
 
@@ -54,7 +54,7 @@ export const noCopies: readonly KeyCopy[] = [];
 /** The clocks of nodes and brokers may differ by this much. */
 const clocksDifferMsMax = 60_000;
 
-/** Taken off the retention of tombstones, for clocks that differ and for the time that reading takes. */
+/** This margin is taken off the retention of tombstones, to allow for clocks that differ and for the time that reading takes. */
 const marginPart = 0.1;
 const marginMsMin = 60_000;
 
@@ -63,7 +63,7 @@ export function tombstonesLast(ageMs: number, deleteRetentionMs: number): boolea
   return ageMs < deleteRetentionMs - Math.max(marginMsMin, deleteRetentionMs * marginPart);
 }
 
-/** The record that sets or deletes a key. It wins over the key's `copies` in other partitions, the first of which counts. */
+/** Returns the record that sets or deletes a key. It wins over the key's `copies` in other partitions. The current copy must be first in `copies`. */
 export function homeRecord(write: KeyWrite, partition: number, copies: readonly KeyCopy[], nowMs: number): HomeRecord {
   const asOfMs = write.restoredAsOfMs ?? winningTime(write, partition, copies, nowMs);
   const { key, value } = write;
@@ -72,7 +72,7 @@ export function homeRecord(write: KeyWrite, partition: number, copies: readonly 
 
 /** Makes the `homeRecord` of an expiry name the record that it ends. */
 export function endingRecord(record: HomeRecord, write: KeyWrite, ending: Ending, partitions: number): HomeRecord {
-  // Dated just after that record, the tombstone hides nothing newer in other partitions.
+  // The tombstone is dated just after the record that it ends, so that it hides nothing newer in other partitions.
   const justAfterMs = Math.max(rankMs(write.ends!.timestampMs), write.beatsMs ?? 0) + 1;
   const isDatedBack = partitions > 1 && !ending.isFollowed && justAfterMs < (record.asOfMs ?? record.timestampMs);
   const asOfMs = isDatedBack ? justAfterMs : record.asOfMs;
@@ -80,7 +80,10 @@ export function endingRecord(record: HomeRecord, write: KeyWrite, ending: Ending
   return { ...record, headers: [...(headersOf(write, asOfMs) ?? []), header], asOfMs };
 }
 
-/** A header has the time that counts between partitions: Kafka may replace the timestamp, and rejects one far in the future. */
+/**
+ * Returns the time that a record needs to beat other copies and spellings, if any.
+ * It goes into a header, because Kafka may replace the timestamp, and rejects one far in the future.
+ */
 function winningTime(write: KeyWrite, home: number, copies: readonly KeyCopy[], nowMs: number): number | undefined {
   const { beatsMs = 0 } = write;
   const isElsewhere = copies.length > 0 && copies.some((copy) => copy.partition !== home);
@@ -90,14 +93,14 @@ function winningTime(write: KeyWrite, home: number, copies: readonly KeyCopy[], 
     : undefined;
 }
 
-/** `asOfMs`: the time that counts between partitions; undefined: the record's timestamp. */
+/** Returns the headers of a record. `asOfMs` is its time when partitions are compared; if it is undefined, the record's timestamp is used. */
 export function headersOf(
   { expiresAtMs, contentType, headers, author }: Pick<KeyWrite, 'expiresAtMs' | 'contentType' | 'headers' | 'author'>,
   asOfMs: number | undefined,
 ): HeaderList | undefined {
   if (asOfMs === undefined && expiresAtMs === undefined && contentType === undefined && author === undefined)
     return headers;
-  // An owner that records no authors may have kept the last one's name.
+  // An owner that records no authors may have kept the previous author's header, so it is removed here.
   const all = headers?.filter(([name]) => author === undefined || name !== authorHeader) ?? [];
   const add = (name: string, text: string | number): number => all.push([name, Buffer.from(String(text), 'latin1')]);
   if (asOfMs !== undefined) add(timeHeaders.asOf, asOfMs);
@@ -108,7 +111,7 @@ export function headersOf(
   return all;
 }
 
-/** The headers of a record that a changed value keeps, followed by the new ones, which replace those of the same name. */
+/** Returns the headers that a changed value keeps from its record, followed by the added ones, which replace those of the same name. */
 export function keptHeaders(before: HeaderList, rules: Authorship, added: HeaderList = []): HeaderList | undefined {
   const isKept = (name: string): boolean =>
     !isOwnHeader(name, rules) && !idHeader.test(name) && !added.some(([other]) => other === name);
@@ -118,22 +121,22 @@ export function keptHeaders(before: HeaderList, rules: Authorship, added: Header
 
 export function contentTypeOf(headers: RecordHeaders): string | undefined {
   const given = headers.get(contentTypeHeader)?.toString('latin1');
-  // A producer's header must not pass for the note of a row.
+  // A content type from a producer must not be mistaken for the note that a node stores with a kept row.
   return withSchemaId(isNote(given) ? `?${given.slice(1)}` : given, headers);
 }
 
-/** A record of a key, as the log has it. */
+/** A record of a key, as Kafka has it. */
 export interface KeyRecord {
   readonly partition: number;
   readonly offset: number;
-  /** The time that counts between partitions. */
+  /** The time by which the record competes with copies in other partitions. */
   readonly timestampMs: number;
   readonly key: Buffer;
   readonly value: Buffer | null;
   readonly contentType: string | undefined;
   readonly expiresAtMs: number | undefined;
   readonly author: string | undefined;
-  /** Its headers are too large, so no node applies it. */
+  /** Whether nodes skip the record because its headers are too large. */
   readonly isSkipped: boolean;
 }
 
@@ -154,7 +157,7 @@ export function recordAt(slices: RecordSlices, i: number): KeyRecord {
   };
 }
 
-/** The indexes of the records that have exactly this key. */
+/** Returns the indexes of the records that have exactly this key. */
 export function withBytes({ count, buffer, keyStarts, keyLengths }: RecordSlices, key: Buffer): number[] {
   const found: number[] = [];
   for (let i = 0; i < count; i += 1) {

@@ -15,7 +15,7 @@ import {
 // The records of a table's side topic. docs/UPGRADING.md has their format.
 
 const formatVersion = 1;
-/** A topic that is recreated again and again leaves records under each of its ids. */
+/** Limits the topic ids that are remembered, because a topic that is recreated again and again leaves records under each of its ids. */
 const topicIdsMax = 100;
 const entriesMax = 10_000;
 /** A record names at most this many nodes, which is as many as a cluster can have. */
@@ -26,7 +26,7 @@ const idPrefix = `${sideKeyPrefix}id/`;
 /** One version of the agreement on the homes of keys. */
 export interface Generation extends AgreedHomes {
   readonly generation: number;
-  /** By partition, the offset after the marker that ended the generation before. undefined: there was none. */
+  /** For each partition, the offset after the marker that ended the previous generation. It is undefined if there was no previous generation. */
   readonly markers?: readonly number[] | undefined;
 }
 
@@ -35,13 +35,13 @@ export interface SideRecord {
   readonly value: Buffer;
 }
 
-/** What the side topic says about one topic id. */
+/** The state that the side topic holds for one topic id. */
 export class TableSide {
-  /** Of the highest generation that is active, the first record. */
+  /** The highest active generation, as its first record describes it. */
   active: Generation | undefined;
   /** A higher generation that `bitacora rehome` has begun. */
   pending: Generation | undefined;
-  /** A key whose spelling all nodes give to new keys: that of the first record. */
+  /** The example key whose spelling all nodes give to new keys. The first record that names one wins. */
   spelling: Buffer | undefined;
   readonly owners = new Map<number, Fence>();
 }
@@ -52,10 +52,10 @@ export interface LoadMark {
   readonly offset: number;
 }
 
-/** Which topic a table of a cluster has. */
+/** A record of the register, which names the topic of one table of a cluster. */
 export interface TopicChoice {
   readonly topic: string;
-  /** Set during a swap: the last topic that all nodes had. No node takes writes then. */
+  /** During a swap, this is the last topic that all nodes had. No node takes writes while it is set. */
   readonly from: string | undefined;
   /** The node that wrote the record. */
   readonly node: string;
@@ -74,14 +74,14 @@ export interface IdCheck {
 
 /** The state of a side topic. It ignores records that no node would write. */
 export class SideRecords {
-  /** Whether the topic has records that are neither these nor heartbeats, and so is a user's. */
+  /** Whether the topic has records that are neither side records nor heartbeats, and so belongs to a user. */
   hasForeign = false;
   /** Whether a later release has written records that this one cannot read. */
   hasNewer = false;
   load: LoadMark | undefined;
-  /** By table, the last record of each entry, the latest last. Only the topic of a cluster has these. */
+  /** Maps each table to the last record of each of its entries, the latest last. Only the cluster's topic has these records. */
   readonly tables = new Map<string, readonly TopicChoice[]>();
-  /** By node id, the last question or answer. Only the topic of a cluster has these. */
+  /** Maps each node id to the last question or answer about it. Only the cluster's topic has these records. */
   readonly idChecks = new Map<string, IdCheck>();
   #entryCount = 0;
   readonly #byTopicId = new Map<string, TableSide>();
@@ -170,13 +170,13 @@ function agreed(side: TableSide, generation: number, fields: Fields): void {
   if (generation >= pending) side.pending = undefined;
 }
 
-/** Nodes that compete for a partition may announce themselves in another order than that of their epochs. */
+/** Returns the later of two owners. Nodes that compete for a partition may announce themselves in another order than that of their epochs. */
 export function laterOwner(a: Fence | undefined, b: Fence): Fence {
   if (a?.producerId === b.producerId) return a.producerEpoch > b.producerEpoch ? a : b;
   return a !== undefined && a.timestampMs > b.timestampMs ? a : b;
 }
 
-/** Each has a key of its own, because compaction keeps only the last record of a key, and here the first one counts. */
+/** Returns a record of the agreement. Each gets a unique key, because the first record wins, and compaction would keep only the last record of a key. */
 export function agreementRecord(
   topicId: string | undefined,
   state: 'pending' | 'active',

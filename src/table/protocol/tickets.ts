@@ -12,11 +12,11 @@ export interface Ticket extends EpochId {
 
 /** A ticket in a request. The owner may put the calls into a batch only in this epoch, and only before the deadline. */
 export interface ShownTicket extends Ticket {
-  /** By the owner's monotonic clock. */
+  /** The deadline of the calls, by the owner's monotonic clock. */
   readonly deadlineMs: number;
 }
 
-/** The owner has written nothing. It runs the call if that comes again with this ticket. */
+/** The owner's answer that it has written nothing. It runs the call if the sender repeats it with this ticket. */
 export class NewTicket extends BitacoraError {
   readonly ticket: Ticket;
 
@@ -26,7 +26,7 @@ export class NewTicket extends BitacoraError {
   }
 }
 
-/** The owner has not told the outcome of a call, so it may still have the call before it. */
+/** The owner has not reported the outcome of a call, so it may still run the call. */
 export class NoOutcome extends BitacoraError {
   constructor() {
     const detail =
@@ -35,7 +35,7 @@ export class NoOutcome extends BitacoraError {
   }
 }
 
-/** The allowance for the clock's rate grows with the age of a ticket, and shortens deadlines. */
+/** A ticket is renewed at this age, because the allowance for clock drift grows with its age, and shortens deadlines. */
 const ticketAgeMsMax = 60_000;
 
 export function isSameEpoch(a: EpochId, b: EpochId): boolean {
