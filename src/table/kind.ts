@@ -71,7 +71,7 @@ function ofChangeEvents(deletions: Deletions): TableKind {
       format: deletions.format,
       dependents: 'change events, which may delete other rows',
       rowOf: (value, contentType) => deletions.kindOf(value, contentType),
-      // Of Debezium's records that are not rows, only a truncation has no key.
+      // A truncation is Debezium's only record that has no key and is not a row.
       isTruncation: (value, contentType) => deletions.kindOf(value, contentType) === 'other',
       unavailableIn(value, contentType, row) {
         if (row !== 'row') return isFailure(row.note) ? [] : unavailableColumns(row.value.toString());
