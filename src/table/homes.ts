@@ -35,9 +35,9 @@ export class Homes {
   #found: PartitionerName = 'murmur2';
   #fits: Partitioning['fits'] = {};
   /** How many keys there were when `#found` was found. */
-  #foundWith = 0;
+  #keysAtLastSample = 0;
   /** The partition count under which every record so far is in its key's home. It is undefined before the first record, and 0 once a record is elsewhere. */
-  #keptWith: number | undefined;
+  #keptPartitionCount: number | undefined;
 
   constructor(choice: PartitionerChoice, store: Pick<Store, 'sample' | 'size'>) {
     this.#chosen = choice === 'auto' ? undefined : choice;
@@ -84,19 +84,20 @@ export class Homes {
     // After a rehome, keys may still be in their former homes, and this node may not have read all records there yet.
     if (this.agreedInSide()?.markers !== undefined) return false;
     const isOther = agreed !== undefined && (agreed.partitioner !== this.#chosen || agreed.partitions !== partitions);
-    return this.#chosen !== undefined && !isOther && (this.#keptWith ?? partitions) === partitions;
+    return this.#chosen !== undefined && !isOther && (this.#keptPartitionCount ?? partitions) === partitions;
   }
 
   /** Call this before applying records, with the topic's partition count. Returns whether `applied` must be called for each record. */
   watches(partitions: number): boolean {
-    if (this.#chosen === undefined || this.#keptWith === 0) return false;
-    this.#keptWith ??= partitions;
-    if (this.#keptWith !== partitions) this.#keptWith = 0;
-    return this.#keptWith > 1;
+    if (this.#chosen === undefined || this.#keptPartitionCount === 0) return false;
+    this.#keptPartitionCount ??= partitions;
+    if (this.#keptPartitionCount !== partitions) this.#keptPartitionCount = 0;
+    return this.#keptPartitionCount > 1;
   }
 
   applied(key: Buffer, partition: number): void {
-    if (this.#keptWith && partitioners[this.#chosen!](key, this.#keptWith) !== partition) this.#keptWith = 0;
+    if (this.#keptPartitionCount && partitioners[this.#chosen!](key, this.#keptPartitionCount) !== partition)
+      this.#keptPartitionCount = 0;
   }
 
   /** Returns, for a snapshot, the partitioner under which all records are in their homes, or `auto` if none is known. */
@@ -106,13 +107,13 @@ export class Homes {
 
   /** Call this after loading a snapshot, with the result of `keptBy` that the snapshot has saved. */
   resumed(keptBy: string, partitions: number): void {
-    this.#keptWith = keptBy === this.#chosen ? partitions : 0;
+    this.#keptPartitionCount = keptBy === this.#chosen ? partitions : 0;
   }
 
   /** Call this when memory has been cleared. */
   clear(): void {
     this.records.clear();
-    this.#keptWith = undefined;
+    this.#keptPartitionCount = undefined;
   }
 
   /** Returns the partitioner that this node writes with, and how well each one fits the keys. Returns undefined for fewer than two partitions. */
@@ -128,8 +129,8 @@ export class Homes {
   #fitting(partitions: number): PartitionerName {
     const { values, tombstones } = this.#store.size;
     const keys = values + tombstones;
-    if (keys >= 2 * this.#foundWith || 2 * keys < this.#foundWith) {
-      this.#foundWith = keys;
+    if (keys >= 2 * this.#keysAtLastSample || 2 * keys < this.#keysAtLastSample) {
+      this.#keysAtLastSample = keys;
       this.#found = this.#fittingBest(partitions);
     }
     return this.#found;

@@ -59,14 +59,14 @@ export interface MatchScan extends Pick<QueryPage, 'positions' | 'notJson' | 'hi
 export class ScanApi extends ApiGroup {
   /** Lists the keys that the store has. */
   async bytes(range: Range, consistency: Consistency): Promise<RangeScan> {
-    const checked = this.#checked(range);
+    const checked = this.#checkedRange(range);
     return rangeScan(this.rights, await this.table.scan(consistency), checked);
   }
 
   /** Lists each row once. */
   async rows(range: RowRange, consistency: Consistency): Promise<RangeScan> {
     const { table } = this;
-    const checked = this.#checked(range);
+    const checked = this.#checkedRange(range);
     const first = timed(consistency, table);
     const scan = await table.scan(first, 'rows');
     const { order = (range.from ?? range.to) === undefined ? 'bytes' : 'key' } = range;
@@ -79,7 +79,7 @@ export class ScanApi extends ApiGroup {
 
   /** Lists the rows that match a filter, with their stored bytes. */
   async matches(range: RowRange, where: string, consistency: Consistency): Promise<MatchScan> {
-    const { prefix, from, to, after, limit } = this.#checked(range);
+    const { prefix, from, to, after, limit } = this.#checkedRange(range);
     if (from !== undefined || to !== undefined || range.order === 'key') {
       const detail = 'A scan with "where" goes by the bytes of keys, so leave "from", "to" and "order" out.';
       throw new BitacoraError('parameter_invalid', detail);
@@ -115,7 +115,7 @@ export class ScanApi extends ApiGroup {
     return error === undefined ? count : undefined;
   }
 
-  #checked({ prefix, from, to, after, keysOnly = false, limit = scanLimitMax }: Range): KeyRange {
+  #checkedRange({ prefix, from, to, after, keysOnly = false, limit = scanLimitMax }: Range): KeyRange {
     const { kind, keys, name } = this.table;
     checkLimit(limit);
     this.rights.check('read', prefix);

@@ -56,7 +56,7 @@ export class WriteApi extends ApiGroup {
       const encoded = encode(this.rights, write);
       const written =
         encoded instanceof Promise ? encoded.then((each) => this.#one(each, wait)) : this.#one(encoded, wait);
-      return this.#onWritten === undefined ? written : written.then((each) => this.#told([each], each));
+      return this.#onWritten === undefined ? written : written.then((each) => this.#reportWritten([each], each));
     } catch (error) {
       return Promise.reject(error);
     }
@@ -73,9 +73,9 @@ export class WriteApi extends ApiGroup {
     };
     const recordsOf = (all: readonly Written[]) => all.map(({ key }, i) => ({ key, isDeletion: !writes[i]!.value }));
     const written = await this.table.keys.writeMany(
-      this.#checked({ changes: writes.map(changeOf), wait, make, recordsOf }),
+      this.#withRights({ changes: writes.map(changeOf), wait, make, recordsOf }),
     );
-    return this.#told(written, written);
+    return this.#reportWritten(written, written);
   }
 
   /** Whether `all` begins these writes at once if their keys are bytes, so that later writes cannot overtake them. */
@@ -83,7 +83,10 @@ export class WriteApi extends ApiGroup {
     return this.table.keys.beginsAtOnce(writes);
   }
 
-  /** Each write succeeds or fails by itself, and those of one row keep their order. If a key or value does not fit the table's format, it rejects and writes nothing. */
+  /**
+   * Each write succeeds or fails by itself, and those of one row keep their order.
+   * If a key or value does not fit the table's format, it rejects and writes nothing.
+   */
   async each(given: readonly Write[], wait: Wait): Promise<(Written | Failed)[]> {
     const writes = await encodeAll(this.rights, given);
     const rows = await this.#rowsOf(writes);
@@ -147,7 +150,7 @@ export class WriteApi extends ApiGroup {
     // A patch needs the right to read, because the error for a value that does not fit its schema may show a part of it. A new expiry shows nothing.
     const check = ([row]: readonly Row[]): void => patch && this.rights.check('read', row!.key);
     const changes = [{ key, effect: 'change', onlyIf } as const];
-    return table.keys.write(this.#checked({ changes, wait, check, make, recordsOf: () => [] }));
+    return table.keys.write(this.#withRights({ changes, wait, check, make, recordsOf: () => [] }));
   }
 
   /**
@@ -161,7 +164,9 @@ export class WriteApi extends ApiGroup {
       const executed = table.keys.areBytes
         ? table.writes.execute(operation, args, 'applied', author)
         : this.#executeOnRows(operation, args, replaced);
-      return this.#onWritten === undefined ? executed : executed.then((each) => this.#told(each.records, each));
+      return this.#onWritten === undefined
+        ? executed
+        : executed.then((each) => this.#reportWritten(each.records, each));
     } catch (error) {
       return Promise.reject(error);
     }
@@ -176,7 +181,7 @@ export class WriteApi extends ApiGroup {
     const { keys, writes } = this.table;
     if (keys.areBytes) return writes.write(this.#plainRecord(write), wait);
     if (write.isRefused) throw this.rights.refusal('write');
-    const request = this.#checked<Written>({
+    const request = this.#withRights<Written>({
       changes: [changeOf(write)],
       wait,
       make: ([plan]) => writes.write(this.#recordOf(write, plan!), this.#waitFor([write], wait)),
@@ -260,12 +265,12 @@ export class WriteApi extends ApiGroup {
       return table.writes.execute(operation, all, 'applied', author);
     };
     return table.keys.write(
-      this.#checked({ changes, wait: 'applied', check, make, recordsOf: (each) => each.records }),
+      this.#withRights({ changes, wait: 'applied', check, make, recordsOf: (each) => each.records }),
     );
   }
 
   /** Adds the client's view, its name and the check of its rights to the request. */
-  #checked<T>({ changes, wait, make, recordsOf, check: checkMore }: Request<T>): RowRequest<T> {
+  #withRights<T>({ changes, wait, make, recordsOf, check: checkMore }: Request<T>): RowRequest<T> {
     const rights = this.rights;
     const check = (rows: readonly Row[]): void => {
       if (rows.some(({ key, isRefused }) => isRefused || !rights.allow('write', key))) throw rights.refusal('write');
@@ -297,7 +302,7 @@ export class WriteApi extends ApiGroup {
     return record;
   }
 
-  #told<T>(records: readonly Parameters<OnWritten>[0][], result: T): T {
+  #reportWritten<T>(records: readonly Parameters<OnWritten>[0][], result: T): T {
     for (const record of records) this.#onWritten?.(record);
     return result;
   }

@@ -57,7 +57,7 @@ const pageBytesMax = 2 * 1024 * 1024;
 /** The bytes that the JSON of a header takes besides its name and value. */
 const headerJsonBytes = 24;
 /** A time later than any that `rankMs` returns, so a partition with this time is searched first. */
-const firstMs = 2 ** 42;
+const searchedFirstMs = 2 ** 42;
 
 /** Reads the records of a key from Kafka, on demand. It writes nothing there, and keeps nothing between requests. */
 export class History {
@@ -177,7 +177,7 @@ export class History {
     const only = knowsAll && lasts.length === 1 && winner?.copy.isLive ? winner.copy : undefined;
     const places = ends.map(({ partition, end }) => {
       const times = lasts.flatMap(({ copy }) => (copy.partition === partition ? [rankMs(copy.timestampMs)] : []));
-      const latestMs = partition === (winner?.copy.partition ?? home) ? firstMs : Math.max(0, ...times);
+      const latestMs = partition === (winner?.copy.partition ?? home) ? searchedFirstMs : Math.max(0, ...times);
       return { below: partition === only?.partition ? Math.min(end, only.offset + 1) : end, latestMs };
     });
     return { places, hasHoles: false };

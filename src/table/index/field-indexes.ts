@@ -55,7 +55,7 @@ export class FieldIndexes implements Listener, Indexes {
   /** The ids for which an index may keep entries of a former value, whose schema the node had forgotten when the row changed. */
   #withLeftovers = new IdSet();
   #isBuilding = false;
-  #cancelLook: () => void = () => {};
+  #cancelRetry: () => void = () => {};
 
   constructor(options: FieldIndexesOptions) {
     const { rows, format, memory, clock } = options;
@@ -104,7 +104,7 @@ export class FieldIndexes implements Listener, Indexes {
 
   stop(): void {
     this.isComplete = false;
-    this.#cancelLook();
+    this.#cancelRetry();
   }
 
   giveUpLargest(): void {
@@ -138,13 +138,13 @@ export class FieldIndexes implements Listener, Indexes {
   }
 
   rowChanging(id: number): void {
-    if (this.all.length > 0 && !this.#waits(id, false)) this.#noteEntries(id);
+    if (this.all.length > 0 && !this.#defersToBacklog(id, false)) this.#noteEntries(id);
   }
 
   /** Whether the key is in the backlog, or is put there now. */
-  #waits(id: number, isNew: boolean): boolean {
+  #defersToBacklog(id: number, isNew: boolean): boolean {
     if (this.backlog.has(id)) return true;
-    if (!this.isComplete || this.all.some(isOpen) || !this.backlog.offer(id, isNew)) return false;
+    if (!this.isComplete || this.all.some(needsBuild) || !this.backlog.offer(id, isNew)) return false;
     void this.#build();
     return true;
   }
@@ -180,7 +180,7 @@ export class FieldIndexes implements Listener, Indexes {
   rowChanged(id: number, isNew: boolean): void {
     this.#checked.delete(id);
     if (this.all.length === 0) return;
-    if (isNew ? this.#waits(id, true) : this.backlog.has(id)) this.backlog.changed(id);
+    if (isNew ? this.#defersToBacklog(id, true) : this.backlog.has(id)) this.backlog.changed(id);
     else {
       this.#replaceEntries(id);
       // Queries that a backlog slows down would take the turns that it needs, so each change also indexes a part of the backlog.
@@ -271,7 +271,7 @@ export class FieldIndexes implements Listener, Indexes {
         memory?.takeBack();
         continue;
       }
-      const open = this.all.filter(isOpen);
+      const open = this.all.filter(needsBuild);
       if (open.length === 0) break;
       try {
         // An index from a snapshot does not wait for new ones.
@@ -290,9 +290,9 @@ export class FieldIndexes implements Listener, Indexes {
     }
     this.#isBuilding = false;
     memory?.builds.delete(this);
-    this.#cancelLook();
+    this.#cancelRetry();
     if (this.isComplete && this.all.some(({ retryBytes }) => retryBytes !== undefined))
-      this.#cancelLook = this.#options.clock.after(lookForRoomMs, () => this.#retry());
+      this.#cancelRetry = this.#options.clock.after(lookForRoomMs, () => this.#retry());
   }
 
   #retry(): void {
@@ -341,7 +341,7 @@ export class FieldIndexes implements Listener, Indexes {
   }
 }
 
-function isOpen({ isBuilt, failure }: FieldIndex): boolean {
+function needsBuild({ isBuilt, failure }: FieldIndex): boolean {
   return !isBuilt && failure === undefined;
 }
 

@@ -134,7 +134,7 @@ export class KeyIndex implements Listener {
     const value = this.placeOf(key);
     this.keyRewritten(hash);
     this.#setSuperseded(value, hash, id, false);
-    const isLeft = this.#having(value, this.#options.store.keysWithHash(hash, 0)).length > 0;
+    const isLeft = this.#keysWithValue(value, this.#options.store.keysWithHash(hash, 0)).length > 0;
     if (isLeft || !this.#texts.delete(value + uint32Text(hash)) || !this.#shared.delete(uint32Text(hash) + value))
       return;
     const [other, third] = this.#hashesOf(value, 2);
@@ -323,14 +323,14 @@ export class KeyIndex implements Listener {
   }
 
   /** Returns the keys that have this value. A hash alone is not enough, because other keys may share it. */
-  #having(value: string, keys: readonly HashedKey[]): HashedKey[] {
+  #keysWithValue(value: string, keys: readonly HashedKey[]): HashedKey[] {
     return keys.filter(({ key }) => this.placeOf(key) === value);
   }
 
   #spelled(value: string, hash: number): HashedKey[] {
     const { store, clock } = this.#options;
     const keys = store.keysWithHash(hash, clock.nowMs());
-    return keys.length === 1 ? keys : this.#having(value, keys);
+    return keys.length === 1 ? keys : this.#keysWithValue(value, keys);
   }
 
   #forget(): void {

@@ -14,7 +14,7 @@ import { expireRow, type RowParts } from './row-expiry.ts';
 import { RowTurns } from './row-turns.ts';
 import { type Intent, leftoversOf, planWrite, tombstoneIfUnchanged, type WritePlan } from './write-plan.ts';
 
-type Manner = Pick<RowRequest<unknown>, 'wait' | 'author'>;
+type WriteSettings = Pick<RowRequest<unknown>, 'wait' | 'author'>;
 
 /** The outcome of a request's writes. */
 interface Made<T> {
@@ -188,7 +188,7 @@ export abstract class RowWrites extends Keys {
   /** Writes the tombstones of `WritePlan.before`. Returns plans whose times beat these tombstones, and whether a spelling has changed since it was found. */
   async #prepare(
     planned: readonly WritePlan[],
-    manner: Manner,
+    manner: WriteSettings,
   ): Promise<{ plans: readonly WritePlan[]; hasChanged: boolean }> {
     this.#options.writes.admission.begin();
     for (const { refusal } of planned) if (refusal !== undefined) throw refusal;
@@ -208,7 +208,7 @@ export abstract class RowWrites extends Keys {
   }
 
   /** Deletes the spellings that are left, such as those that the node has read only together with the tombstone that hides them. */
-  async #sweep<T>({ result, deleted, buried }: Made<T>, manner: Manner): Promise<T> {
+  async #sweep<T>({ result, deleted, buried }: Made<T>, manner: WriteSettings): Promise<T> {
     const changes = deleted.map(({ key }): RowChange => ({ key, effect: 'delete' }));
     const findHere = (): Promise<readonly Row[]> => this.#find(changes, View.all);
     // A later write may be acknowledged, and not applied yet. A tombstone after it would hide it.
@@ -229,7 +229,11 @@ export abstract class RowWrites extends Keys {
   }
 
   /** Writes a tombstone for each distinct spelling. Where conditions are in use, the result is undefined for a spelling that another node changed first. */
-  #buryAll(spellings: readonly Spelled[], manner: Manner, ifUnchanged = false): Promise<(Written | undefined)[]> {
+  #buryAll(
+    spellings: readonly Spelled[],
+    manner: WriteSettings,
+    ifUnchanged = false,
+  ): Promise<(Written | undefined)[]> {
     const { wait, author } = manner;
     const { finder, writes, clock } = this.#options;
     const isConditional = ifUnchanged || finder.isAgreed || writes.hasConditions;

@@ -60,7 +60,7 @@ export class MemoryBudget {
   readonly #stores = new Set<Counted>();
   readonly #guests = new Set<Counted>();
   /** Tables of records, each with the function that begins to drop what exceeds its share. */
-  readonly #yielding = new Map<Counted, () => void>();
+  readonly #recordStores = new Map<Counted, () => void>();
 
   constructor(bytesMax: number) {
     this.bytesMax = bytesMax;
@@ -70,18 +70,18 @@ export class MemoryBudget {
   /** Adds a store to the budget. Only a table of records passes `trim`. */
   add(store: Counted, trim?: () => void): void {
     this.#stores.add(store);
-    if (trim !== undefined) this.#yielding.set(store, trim);
+    if (trim !== undefined) this.#recordStores.set(store, trim);
   }
 
   remove(store: Counted): void {
     this.#stores.delete(store);
     this.#guests.delete(store);
-    this.#yielding.delete(store);
+    this.#recordStores.delete(store);
   }
 
   /** Returns the bytes that a table of records may take now. If memory is short, each such table gives up the same fraction of what it has. */
-  shareOf(store: Counted, wantedBytes = (this.bytesMax * recordsShare) / this.#yielding.size): number {
-    const yieldingBytes = bytesOf(this.#yielding.keys());
+  shareOf(store: Counted, wantedBytes = (this.bytesMax * recordsShare) / this.#recordStores.size): number {
+    const yieldingBytes = bytesOf(this.#recordStores.keys());
     const roomBytes = Math.max(0, this.bytesMax * withRecordsShare - (this.usedBytes - yieldingBytes));
     return Math.min(wantedBytes, roomBytes * (yieldingBytes > roomBytes ? bytesOf([store]) / yieldingBytes : 1));
   }
@@ -91,7 +91,7 @@ export class MemoryBudget {
    * A guest has to leave them room for writes, and never makes one of them give up.
    */
   setGuest(store: Counted, isGuest: boolean): void {
-    if (isGuest && !this.#yielding.has(store)) this.#guests.add(store);
+    if (isGuest && !this.#recordStores.has(store)) this.#guests.add(store);
     else this.#guests.delete(store);
   }
 
@@ -110,8 +110,8 @@ export class MemoryBudget {
   }
 
   /** Returns the stores of all tables except tables of records. */
-  get #keyed(): Counted[] {
-    return [...this.#stores].filter((store) => !this.#yielding.has(store));
+  get #keyStores(): Counted[] {
+    return [...this.#stores].filter((store) => !this.#recordStores.has(store));
   }
 
   #indexesOf({ rows }: Counted): Indexes | undefined {
@@ -119,7 +119,7 @@ export class MemoryBudget {
   }
 
   /** Returns the memory that cannot be taken back from these stores. */
-  #rowBytes(stores = this.#keyed): number {
+  #rowBytes(stores = this.#keyStores): number {
     return stores.reduce((bytes, store) => bytes - (this.#indexesOf(store)?.bytes ?? 0), bytesOf(stores));
   }
 
@@ -144,9 +144,9 @@ export class MemoryBudget {
   /** Takes memory back from caches, old records and indexes as needed. Call this when rows or indexes have grown. */
   takeBack(): void {
     this.shed();
-    for (const trim of this.#yielding.values()) trim();
+    for (const trim of this.#recordStores.values()) trim();
     // Tables of records shrink in steps. Their bytes are not counted here, so that no index is lost because of them.
-    const keyed = this.#keyed;
+    const keyed = this.#keyStores;
     while (bytesOf(keyed) > this.bytesMax) {
       const indexed = keyed.filter((store) => this.#indexesOf(store)?.bytes);
       const guests = indexed.filter((store) => this.#guests.has(store));
@@ -168,7 +168,7 @@ export class MemoryBudget {
 
   /** Returns whether an index of this size fits. Tables of records are not counted, because their old records make way for an index. */
   hasRoomForIndex(bytes: number): boolean {
-    return bytesOf(this.#keyed) + bytes <= this.bytesMax * writableShare;
+    return bytesOf(this.#keyStores) + bytes <= this.bytesMax * writableShare;
   }
 
   /** Throws `memory_full` unless there is room for another value, once all else has been taken back. */
@@ -185,9 +185,9 @@ export class MemoryBudget {
   isExceededBy(store: Counted): boolean {
     if (this.makeRoom?.(store) === false) return true;
     const isGuest = this.#guests.has(store);
-    const rowBytes = this.#rowBytes(this.#keyed.filter((each) => isGuest || !this.#guests.has(each)));
+    const rowBytes = this.#rowBytes(this.#keyStores.filter((each) => isGuest || !this.#guests.has(each)));
     // A store that is given up frees its memory, so the others keep their indexes.
-    if (!this.#yielding.has(store) && rowBytes > this.bytesMax * (isGuest ? writableShare : 1)) return true;
+    if (!this.#recordStores.has(store) && rowBytes > this.bytesMax * (isGuest ? writableShare : 1)) return true;
     this.takeBack();
     return false;
   }

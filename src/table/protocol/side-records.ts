@@ -109,12 +109,12 @@ export class SideRecords {
     }
     this.hasNewer ||= isCount(fields.version) && fields.version > formatVersion;
     if (key === loadKey) this.load = { isFinished: fields.state === 'finished', offset: place.offset };
-    if (key.startsWith(tablePrefix)) this.#chosen(key.slice(tablePrefix.length), fields);
-    else if (key.startsWith(idPrefix)) this.#checked(key.slice(idPrefix.length), fields);
-    else this.#ofTopic(key, fields, place);
+    if (key.startsWith(tablePrefix)) this.#applyTopicChoice(key.slice(tablePrefix.length), fields);
+    else if (key.startsWith(idPrefix)) this.#applyIdCheck(key.slice(idPrefix.length), fields);
+    else this.#applyTopicRecord(key, fields, place);
   }
 
-  #ofTopic(key: string, fields: Fields, place: Pick<Fence, 'offset' | 'timestampMs'>): void {
+  #applyTopicRecord(key: string, fields: Fields, place: Pick<Fence, 'offset' | 'timestampMs'>): void {
     const [kind, topicId = '', number] = key.slice(sideKeyPrefix.length).split('/');
     if (fields.version !== formatVersion || !/^\d{1,9}$/.test(number ?? '')) return;
     const side = this.#sideOf(topicId);
@@ -124,7 +124,7 @@ export class SideRecords {
     if (owner !== undefined) side.owners.set(Number(number), laterOwner(side.owners.get(Number(number)), owner));
   }
 
-  #chosen(key: string, { version, topic, from, node, nodes }: Fields): void {
+  #applyTopicChoice(key: string, { version, topic, from, node, nodes }: Fields): void {
     const [, table = key, number = 0] = /^(.*)#([1-9]\d{0,8})$/.exec(key) ?? [];
     const entry = Number(number);
     const choices = this.tables.get(table) ?? [];
@@ -139,7 +139,7 @@ export class SideRecords {
     this.tables.set(table, [...choices.filter((each) => each !== before), choice]);
   }
 
-  #checked(id: string, { version, instance, taken }: Fields): void {
+  #applyIdCheck(id: string, { version, instance, taken }: Fields): void {
     if (version !== formatVersion || !isName(instance)) return;
     this.idChecks.delete(id);
     if (this.idChecks.size >= entriesMax) this.idChecks.delete(this.idChecks.keys().next().value!);
