@@ -26,6 +26,7 @@ import { streamCommand } from './stream-command.ts';
 import { suggestCommand } from './suggest-command.ts';
 import { topicCommands } from './topic-commands.ts';
 import { transactionCommands } from './transaction-commands.ts';
+import { typesCommand } from './types-command.ts';
 
 const tools: readonly Command[] = [
   startCommand,
@@ -41,6 +42,7 @@ const tools: readonly Command[] = [
   queryCommand,
   sqlCommand,
   historyCommand,
+  typesCommand,
   loadCommand,
   dumpCommand,
   ...topicCommands,

@@ -1,10 +1,13 @@
-import { cp, mkdtemp, rm, writeFile } from 'node:fs/promises';
+import { cp, mkdtemp, readdir, rm, writeFile } from 'node:fs/promises';
 import { tmpdir } from 'node:os';
 import { delimiter, dirname, join } from 'node:path';
+import { fileURLToPath } from 'node:url';
 import { expect } from 'chai';
+import { codeBlocks } from '../support/code-blocks.ts';
 import { goFolder } from '../support/conformance/go.ts';
 import { runWell } from '../support/conformance/program.ts';
 import { pythonWith } from '../support/conformance/python.ts';
+import { briefJvmFlags, javaProgram } from '../support/kafka/java.ts';
 import { orSkip, sharedKafka } from '../support/kafka/kafka.ts';
 import { freshTopicName } from '../support/kafka/topics.ts';
 import { NodeProcess } from '../support/node-process.ts';
@@ -14,24 +17,74 @@ const goGenerator = 'github.com/oapi-codegen/oapi-codegen/v2/cmd/oapi-codegen';
 const goVersion = 'v2.9.0';
 const goRuntime = 'github.com/oapi-codegen/runtime@v1.9.1';
 const programs = new URL('../support/conformance/openapi/', import.meta.url);
+const javaGenerator = {
+  name: 'openapi-generator',
+  version: '7.16.0',
+  megabytes: 40,
+  pomPath: fileURLToPath(new URL('pom.xml', programs)),
+};
 const compileTimeoutMs = 300_000;
 
-describe('a client that is generated from /openapi.json', function () {
+describe('[nightly] a client that is generated from /openapi.json', function () {
   this.timeout(900_000);
   let node: NodeProcess;
+  /** The programs of the manual need a table in the format json. */
+  let jsonNode: NodeProcess;
   let folder: string;
 
   before(async function () {
     const { brokerList } = await sharedKafka(this);
     node = await NodeProcess.start({ BROKER_LIST: brokerList, KAFKA_TOPIC: freshTopicName('openapi') });
-    await node.ready();
+    jsonNode = await NodeProcess.start({
+      BROKER_LIST: brokerList,
+      KAFKA_TOPIC: freshTopicName('openapi'),
+      VALUE_FORMAT: 'json',
+    });
+    await Promise.all([node.ready(), jsonNode.ready()]);
     folder = await mkdtemp(join(tmpdir(), 'openapi-'));
     await cp(programs, folder, { recursive: true });
+    for (const [language, file] of [
+      ['java', 'Example.java'],
+      ['python', 'example.py'],
+      ['go', 'example.go'],
+    ] as const) {
+      await writeFile(join(folder, file), codeBlocks('docs/CLIENTS.md', language)[0]!);
+    }
     await writeFile(join(folder, 'openapi.json'), await (await node.fetch('/openapi.json')).text());
   });
   after(async () => {
     await node?.kill();
+    await jsonNode?.kill();
     if (folder !== undefined) await rm(folder, { recursive: true, force: true });
+  });
+
+  beforeEach(() => jsonNode.fetch('/rpc?key=bike', { method: 'DELETE' }));
+
+  /** Generates a client with a library of openapi-generator, and returns what the program prints with it. */
+  async function runJava(context: Mocha.Context, library: string, program: string): Promise<string> {
+    const { java, folder: jarFolder } = await orSkip(context, javaProgram(javaGenerator));
+    const jars = (await readdir(jarFolder)).map((name) => join(jarFolder, name));
+    const generator = jars.find((jar) => jar.includes('openapi-generator-cli'))!;
+    const run = (...args: string[]) =>
+      runWell(java, [...briefJvmFlags, ...args], { cwd: folder, timeoutMs: compileTimeoutMs });
+    const generate = `generate -i openapi.json -o ${library} -g java --library ${library} -p useSingleRequestParameter=true`;
+    await run('-jar', generator, ...generate.split(' '), '--parameter-name-mappings', 'wait=waitFor');
+    const classes = `${library}/classes`;
+    const classPath = [classes, ...jars.filter((jar) => jar !== generator)].join(delimiter);
+    const compile = `-m jdk.compiler/com.sun.tools.javac.Main -encoding UTF-8 -sourcepath ${library}/src/main/java -d ${classes}`;
+    await run(...compile.split(' '), '-cp', classPath, `${program}.java`);
+    return (await run('-cp', classPath, program, jsonNode.url)).stdout;
+  }
+
+  it('runs the Java program of the manual, by openapi-generator', async function () {
+    expect(await runJava(this, 'native', 'Example')).to.equal('Bike\nbike\n');
+  });
+
+  it('makes the usual calls in Java, with the default library of openapi-generator', async function () {
+    expect((await runJava(this, 'okhttp-gson', 'Calls')).trimEnd().split('\n')).to.deep.equal([
+      ...['time true', 'get {price=8000.0}', 'query {price=8000.0}', 'count 1', 'groups [{price=8000.0}]'],
+      ...['scan 1', 'history 2', 'batch key_not_found', 'status ready 1', 'get 404'],
+    ]);
   });
 
   it('writes and reads in Python, by openapi-python-client', async function () {
@@ -52,6 +105,7 @@ describe('a client that is generated from /openapi.json', function () {
       scan: ['py:batch', 'py:body', 'py:parameter'],
       deleted: 'key_not_found',
     });
+    expect((await runWell(python, ['example.py', jsonNode.url], options)).stdout).to.equal('Bike\nbike\n');
   });
 
   it('writes and reads in Go, by oapi-codegen', async function () {
@@ -64,5 +118,7 @@ describe('a client that is generated from /openapi.json', function () {
     await runWell(join(tools, 'oapi-codegen'), generate.split(' '), options);
     const { stdout } = await runWell('go', ['run', 'main.go', 'client.go', node.url], options);
     expect(stdout).to.equal('put 200\nget López\ndelete 200\nget key_not_found\n');
+    const example = await runWell('go', ['run', 'example.go', 'client.go', jsonNode.url], options);
+    expect(example.stdout).to.equal('Bike\nbike\n');
   });
 });

@@ -1,21 +1,25 @@
-import { hintCodes } from '../../formats/query/hints/field-check.ts';
 import { type ErrorCode, errorTable } from '../../runtime/errors.ts';
-import { batchKeysMax } from './batch-body.ts';
-import { liveQueriesMax } from './live.ts';
+import { schemas } from './openapi-schemas.ts';
 import type { Operation, PageResult, ResultName } from './operation.ts';
-import { key as requiredKey } from './parameters.ts';
+import { headersAlias, key as requiredKey } from './parameters.ts';
 import { apiRoutes } from './routes.ts';
 
 type Json = Readonly<Record<string, unknown>>;
 
 const binary = { schema: { type: 'string', format: 'binary' } };
+const text = { schema: { type: 'string' } };
 const anyObject = { 'application/json': { schema: { type: 'object' } } };
 
-/** The API's description (OpenAPI 3.1), served at /openapi.json. Paths, methods and parameters come from the route table. */
+/** Returns the API's description (OpenAPI 3.1), which nodes serve at /openapi.json. Paths, methods and parameters come from the route table. */
 export function openApi(version: string, valueBytesMax: number): Json {
   const bodies = {
     value: {
-      description: `The value, up to ${valueBytesMax} bytes, in place of the parameter.`,
+      description: `The value, up to ${valueBytesMax} bytes, in place of the parameter. JSON is checked and stored in the table’s format. Bytes are stored as they are.`,
+      // Some generators use only the first type.
+      content: { ...jsonContent('Row'), 'application/octet-stream': binary },
+    },
+    bytes: {
+      description: `The value, up to ${valueBytesMax} bytes, in place of the parameter. The table’s format does not check it.`,
       content: { 'application/octet-stream': binary },
     },
     patch: {
@@ -47,19 +51,15 @@ export function openApi(version: string, valueBytesMax: number): Json {
     const { requestHeaders = [], responses } = typeof returns === 'string' ? results[returns] : pageResult(returns);
     const parameters = Object.entries(query.parameters).map(([name, parameter]) => {
       const { description, schema } = parameter;
-      // In generated Python, a variable hides a parameter of this name. The member of an object is sent in the same way.
-      if (name === 'headers') {
-        const record = { type: 'object', properties: { headers: schema }, additionalProperties: false };
-        return { name: 'record', in: 'query', style: 'form', explode: true, description, schema: record };
-      }
-      return { name, in: 'query', ...(parameter === requiredKey && { required: true }), description, schema };
+      const shown = name === 'headers' ? headersAlias : name;
+      return { name: shown, in: 'query', ...(parameter === requiredKey && { required: true }), description, schema };
     });
     const headers = [...('consistency' in query.parameters ? [positionHeader] : []), ...requestHeaders];
     return {
       operationId,
       summary,
       ...(parameters.length > 0 && { parameters: [...parameters, ...headers] }),
-      ...(body !== undefined && { requestBody: bodies[body] }),
+      ...(body !== undefined && { requestBody: bodies[operationId === 'putBytes' ? 'bytes' : body] }),
       responses: { ...responses, ...problems([...commonErrors(operation), ...errors]) },
     };
   };
@@ -74,15 +74,20 @@ export function openApi(version: string, valueBytesMax: number): Json {
   });
   return {
     openapi: '3.1.0',
-    info: { title: 'bitacora', version, description: 'A compacted Kafka topic, served as a key-value database.' },
-    // Nodes without an ACCESS_FILE need none.
+    info: {
+      title: 'bitacora',
+      version,
+      description:
+        'bitacora is a database over Kafka topics: it keeps them in memory as tables, for look-ups, queries, SQL and live results.',
+    },
+    // The empty entry is for nodes without an ACCESS_FILE, which need no login.
     security: [{}, { basic: [] }, { bearer: [] }],
     paths: Object.fromEntries(paths),
     components: { schemas, securitySchemes },
   };
 }
 
-/** For HEAD: a generated client would try to parse a body that is described. */
+/** Removes the bodies from the responses to HEAD, because a generated client would try to parse them. */
 function withoutBodies(operation: Json): Json {
   const responses = Object.entries(operation.responses as Readonly<Record<string, Json>>);
   return {
@@ -91,7 +96,7 @@ function withoutBodies(operation: Json): Json {
   };
 }
 
-/** Those that follow from what an operation takes. */
+/** Returns the errors that follow from an operation's rights, parameters and body. */
 function commonErrors({ needs, query: { parameters }, body, returns }: Operation): ErrorCode[] {
   const login = needs === 'nothing' ? [] : (['too_many_requests', 'login_required', 'issuer_unavailable'] as const);
   if (typeof returns !== 'string') return needs === 'status' ? [...login, 'access_denied'] : [...login];
@@ -129,7 +134,7 @@ const writeErrors = [
   'write_outcome_unknown',
 ] as const;
 
-/** One response for each status that the errors have. */
+/** Returns one response for each status that the errors have. */
 function problems(codes: readonly ErrorCode[]): Json {
   const byStatus = new Map<number, ErrorCode[]>();
   for (const code of new Set(codes)) {
@@ -204,236 +209,25 @@ const peerHeaders = headers({
 const positionsHeader = headers({
   'Bitacora-Position': 'partition:position of each partition; absent when it would be long.',
 });
-const valueContent = { ...jsonContent('Value'), 'application/octet-stream': {}, 'text/plain': {} };
+const valueContent = { ...jsonContent('Value'), 'application/octet-stream': binary, 'text/plain': text };
 
 interface Result {
   readonly requestHeaders?: readonly object[];
   readonly responses: Readonly<Record<number, object>>;
 }
 
-function pageResult({ mediaType, statuses }: PageResult): Result {
+function pageResult({ mediaType, statuses, schema }: PageResult): Result {
+  const untyped = mediaType === 'application/json' ? anyObject : { [mediaType]: text };
+  const content = schema === undefined ? untyped : jsonContent(schema as keyof typeof schemas);
   const responses = Object.entries(statuses).map(([status, description]) => {
-    return [status, { description, content: { [mediaType]: {} } }];
+    return [status, { description, ...(status !== '202' && { content }) }];
   });
   return { responses: Object.fromEntries(responses) };
-}
-
-/** A `?` at the end of a name: the property may be absent. */
-function object(properties: Readonly<Record<string, object>>) {
-  const named = Object.entries(properties).map(([name, schema]) => [name.replace('?', ''), schema]);
-  const required = Object.keys(properties).filter((name) => !name.endsWith('?'));
-  return { type: 'object', required, properties: Object.fromEntries(named) };
 }
 
 const securitySchemes = {
   basic: { type: 'http', scheme: 'basic', description: 'The name and the token.' },
   bearer: { type: 'http', scheme: 'bearer', description: 'The token.' },
-};
-
-const string = { type: 'string' };
-const integer = { type: 'integer' };
-// Generators of clients fail on `const`, and on `enum` without a type.
-const choice = (...values: readonly string[]): object => ({ type: 'string', enum: values });
-const completeSince = {
-  type: 'string',
-  description: 'A table of records has all records since this time, or since the `beginning` of its topic.',
-};
-const base64 = choice('base64');
-const key = { key: string, 'keyEncoding?': base64 };
-const topic = {
-  ...string,
-  description: 'Present if it is not the name of the table. The version then ends in @TOPIC.',
-};
-const version = { partition: integer, offset: integer, timestamp: integer, 'topic?': topic };
-const origin = { 'expiresAt?': integer, 'contentType?': string };
-const stored = { description: 'Text, or any JSON if the table has a format.' };
-const decoded = {
-  'schema?': object({
-    'id?': integer,
-    'guid?': string,
-    type: choice('AVRO', 'JSON', 'PROTOBUF'),
-    'recordName?': string,
-  }),
-  'decodeError?': { ...string, description: 'Why the value is not in the format of the table.' },
-  'unavailable?': object({ fields: { type: 'array', items: string }, advice: string }),
-};
-const problem = { status: integer, code: choice(...Object.keys(errorTable)), detail: string };
-const position = { type: 'string', description: 'As in the header Bitacora-Position.' };
-const recordHeaders = {
-  type: 'array',
-  items: object({
-    name: string,
-    value: { description: 'Text, or null.' },
-    'encoding?': base64,
-  }),
-};
-const included = {
-  'included?': {
-    type: 'object',
-    additionalProperties: true,
-    description: 'For each include: a row, null, or a list of rows.',
-  },
-  'cut?': { type: 'array', items: string, description: 'The included lists that have more rows than their limit.' },
-};
-const positions = {
-  type: 'object',
-  additionalProperties: string,
-  description: 'With `include`: the position of each table. Topics are not in step with each other.',
-};
-const hints = {
-  type: 'array',
-  description: 'Why the result may be empty, incomplete, or not what was meant.',
-  items: object({
-    code: { ...string, description: `One of ${hintCodes.join(', ')}. Later versions may have more.` },
-    ...{ field: string, message: string, 'suggestions?': { type: 'array', items: string } },
-  }),
-};
-const value = object({
-  ...{ ...key, value: stored, 'encoding?': base64, ...decoded, ...version, ...origin },
-  'headers?': recordHeaders,
-  source: choice('log', 'peer'),
-  ...{ ...included, 'positions?': positions, 'hints?': hints },
-});
-const entry = object({
-  ...key,
-  'value?': { description: `${stored.description} Absent with keysOnly.` },
-  ...{ 'encoding?': base64, ...decoded, ...version, ...origin, ...included },
-});
-
-const written = object({
-  ...{ ...key, ...version },
-  'applied?': { type: 'boolean', description: 'Present, and false, if reads from this node do not see the write yet.' },
-  'reason?': { type: 'string', description: 'Why reads do not see the write for some time.' },
-});
-const change = object({
-  event: choice('put', 'delete', 'synced', 'bookmark', 'reset'),
-  id: { ...string, description: 'The position after the event, for Last-Event-ID.' },
-  'key?': string,
-  ...{ 'keyEncoding?': base64, 'value?': stored, 'encoding?': base64, ...decoded },
-  ...{ 'partition?': integer, 'offset?': integer, 'timestamp?': integer, 'topic?': topic, ...origin },
-  'reason?': choice('deleted', 'expired', 'unmatched'),
-});
-
-const homes = object({ partitioner: string, partitions: integer });
-
-const sqlColumns = { type: 'array', items: object({ name: string, type: string }) };
-const sqlFault = { 'sqlState?': string, 'position?': integer, 'hint?': string };
-
-const schemas = {
-  WatchEvent: change,
-  Value: value,
-  Batch: object({
-    'keys?': { type: 'array', items: string, maxItems: batchKeysMax },
-    'writes?': {
-      type: 'array',
-      maxItems: batchKeysMax,
-      items: object({
-        key: string,
-        'value?': { description: `${stored.description} Absent when the key is deleted.` },
-        ...{
-          'encoding?': base64,
-          'delete?': { type: 'boolean' },
-          'ttlMs?': integer,
-          'ifMatch?': string,
-          'ifNoneMatch?': { ...string, description: '*: write only if the key has no value.' },
-          'headers?': recordHeaders,
-          'keepHeaders?': { type: 'boolean' },
-        },
-      }),
-    },
-    'keyEncoding?': base64,
-    'dryRun?': { type: 'boolean', description: 'Check the values of the writes, and write nothing.' },
-  }),
-  BatchAnswers: object({
-    'written?': { type: 'array', items: { anyOf: [written, object({ ...key, ...problem })] } },
-    values: { type: 'array', items: { anyOf: [value, object({ ...key, ...problem })] } },
-    position,
-  }),
-  ScanPage: object({
-    entries: { type: 'array', items: entry },
-    'after?': { ...string, description: 'Where to continue; absent on the last page.' },
-    'afterEncoding?': base64,
-    position,
-    'notJson?': integer,
-    'hints?': hints,
-    'completeSince?': completeSince,
-  }),
-  Query: object({
-    'where?': { type: 'object', additionalProperties: true, description: 'A filter, as in MongoDB.' },
-    'group?': {
-      type: 'object',
-      additionalProperties: true,
-      description:
-        'Return groups in place of entries: `by` has fields, or ranges such as `{"field":"ts","every":"1h","zone":"Europe/Madrid"}` and `{"field":"price","every":10}`. `values` has `$count`, `$sum`, `$avg`, `$min` or `$max` for each name.',
-    },
-    'sort?': { type: 'array', items: string },
-    'fields?': { type: 'array', items: string },
-    ...{ 'limit?': integer, 'after?': string, 'prefix?': string, 'count?': { type: 'boolean' } },
-    'include?': { description: 'Rows of other tables: an array with names of relations, or an object of includes.' },
-  }),
-  QueryPage: object({
-    'groups?': {
-      type: 'array',
-      items: { type: 'object', additionalProperties: true },
-      description: 'Only with `group`.',
-    },
-    entries: { type: 'array', items: entry },
-    'after?': { ...string, description: 'Where to continue; absent on the last page.' },
-    'count?': integer,
-    position,
-    'positions?': positions,
-    index: { description: 'The fields of the index that was used, or null.' },
-    examined: integer,
-    'notJson?': integer,
-    'completeSince?': completeSince,
-    'hints?': hints,
-  }),
-  LiveQueries: object({
-    queries: {
-      type: 'object',
-      additionalProperties: true,
-      description: `Up to ${liveQueriesMax} members. Each is a Query, and may also have "table".`,
-    },
-  }),
-  LiveEvent: object({
-    name: string,
-    'result?': { type: 'object', additionalProperties: true, description: 'A QueryPage.' },
-    'error?': object(problem),
-  }),
-  SqlStatement: object({
-    sql: string,
-    'parameters?': { type: 'array', items: {}, description: 'The values of $1, $2 and so on.' },
-    'zone?': { ...string, description: 'The time zone, such as Europe/Madrid. By default, UTC.' },
-  }),
-  SqlResult: object({
-    columns: sqlColumns,
-    positions: { ...positions, description: 'The position of each table. Topics are not in step with each other.' },
-    notices: { type: 'array', items: string },
-    rows: { type: 'array', items: { type: 'array', items: {} } },
-    'error?': { ...object({ ...problem, ...sqlFault }), description: 'The statement has failed after these rows.' },
-  }),
-  SqlTables: object({ tables: { type: 'array', items: object({ name: string, 'columns?': sqlColumns }) } }),
-  HistoryPage: object({
-    versions: {
-      type: 'array',
-      items: object({
-        ...{ ...key, 'value?': stored, 'encoding?': base64, ...decoded, 'deleted?': { type: 'boolean' } },
-        ...{ partition: integer, offset: integer, timestamp: integer, ...origin, 'author?': string },
-        time: { description: 'The timestamp in ISO 8601, or null if it is no date.' },
-        'current?': { type: 'boolean' },
-        'lost?': { ...string, description: 'Why a record in another partition or spelling counts in its place.' },
-        'spelling?': { ...string, description: 'The bytes of its key in base64, if the row has others now.' },
-        'bytes?': string,
-        'headers?': recordHeaders,
-      }),
-    },
-    'after?': { ...string, description: 'Where to continue; absent on the last page.' },
-    searched: object({ offsets: integer, offsetsLeft: integer }),
-    ...{ mayBeCompacted: { type: 'boolean' }, 'note?': string, mayWrite: { type: 'boolean' }, 'topic?': topic },
-  }),
-  Written: written,
-  Rehomed: object({ table: string, 'before?': homes, 'after?': homes, removedRecords: integer }),
-  Problem: object({ type: string, title: string, ...problem, ...sqlFault }),
 };
 
 const results: Readonly<Record<ResultName, Result>> = {
@@ -458,7 +252,7 @@ const results: Readonly<Record<ResultName, Result>> = {
     responses: {
       200: {
         description: 'Events as they happen: one line of JSON each, or server-sent events for `EventSource`.',
-        content: { 'application/x-ndjson': schemaOf('WatchEvent'), 'text/event-stream': {} },
+        content: { 'application/x-ndjson': schemaOf('WatchEvent'), 'text/event-stream': text },
       },
     },
   },
@@ -467,7 +261,7 @@ const results: Readonly<Record<ResultName, Result>> = {
       200: {
         description:
           'Results as they change: one line of JSON each, or server-sent events. Empty lines are heartbeats.',
-        content: { 'application/x-ndjson': schemaOf('LiveEvent'), 'text/event-stream': {} },
+        content: { 'application/x-ndjson': schemaOf('LiveEvent'), 'text/event-stream': text },
       },
     },
   },
@@ -476,7 +270,7 @@ const results: Readonly<Record<ResultName, Result>> = {
     responses: { 200: { description: 'Kafka has the write.', content: jsonContent('Written') } },
   },
   rows: {
-    responses: { 200: { description: 'The result.', content: { ...jsonContent('SqlResult'), 'text/csv': {} } } },
+    responses: { 200: { description: 'The result.', content: { ...jsonContent('SqlResult'), 'text/csv': text } } },
   },
   sqlTables: { responses: { 200: { description: 'The tables.', content: jsonContent('SqlTables') } } },
   versions: { responses: { 200: { description: 'Versions of the key.', content: jsonContent('HistoryPage') } } },
@@ -485,10 +279,10 @@ const results: Readonly<Record<ResultName, Result>> = {
       200: { description: 'What nodes had agreed on before, and have now.', content: jsonContent('Rehomed') },
     },
   },
-  outcomes: { responses: { 200: { description: 'The outcome of each group.', content: { 'application/json': {} } } } },
+  outcomes: { responses: { 200: { description: 'The outcome of each group.', content: anyObject } } },
   held: {
     responses: {
-      200: { description: 'A line of JSON, then the values.', content: { 'application/octet-stream': {} } },
+      200: { description: 'A line of JSON, then the values.', content: { 'application/octet-stream': binary } },
     },
   },
   values: {

@@ -81,6 +81,8 @@ export type ResultName =
 
 export interface PageResult {
   readonly mediaType: string;
+  /** Names the body's schema in openapi-schemas.ts. */
+  readonly schema?: string;
   /** A description of the response for each HTTP status. */
   readonly statuses: Readonly<Record<number, string>>;
 }

@@ -48,31 +48,65 @@ function sendJson(response: ServerResponse, json: object | string, status = 200)
  */
 export const pages = {
   // This page ignores the state of Kafka, so that an orchestrator does not restart nodes during a Kafka outage.
-  ...page('/health/live', 'live', 'nothing', 'Whether the process responds.', (_served, response) => {
-    sendJson(response, { status: 'live' });
-  }),
-  ...page('/health/ready', 'ready', 'nothing', 'Whether the node has caught up with Kafka and keeps up.', showReady, {
-    statuses: { 200: 'Ready.', 503: 'Not ready, and why.' },
-  }),
+  ...page(
+    '/health/live',
+    'liveness',
+    'nothing',
+    'Whether the process responds.',
+    (_served, response) => {
+      sendJson(response, { status: 'live' });
+    },
+    { schema: 'Liveness' },
+  ),
+  ...page(
+    '/health/ready',
+    'readiness',
+    'nothing',
+    'Whether the node has caught up with Kafka and keeps up.',
+    showReady,
+    {
+      schema: 'Readiness',
+      statuses: { 200: 'Ready.', 503: 'Not ready, and why.' },
+    },
+  ),
   // This page is public, because "bitacora doctor" finds nodes in Kafka, and should not send a token to any address that is announced there.
   ...page(
     '/health/node',
-    'node',
+    'nodeFacts',
     'nothing',
     'Version, settings and memory of the node, for “bitacora doctor”.',
     showNode,
+    { schema: 'NodeFacts' },
   ),
   ...page('/metrics', 'metrics', 'status', 'Metrics in Prometheus’ text format.', showMetrics, {
     mediaType: 'text/plain',
   }),
-  ...page('/tables', 'tables', 'login', 'The tables of this node: state, size, and how current they are.', showTables),
-  ...page('/cluster', 'cluster', 'status', 'The nodes of the cluster, as this one knows them.', showCluster),
-  ...page(resourcePath, 'logins', 'nothing', 'The identity providers of this node (RFC 9728).', (api, response) => {
-    sendJson(response, resourceMetadata(api, response.req, ''));
+  ...page('/tables', 'tables', 'login', 'The tables of this node: state, size, and how current they are.', showTables, {
+    schema: 'Tables',
   }),
-  ...page(`${resourcePath}/mcp`, 'agentLogins', 'nothing', 'The identity providers for agents.', (api, response) => {
-    sendJson(response, resourceMetadata(api, response.req, '/mcp'));
+  ...page('/cluster', 'cluster', 'status', 'The nodes of the cluster, as this one knows them.', showCluster, {
+    schema: 'Cluster',
   }),
+  ...page(
+    resourcePath,
+    'identityProviders',
+    'nothing',
+    'The identity providers of this node (RFC 9728).',
+    (api, response) => {
+      sendJson(response, resourceMetadata(api, response.req, ''));
+    },
+    { schema: 'IdentityProviders' },
+  ),
+  ...page(
+    `${resourcePath}/mcp`,
+    'agentIdentityProviders',
+    'nothing',
+    'The identity providers for agents.',
+    (api, response) => {
+      sendJson(response, resourceMetadata(api, response.req, '/mcp'));
+    },
+    { schema: 'IdentityProviders' },
+  ),
   ...page('/openapi.json', 'openapi', 'nothing', 'This document.', ({ openApi }, response) => {
     sendJson(response, openApi());
   }),

@@ -5,10 +5,10 @@ import { type HeaderList, scanLimitMax } from '../../table/table.ts';
 import { ttlMsMax } from '../../table/write/write-checks.ts';
 import { parseHeaders } from './record-headers.ts';
 
-/** A query parameter: what the API's description says about it, and how its bytes become a value. */
+/** Describes a query parameter for the OpenAPI document, and turns its bytes into a value. */
 export interface Parameter<Value> {
   readonly description: string;
-  /** JSON Schema. */
+  /** The JSON Schema of the parameter's value. */
   readonly schema: object;
   /** The value of a request without the parameter. */
   readonly absent?: Value;
@@ -20,7 +20,7 @@ export type Parameters = Readonly<Record<string, Parameter<unknown>>>;
 
 export type ValuesOf<P extends Parameters> = { readonly [Name in keyof P]: ReturnType<P[Name]['read']> };
 
-/** Required wherever it is a parameter. */
+/** Every operation that has this parameter requires it. */
 export const key: Parameter<Buffer> = {
   description: '1 to 65,536 bytes; percent-encoding carries any byte.',
   schema: { type: 'string', minLength: 1 },
@@ -43,6 +43,8 @@ export const headers: Parameter<HeaderList | undefined> = {
   schema: { type: 'string', examples: ['[{"name":"ce_type","value":"order.paid"}]'] },
   read: (latin1, name) => parseHeaders(bytesOf(latin1), name),
 };
+/** The OpenAPI document uses this second name of `headers`, because generated Python and Java have a variable `headers` of their own. */
+export const headersAlias = 'record';
 export const keepHeaders = flag('Keep the headers of the present value, except ids and those that `headers` replaces.');
 const withHeaders = flag('Return the headers of the record too. Only for JSON.');
 export const consistency = choice(
@@ -81,6 +83,7 @@ export const queryLimit = integer('The most entries to return, 100 by default. A
 export const queryAfter = text('The `after` of the previous page.');
 export const versionLimit = integer('The most versions to return. A page may have fewer, or none.', 1_000, 20);
 export const withBytes = flag('Also return each value as it is stored, in base64.');
+export const withTypes = flag('Also return the types that the schemas of the returned rows give their fields.');
 export const count = flag('Count the matches, and return none.');
 export const keysOnly = flag('Leave values out.');
 export const atomic = flag('Make all writes or none. Their keys must belong to one partition.');
@@ -101,7 +104,7 @@ export const removeOldRecords = flag(
   'Write tombstones for the records that nodes have written for each other into the topic.',
 );
 
-/** `watch` takes this or a prefix. */
+/** A watch takes either this key or a prefix. */
 export const watchedKey = bytes('Only this key.');
 export const initial = flag('Begin with the entries that exist.');
 
@@ -131,7 +134,7 @@ function names(description: string): Parameter<readonly string[] | undefined> {
   return { description, schema, read: (given, name) => read(given, name)!.split(',') };
 }
 
-/** The first value is the default. */
+/** Returns a parameter that takes one of `values`. The first is the default. */
 function choice<const Values extends readonly string[]>(
   values: Values,
   description: string,
@@ -153,13 +156,19 @@ function flag(description: string): Parameter<boolean> {
   return { description, schema, absent: false, read: (text, name) => read(text, name) === 'true' };
 }
 
-/** From 1 to `maximum`. */
+/** Returns a parameter that takes a whole number from 1 to `maximum`. */
 function integer(description: string, maximum: number): Parameter<number | undefined>;
 function integer(description: string, maximum: number, absent: number): Parameter<number>;
 function integer(description: string, maximum: number, absent?: number): Parameter<number | undefined> {
   return {
     description,
-    schema: { type: 'integer', minimum: 1, maximum, ...(absent !== undefined && { default: absent }) },
+    schema: {
+      type: 'integer',
+      ...(maximum >= 2 ** 31 && { format: 'int64' }),
+      minimum: 1,
+      maximum,
+      ...(absent !== undefined && { default: absent }),
+    },
     absent,
     read(text, name) {
       if (/^[1-9]\d{0,15}$/.test(text) && Number(text) <= maximum) return Number(text);
@@ -168,10 +177,10 @@ function integer(description: string, maximum: number, absent?: number): Paramet
   };
 }
 
-/** The query that an operation takes. */
+/** Reads the query string of an operation's requests. */
 export class Query<P extends Parameters = Parameters> {
   readonly parameters: P;
-  /** Copied for each request, which costs less than to put an object together. */
+  /** Holds the defaults. Each request copies them, which costs less than building an object. */
   readonly #absent: Readonly<Record<string, unknown>>;
   readonly #names: readonly string[];
 
@@ -182,7 +191,7 @@ export class Query<P extends Parameters = Parameters> {
   }
 
   /**
-   * The values in the query that begins behind `queryAt`. `url` has one character for each byte, as Node.js provides it. Unknown and
+   * Returns the values in the query that begins after `queryAt`. `url` has one character for each byte, as Node.js provides it. Unknown and
    * repeated parameters are refused, because a misspelt `consistency` must not silently become a local read.
    */
   read(url: string, queryAt: number): ValuesOf<P> {
@@ -197,7 +206,7 @@ export class Query<P extends Parameters = Parameters> {
         const nameEnd = equals < 0 || equals > end ? end : equals;
         const given = url.slice(at, nameEnd);
         // V8 would look up a new string in its table of names at each use as a property.
-        const name = this.#names[this.#names.indexOf(given)];
+        const name = this.#names[this.#names.indexOf(given === headersAlias ? 'headers' : given)];
         if (name === undefined) throw unknownParameter(given, parameters);
         if (names.includes(name)) {
           throw new BitacoraError('parameter_repeated', `The request has "${name}" twice; send it once.`);
@@ -224,7 +233,7 @@ function unknownParameter(name: string, parameters: Parameters): BitacoraError {
 }
 
 /**
- * Percent-decoding into one character for each byte: `%FF` is the byte 0xFF. A plus sign is a space, as form encoders write it (WHATWG URL,
+ * Decodes percent-encoding into one character for each byte: `%FF` is the byte 0xFF. A plus sign is a space, as form encoders write it (WHATWG URL,
  * application/x-www-form-urlencoded); a literal plus is `%2B`.
  */
 export function percentDecode(text: string, parameter: string): string {

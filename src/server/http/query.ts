@@ -1,6 +1,7 @@
 import { documentOf, isValid } from '../../formats/json/bytes.ts';
 import { parseQuery, type QueryTexts } from '../../formats/query/query.ts';
 import { BitacoraError } from '../../runtime/errors.ts';
+import { getOrAdd } from '../../runtime/maps.ts';
 import type { QueryPage, TableApi } from '../../table/api/table-api.ts';
 import type { Consistency } from '../../table/table.ts';
 import { namedTopic } from '../other-topic.ts';
@@ -27,19 +28,20 @@ export const queryBodyLimit: BodyLimit = {
 
 export interface QueryValues extends QueryTexts {
   readonly consistency: Consistency['level'];
+  readonly types?: boolean;
 }
 
-/** `GET /rpc/query`. */
+/** Serves `GET /rpc/query`. */
 export function queryByParameters(call: Call<QueryValues>): Promise<void> {
   return respond(call, call.values);
 }
 
-/** `POST /rpc/query`. Any content type is taken, because the body can only be JSON. */
+/** Serves `POST /rpc/query`. Any content type is taken, because the body can only be JSON. */
 export function queryByBody(call: Call<QueryValues>): Promise<void> {
   return respond(call, textsInBody(call.body ?? Buffer.alloc(0), call.values.prefix));
 }
 
-/** Throws unless the body is a JSON object. */
+/** Returns the body's text. Throws unless it is a JSON object. */
 export function objectInBody(body: Buffer, example: string): string {
   const json = bodyInUtf8(body).toString('utf8').trim();
   if (json.startsWith('{') && isValid(documentOf(json))) return json;
@@ -47,12 +49,27 @@ export function objectInBody(body: Buffer, example: string): string {
 }
 
 function textsInBody(body: Buffer, givenPrefix: Buffer | undefined): QueryTexts {
-  return textsOf(memberTexts(objectInBody(body, '{"where":{"price":5}}'), members, 'the body'), givenPrefix);
+  const texts = memberTexts(objectInBody(body, '{"where":{"price":5}}'), members, 'the body');
+  return textsOf(withoutUnset(texts), givenPrefix);
+}
+
+/**
+ * Drops the members that generated clients send for what a program has not set. An empty `fields` asks for values without fields, so it
+ * is dropped only beside `group` or a count, where it can have no such meaning.
+ */
+function withoutUnset(texts: ReadonlyMap<string, string>): ReadonlyMap<string, string> {
+  const takesFields = !texts.has('group') && texts.get('count') !== 'true';
+  const isUnset = (name: string, json: string): boolean => {
+    if (json === 'null') return name === 'include' || name === 'fields';
+    if (name === 'group') return /^\{\s*\}$/.test(json);
+    return (name === 'sort' || (name === 'fields' && !takesFields)) && /^\[\s*\]$/.test(json);
+  };
+  return new Map([...texts].filter(([name, json]) => !isUnset(name, json)));
 }
 
 export { members as queryMembers };
 
-/** `givenPrefix` is the parameter of the request. */
+/** Turns the members of a query's body into its texts. `givenPrefix` is the URL's parameter `prefix`. */
 export function textsOf(texts: ReadonlyMap<string, string>, givenPrefix: Buffer | undefined): QueryTexts {
   const member = (name: string): unknown => (texts.has(name) ? JSON.parse(texts.get(name)!) : undefined);
   const [limit, after, prefix, count] = ['limit', 'after', 'prefix', 'count'].map(member);
@@ -84,8 +101,19 @@ function namesIn(value: unknown, place: string): readonly string[] | undefined {
 async function respond({ api, table, values, request, response }: Call<QueryValues>, texts: QueryTexts): Promise<void> {
   const query = parseQuery(texts);
   const page = await table.queries.page(query, consistencyOf(values.consistency, request, table), pageOptions);
-  const { fields, body } = responseOf(table, page);
+  const { fields, body } = responseOf(table, page, values.types ? await typesMember(table, page) : '');
   api.responses.send(request, response, 200, fields, Buffer.from(body));
+}
+
+/** Returns the member `types` with a comma before it, or nothing if no schema is known. */
+async function typesMember(table: TableApi, page: QueryPage): Promise<string> {
+  const schemas = await table.queries.declaredFields(page);
+  const types = new Map<string, Set<string>>();
+  for (const [name, type = 'any'] of schemas.flatMap((fields) => [...fields])) {
+    getOrAdd(types, name, () => new Set()).add(typeof type === 'string' ? type : 'decimal');
+  }
+  const lists = [...types].map(([name, each]) => [name, [...each]]);
+  return lists.length === 0 ? '' : `,"types":${JSON.stringify(Object.fromEntries(lists))}`;
 }
 
 export interface QueryResponse {
@@ -93,13 +121,13 @@ export interface QueryResponse {
   readonly body: string;
 }
 
-/** The response to a local query that takes little work. undefined: this one takes more, or has to wait. */
+/** Returns the response to a local query that takes little work. Returns undefined if the query takes more, or has to wait. */
 export function responseAtOnce(
   table: TableApi,
   values: QueryValues,
   body: Buffer | undefined,
 ): QueryResponse | undefined {
-  if (values.consistency !== 'local') return undefined;
+  if (values.consistency !== 'local' || values.types) return undefined;
   const page = table.queries.pageAtOnce(
     parseQuery(body === undefined ? values : textsInBody(body, values.prefix)),
     pageOptions,
@@ -110,6 +138,7 @@ export function responseAtOnce(
 export function responseOf(
   table: TableApi,
   { entries, groups, after, positions, count, index, examined, notJson, hints, included }: QueryPage,
+  moreMembers = '',
 ): QueryResponse {
   const topic = namedTopic(table);
   // `join` would copy all values once more.
@@ -129,6 +158,7 @@ export function responseOf(
     positionsMember(included) +
     sinceMember(table.facts) +
     hintsMember(hints) +
+    moreMembers +
     (notJson === 0 ? '}\n' : `,"notJson":${notJson}}\n`);
   return {
     fields: `Content-Type: application/json; charset=utf-8\r\n${positionField(position)}${ageFields(table.facts, included?.staleMs)}`,

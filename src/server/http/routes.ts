@@ -45,6 +45,7 @@ import {
   watchedKey,
   where,
   withBytes,
+  withTypes,
 } from './parameters.ts';
 import { queryByBody, queryByParameters } from './query.ts';
 import { peekKey, readKey } from './read.ts';
@@ -103,7 +104,7 @@ const sqlErrors = [
 ] as const;
 
 /**
- * The HTTP API: what each path serves by which method, to whom, with which parameters. 404, 405 with `Allow`, the refusal of unknown
+ * Lists the HTTP API's paths with their methods, rights and parameters. 404, 405 with `Allow`, the refusal of unknown
  * parameters, the route in metrics and the OpenAPI document all follow from this table. HEAD is served wherever GET is.
  */
 export const routes: Readonly<Record<string, Route>> = {
@@ -127,9 +128,13 @@ export const routes: Readonly<Record<string, Route>> = {
       handle: readKey,
     }),
     PUT: operation({ id: 'put', ...put }),
-    POST: operation({ id: 'post', ...put }),
+    POST: operation({
+      id: 'putBytes',
+      ...put,
+      summary: 'Sets a key, as PUT does. Generated clients use it to send raw bytes.',
+    }),
     PATCH: operation({
-      id: 'expire',
+      id: 'patch',
       summary: 'Changes fields of a value, or when it expires.',
       needs: 'write',
       query: new Query({ table, key, wait, ttlMs }),
@@ -150,9 +155,9 @@ export const routes: Readonly<Record<string, Route>> = {
   },
   '/rpc/cluster': {
     GET: operation({
-      id: 'peek',
+      id: 'getForPeer',
       isForPeers: true,
-      headId: 'peekHead',
+      headId: 'headForPeer',
       summary: 'Reads a key from this node’s memory only; for its peers.',
       needs: 'read',
       query: new Query({ table, key }),
@@ -161,7 +166,7 @@ export const routes: Readonly<Record<string, Route>> = {
       handle: peekKey,
     }),
     POST: operation({
-      id: 'own',
+      id: 'writeForPeer',
       isForPeers: true,
       summary: 'Makes writes that another node forwards to the owner of a partition.',
       needs: 'write',
@@ -174,7 +179,7 @@ export const routes: Readonly<Record<string, Route>> = {
   },
   '/rpc/cluster/keys': {
     POST: operation({
-      id: 'hold',
+      id: 'getManyForPeer',
       isForPeers: true,
       summary: 'Reads keys for another node, which keeps another part of the table.',
       needs: 'read',
@@ -225,6 +230,7 @@ export const routes: Readonly<Record<string, Route>> = {
         count,
         consistency,
         include,
+        types: withTypes,
       }),
       handle: queryByParameters,
     }),
@@ -351,6 +357,7 @@ export const routes: Readonly<Record<string, Route>> = {
       body: 'mcp',
       returns: {
         mediaType: 'application/json',
+        schema: 'McpAnswer',
         statuses: { 200: 'The response, or one server-sent event with it.', 202: 'The message needs no response.' },
       },
       errors: ['request_malformed', 'body_too_large'],
@@ -364,7 +371,11 @@ export const routes: Readonly<Record<string, Route>> = {
       needs: 'admin',
       isForAllTables: true,
       query: new Query({}),
-      returns: { mediaType: 'application/json', statuses: { 200: 'The slowest first, each with what would help.' } },
+      returns: {
+        mediaType: 'application/json',
+        schema: 'SlowQueries',
+        statuses: { 200: 'The slowest first, each with what would help.' },
+      },
       errors: [],
       handle: listSlowQueries,
     }),
@@ -372,5 +383,5 @@ export const routes: Readonly<Record<string, Route>> = {
   ...pages,
 };
 
-/** What documents describe: all but the files of the console. */
+/** The routes that the docs and the OpenAPI document describe. The console's files are left out. */
 export const apiRoutes = Object.entries(routes).filter(([path]) => !path.startsWith(consolePath));

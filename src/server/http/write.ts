@@ -24,7 +24,7 @@ interface PutValues extends DeleteValues {
   readonly recordName: Buffer | undefined;
 }
 
-/** `PUT` and `POST /rpc`. */
+/** Serves `PUT` and `POST /rpc`. */
 export async function putKey(call: Call<PutValues>): Promise<void> {
   const { value: parameter, wait, ttlMs, headers, keepHeaders } = call.values;
   const { body, table, request } = call;
@@ -42,7 +42,7 @@ export async function putKey(call: Call<PutValues>): Promise<void> {
   if (type !== undefined && type.length > contentTypeLengthMax) {
     throw new BitacoraError('parameter_invalid', `Content-Type may have up to ${contentTypeLengthMax} characters.`);
   }
-  // RFC 9110, 14.5: the part would be stored as the whole value.
+  // A partial body would be stored as the whole value, so RFC 9110, 14.5 asks for a refusal.
   if (request.headers['content-range'] !== undefined) {
     throw new BitacoraError('parameter_invalid', 'A write sets the whole value: send it without Content-Range.');
   }
@@ -60,7 +60,7 @@ export async function putKey(call: Call<PutValues>): Promise<void> {
   sendWritten(call, await table.writes.one(write, wait));
 }
 
-/** `PATCH /rpc`. Without `ttlMs`, a patch keeps the expiry, and a request without a body removes it. */
+/** Serves `PATCH /rpc`. Without `ttlMs`, a patch keeps the expiry, and a request without a body removes it. */
 export async function patchKey(call: Call<Pick<PutValues, 'key' | 'wait' | 'ttlMs'>>): Promise<void> {
   const { key: text, wait, ttlMs } = call.values;
   const { table, request, body } = call;
@@ -80,14 +80,14 @@ function checkedPatch(body: Buffer, { request }: Call): Buffer {
   return body;
 }
 
-/** `DELETE /rpc`. */
+/** Serves `DELETE /rpc`. */
 export async function deleteKey(call: Call<DeleteValues>): Promise<void> {
   const { key: text, wait, headers, keepHeaders: keepsHeaders } = call.values;
   const write = { key: { text }, value: null, onlyIf: conditionOf(call.request, call.table), headers, keepsHeaders };
   sendWritten(call, await call.table.writes.one(write, wait));
 }
 
-/** Whether the body is what the client wants to store, whatever the format of the table. */
+/** Whether the body is to be stored as it is, without the table's format. */
 function isRaw(contentType: string | undefined): boolean {
   return contentType !== undefined && /^application\/octet-stream *(;|$)/i.test(contentType);
 }

@@ -1,7 +1,9 @@
+import type { DeclaredFields } from '../../formats/declared.ts';
 import { membersOf } from '../../formats/json/text.ts';
 import { type Include, parseIncludes } from '../../formats/query/include.ts';
 import { type Query, queryAt, typedQuery } from '../../formats/query/query.ts';
 import { BitacoraError, orError } from '../../runtime/errors.ts';
+import { paced } from '../../runtime/turns.ts';
 import { type Consistency, local, timed } from '../consistency.ts';
 import { Includes } from '../include/includes.ts';
 import { Inclusion } from '../include/inclusion.ts';
@@ -54,6 +56,24 @@ export class QueryApi extends ApiGroup {
       );
     };
     return this.running(() => table.queryLog.measure(within, false, run));
+  }
+
+  /** Returns the fields of each schema that a page's rows have, as far as the client may see them. A view and an empty table use the latest schema. */
+  async declaredFields({ entries }: QueryPage): Promise<DeclaredFields[]> {
+    const { format, rowCount } = this.table;
+    const { isPrivate, named } = this.rights.readable;
+    const schemas = new Set<DeclaredFields | undefined>();
+    const pace = paced(this.table.clock);
+    // The rows of a named view are JSON by now, and no longer name their schema.
+    for (const { stored } of named === undefined ? entries : []) {
+      schemas.add(format.value.fieldsOf?.(Buffer.from(stored.latin1, 'latin1'), stored.contentType));
+      await pace();
+    }
+    // A client that sees only some rows must not learn whether there are others.
+    if (named !== undefined || (!isPrivate && rowCount === 0)) schemas.add(await format.value.latestFields?.());
+    return [...schemas].flatMap((fields) =>
+      fields === undefined ? [] : [named?.definition.declared(fields) ?? fields],
+    );
   }
 
   /** Answers a local query that takes little work and no wait. Otherwise it returns undefined; call `page` then. It logs no refusal. */

@@ -7,8 +7,8 @@ import pkgutil
 import sys
 
 import generated
-from generated.api.default import batch, delete, expire, get, head, post, put, scan
-from generated.models import Batch, BatchWritesItem, GetRecord, PutRecord
+from generated.api.default import batch, delete, get, head, patch, put, put_bytes, scan
+from generated.models import Batch, BatchWritesItem
 from generated.types import File
 
 for module in pkgutil.walk_packages(generated.__path__, "generated."):
@@ -19,15 +19,15 @@ seen = {}
 
 put.sync(client=client, key="py:body", body=File(payload=io.BytesIO("López".encode())))
 seen["body"] = get.sync(client=client, key="py:body").value
-post.sync(client=client, key="py:parameter", value="Sevilla")
+put_bytes.sync(client=client, key="py:parameter", value="Sevilla")
 seen["parameter"] = get.sync(client=client, key="py:parameter").value
 seen["head"] = head.sync_detailed(client=client, key="py:body").status_code
 seen["conflict"] = put.sync(client=client, key="py:body", value="other", if_none_match="*").code
 
-put.sync(client=client, key="py:parameter", value="Sevilla", record=PutRecord(headers='[{"name":"a","value":"1"}]'))
-seen["headers"] = [each.to_dict() for each in get.sync(client=client, key="py:parameter", record=GetRecord(headers=True)).headers]
+put.sync(client=client, key="py:parameter", value="Sevilla", record='[{"name":"a","value":"1"}]')
+seen["headers"] = [each.to_dict() for each in get.sync(client=client, key="py:parameter", record=True).headers]
 
-expire.sync(client=client, key="py:body", ttl_ms=3_600_000)
+patch.sync(client=client, key="py:body", ttl_ms=3_600_000)
 seen["expires"] = isinstance(get.sync(client=client, key="py:body").expires_at, int)
 
 writes = [BatchWritesItem(key="py:batch", value={"id": 9007199254740993})]

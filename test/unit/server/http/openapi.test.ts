@@ -160,7 +160,7 @@ describe('/openapi.json', () => {
   });
 
   it('has schemas that are JSON Schema 2020-12, as OpenAPI 3.1 wants them', () => {
-    const ajv = new Ajv2020({ strict: true, validateSchema: true });
+    const ajv = new Ajv2020({ strict: true, validateSchema: true, formats: { int64: true } });
     const inline = operations().flatMap(([, , { parameters = [] }]) => parameters.map(({ schema }) => schema));
     for (const schema of [...Object.values(document.components.schemas), ...inline]) {
       expect(() => ajv.compile(schema), JSON.stringify(schema)).not.to.throw();
@@ -229,7 +229,7 @@ describe('/openapi.json', () => {
   });
 
   it('describes the answers as they are', async () => {
-    const ajv = new Ajv2020({ strict: false, allErrors: true });
+    const ajv = new Ajv2020({ strict: false, allErrors: true, formats: { int64: true } });
     const matches = (name: string, value: unknown): void => {
       const closed = { ...document.components.schemas[name], additionalProperties: false };
       ajv.validate(closed, value);
@@ -251,9 +251,56 @@ describe('/openapi.json', () => {
     node.log.release();
     const keys = { body: '{"keys":["/w==","bm9uZQ=="],"keyEncoding":"base64"}' };
     matches('BatchAnswers', (await ask(node, 'POST', '/rpc/batch', keys)).json());
+    const pages = {
+      Liveness: '/health/live',
+      Readiness: '/health/ready',
+      NodeFacts: '/health/node',
+      Tables: '/tables',
+    };
+    for (const [name, path] of Object.entries({ ...pages, Cluster: '/cluster', SlowQueries: '/queries/slow' })) {
+      ajv.validate(document.components.schemas[name]!, (await ask(node, 'GET', path)).json());
+      expect(ajv.errors, path).to.equal(null);
+    }
     for (const path of ['/rpc', '/rpc?key=none', '/nowhere', '/rpc?key=k&x']) {
       matches('Problem', (await ask(node, 'GET', path)).json());
     }
+  });
+
+  it('has a schema for every body, and 64 bits for times and offsets', () => {
+    for (const [method, path, { responses }] of operations()) {
+      for (const { content = {} } of Object.values(responses)) {
+        for (const body of Object.values(content)) expect(body, `${method} ${path}`).to.have.property('schema');
+      }
+    }
+    const wide = /"(timestamp|offset|expiresAt|ttlMs)"(,"in":"query"[^{]*|:)\{"type":"integer"[^}]*/g;
+    const found = JSON.stringify(document).match(wide)!;
+    expect(found).to.have.length.above(10);
+    for (const schema of found) expect(schema).to.include('"format":"int64"');
+  });
+
+  it('takes what generated clients send for members that are not set', async () => {
+    await ask(node, 'PUT', '/rpc?key=row', { body: '{"a":1}' });
+    const query = async (members: object) => {
+      const body = JSON.stringify({ where: { a: 1 }, ...members });
+      return (await ask(node, 'POST', '/rpc/query', { body })).json();
+    };
+    const unset = { group: {}, sort: [], fields: [], include: null };
+    for (const members of [unset, { fields: null }]) {
+      expect(await query(members)).to.have.deep.nested.property('entries[0].value', { a: 1 });
+    }
+    expect(await query({ ...unset, count: true })).to.include({ count: 1 });
+    expect(await query({ ...unset, group: { by: ['a'] } })).to.have.deep.property('groups', [{ a: 1 }]);
+    expect(await query({ fields: [] })).to.have.deep.nested.property('entries[0].value', {});
+    const body = '{"keys":[],"writes":[{"key":"row","value":null,"delete":true,"headers":[]}]}';
+    expect((await ask(node, 'POST', '/rpc/batch', { body })).status).to.equal(200);
+    expect((await ask(node, 'GET', '/rpc?key=row')).status).to.equal(404);
+  });
+
+  it('takes the headers of a record under the name that it describes', async () => {
+    const headers = [{ name: 'a', value: '1' }];
+    await ask(node, 'PUT', `/rpc?key=h&value=v&record=${encodeURIComponent(JSON.stringify(headers))}`);
+    expect((await ask(node, 'GET', '/rpc?key=h&record=true')).json()).to.deep.include({ headers });
+    expect((await ask(node, 'GET', '/rpc?key=h&record=true&headers=true')).json().code).to.equal('parameter_repeated');
   });
 
   it('describes no error under a status that it does not have', () => {

@@ -225,7 +225,7 @@ describe('GET /rpc/scan', () => {
     const schema = structuredClone(components.schemas.ScanPage);
     Object.assign(schema, { additionalProperties: false });
     Object.assign(schema.properties.entries.items, { additionalProperties: false });
-    const ajv = new Ajv2020({ strict: false, allErrors: true });
+    const ajv = new Ajv2020({ strict: false, allErrors: true, formats: { int64: true } });
     for (const query of ['', '?keysOnly=true', '?limit=2']) {
       ajv.validate(schema, (await scan(query)).json());
       expect(ajv.errors).to.equal(null);
