@@ -69,7 +69,7 @@ groups:
         annotations:
           summary: Node {{ $labels.instance }} cannot reach {{ $value }} of the others
           description: A node is down, or a firewall or a wrong NODENAME keeps nodes apart. Run "bitacora doctor", which names it.
-          runbook: docs/CLI.md#bitacora-doctor
+          runbook: docs/PRODUCTION.md#checklist
 
       - alert: BitacoraTransactionOpen
         expr: max by (table) (bitacora_blocked_offsets) > 0

@@ -5,7 +5,7 @@ import type { Command } from './command.ts';
 const widthMax = 110;
 
 /** Returns the help of one command, such as the output of `bitacora topics create --help`. */
-export function commandHelp(command: Command, { withConnection } = { withConnection: true }): string {
+export function commandHelp(command: Command): string {
   const { path, summary, takes, isServer, unlistedFlags = {}, notes = [], examples = [] } = command;
   const flags = Object.fromEntries(Object.entries(command.flags).filter(([name]) => !(name in unlistedFlags)));
   // All tools share the options for the connection to Kafka.
@@ -19,9 +19,7 @@ export function commandHelp(command: Command, { withConnection } = { withConnect
     ...notes.flatMap((note) => ['', ...wrap(note, '')]),
     ...(Object.keys(own).length > 0 ? ['', 'Options:', ...optionLines(own)] : []),
     ...(examples.length > 0 ? ['', 'Examples:', ...examples.map((example) => `  ${example}`)] : []),
-    ...(withConnection && Object.keys(flags).some(isShared)
-      ? ['', 'Connection to Kafka:', ...optionLines(kafkaOptions)]
-      : []),
+    ...(Object.keys(flags).some(isShared) ? ['', 'Connection to Kafka:', ...optionLines(kafkaOptions)] : []),
     '',
   ].join('\n');
 }
@@ -51,7 +49,7 @@ export function overview(commands: readonly Command[], group: readonly string[])
   ].join('\n');
 }
 
-export function optionLines(options: Options): string[] {
+function optionLines(options: Options): string[] {
   return Object.entries(options).flatMap(([name, option]) => {
     const short = option.short === undefined ? '' : `-${option.short}, `;
     const flag = `  ${short}${flagOf(name, option)}`;

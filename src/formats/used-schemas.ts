@@ -79,7 +79,7 @@ export class UsedSchemas {
     }
   }
 
-  /** Serializes the fingerprints of the used schemas for a snapshot. docs/SNAPSHOT.md has the format. */
+  /** Serializes the fingerprints of the used schemas for a snapshot. docs/contributors/SNAPSHOT.md has the format. */
   toText(): string {
     const fingerprints = Object.fromEntries([...this.#uses].map(([path, { fingerprint }]) => [path, fingerprint]));
     return JSON.stringify({ version: formatVersion, apicurioId: this.#registry.apicurioId, fingerprints });

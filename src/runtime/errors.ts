@@ -238,7 +238,7 @@ export const errorTable = {
   too_many_histories: {
     status: 503,
     title: 'The node is searching for too many histories',
-    cure: 'Try again after `Retry-After`, with fewer [histories](HISTORY.md#limits) at a time.',
+    cure: 'Try again after `Retry-After`, with fewer [histories](EXPLORE.md#history) at a time.',
   },
   too_many_live_queries: {
     status: 503,
@@ -248,7 +248,7 @@ export const errorTable = {
   quota_exceeded: {
     status: 503,
     title: 'Kafka throttles this node, which exceeds a quota; nothing was written',
-    cure: 'Try again later, or raise the [quota](#quotas) that `detail` names.',
+    cure: 'Try again later, or raise the [quota](PRODUCTION.md#quotas) that `detail` names.',
   },
   owner_changed: {
     status: 503,

@@ -172,7 +172,7 @@ export const options = {
     env: 'RECORD_AUTHOR',
     type: boolean,
     default: 'false',
-    help: 'Give each record that a client writes the header bitacora-author, with the name of its token. Needs ACCESS_FILE. See docs/HISTORY.md.',
+    help: 'Give each record that a client writes the header bitacora-author, with the name of its token. Needs ACCESS_FILE. See docs/EXPLORE.md.',
   },
   allowAnonymous: {
     env: 'ALLOW_ANONYMOUS',
@@ -312,7 +312,7 @@ export const options = {
   otelExporterOtlpEndpoint: {
     env: 'OTEL_EXPORTER_OTLP_ENDPOINT',
     type: collectorUrl,
-    help: 'OpenTelemetry collector to send traces to, such as http://localhost:4318. See docs/MONITORING.md.',
+    help: 'OpenTelemetry collector to send traces to, such as http://localhost:4318. See docs/PRODUCTION.md.',
   },
   otelExporterOtlpTracesEndpoint: {
     env: 'OTEL_EXPORTER_OTLP_TRACES_ENDPOINT',

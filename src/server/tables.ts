@@ -26,7 +26,7 @@ export interface Unopened {
   doubtsOf(name: string): readonly string[];
 }
 
-/** The progress of a table's swap to another topic. docs/API.md describes the members. */
+/** The progress of a table's swap to another topic. docs/contributors/NODE-API.md describes the members. */
 export interface SwapStatus {
   readonly topic: string;
   readonly state: 'waiting' | 'reading' | 'failed' | 'switched';

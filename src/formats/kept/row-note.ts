@@ -4,7 +4,7 @@ import { queriedFloat } from '../numbers.ts';
 import { type TimeForm, timeForms, timeTextJson } from '../times/time.ts';
 
 /*
- * A table that keeps rows stores a note in place of each value's content type. docs/SNAPSHOT.md has the format.
+ * A table that keeps rows stores a note in place of each value's content type. docs/contributors/SNAPSHOT.md has the format.
  *
  *   none                  JSON without a schema
  *   NUL steps             a decoded row. The steps turn its JSON into that of `Codec.queried`

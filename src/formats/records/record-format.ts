@@ -63,7 +63,7 @@ const readMembers: readonly string[] = ['time', 'partition', 'offset', 'key', 'h
 const levelsAbove = 2;
 const yearTenThousandMs = 253_402_300_800_000;
 
-/** Shows each record as a row: the fields of its value, and `$record`. See docs/RECORDS.md. */
+/** Shows each record as a row: the fields of its value, and `$record`. See docs/EXPLORE.md. */
 export function recordsFormat(options: TableFormatOptions): TableFormat {
   // Keys are read like values, so that a query reaches into their fields.
   const [keys, values] = (['key', 'value'] as const).map((part) =>

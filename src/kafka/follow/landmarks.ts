@@ -3,7 +3,7 @@ import { fingerprintOf } from '../protocol/fingerprint.ts';
 
 type Landmark = readonly [partition: number, offset: number, fingerprint: string];
 
-/** The stored form: see docs/SNAPSHOT.md. */
+/** The stored form: see docs/contributors/SNAPSHOT.md. */
 interface Stored {
   readonly version: 1;
   readonly trusted: readonly Landmark[];

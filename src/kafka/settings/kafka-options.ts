@@ -122,7 +122,7 @@ export const kafkaOptions = {
   kafkaRack: {
     env: 'KAFKA_RACK',
     type: text(/^.{1,255}$/s, 'text of 1 to 255 characters'),
-    help: 'Rack or zone of this machine, as the brokers have it in broker.rack. Nodes and streams then read from a replica in the same rack, if the brokers have a replica.selector.class. Other commands read from the leaders. See docs/OPERATIONS.md.',
+    help: 'Rack or zone of this machine, as the brokers have it in broker.rack. Nodes and streams then read from a replica in the same rack, if the brokers have a replica.selector.class. Other commands read from the leaders. See docs/PRODUCTION.md.',
   },
   kafkaCompression: {
     env: 'KAFKA_COMPRESSION',

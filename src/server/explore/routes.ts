@@ -30,7 +30,7 @@ const text: Parameter<string | undefined> = {
 };
 const topicQuery = new Query({ topic: text });
 
-/** Returns the routes that `bitacora explore` adds to a node's API for the console. docs/EXPLORE.md describes them. */
+/** Returns the routes that `bitacora explore` adds to a node's API for the console. docs/contributors/EXPLORE.md describes them. */
 export function exploreRoutes({ topics, open, command, redeem }: RouteParts): Record<string, Route> {
   const described = (id: string, summary: string, mediaType = json) =>
     ({ id, summary, needs: 'login', returns: { mediaType, statuses: { 200: summary } }, errors: [] }) as const;

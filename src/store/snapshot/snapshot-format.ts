@@ -4,7 +4,7 @@ import { blockBytesMax, blockEntriesMax, slotBytes } from '../store-dump.ts';
 import { checksum } from './file-bytes.ts';
 
 /*
- * The format of a snapshot, described in docs/SNAPSHOT.md: header, blocks, parts, index of the blocks, summary, and a footer
+ * The format of a snapshot, described in docs/contributors/SNAPSHOT.md: header, blocks, parts, index of the blocks, summary, and a footer
  * of fixed length that leads to the rest. Lengths are compared with the size of the file before memory is allocated for
  * them.
  */

@@ -13,7 +13,7 @@ import { rowOf } from '../query/search.ts';
 import type { Steps } from '../steps.ts';
 import type { Source } from './source.ts';
 
-/** Limits the sample of keys. docs/INCLUDES.md states `keys`. `ids` is higher, because the sample also meets ids that are not rows. */
+/** Limits the sample of keys. docs/contributors/QUERIES.md states `keys`. `ids` is higher, because the sample also meets ids that are not rows. */
 const limits = { keys: 100, ids: 1_000, keyBytes: 4_096 } as const;
 const allRows = parseQuery({});
 

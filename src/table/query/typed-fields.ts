@@ -19,7 +19,7 @@ import { rowOf } from './search.ts';
 type Sampled = Pick<ReplicaParts, 'store' | 'format' | 'clock' | 'replica'>;
 type Checked = readonly [Path, TypeCheck];
 
-/** docs/API.md and docs/QUERIES.md state the numbers of rows. */
+/** docs/contributors/NODE-API.md and docs/contributors/QUERIES.md state the numbers of rows. */
 const limits = {
   timeRows: 16,
   checks: 16,

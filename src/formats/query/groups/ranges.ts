@@ -36,7 +36,7 @@ export interface Ranges {
   textAt(document: Document, at: number): string | undefined;
 }
 
-/** docs/QUERIES.md states these limits. */
+/** docs/contributors/QUERIES.md states these limits. */
 const limits = { clockDays: 31, digits: 15, widthMin: 1e-30, widthMax: 1e30, places: 400 } as const;
 
 /** Returns the ranges that the JSON of `every` and `zone` describes. Throws `parameter_invalid`. */
