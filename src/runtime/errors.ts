@@ -238,7 +238,7 @@ export const errorTable = {
   too_many_histories: {
     status: 503,
     title: 'The node is searching for too many histories',
-    cure: 'Try again after `Retry-After`, with fewer [histories](EXPLORE.md#history) at a time.',
+    cure: 'Try again after `Retry-After`, with fewer [histories](API.md#history) at a time.',
   },
   too_many_live_queries: {
     status: 503,
