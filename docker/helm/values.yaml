@@ -1,5 +1,5 @@
 # Helm reads values as YAML 1.1: without quotes, on, off, yes, no, y and n are booleans, 0123 is 83, and long numbers are rounded. Put
-# such texts in quotes. The chart refuses what has probably been changed, and the notes of "helm install" list what may have been.
+# such texts in quotes. The chart refuses long numbers, and doubtful values in `views` and `issuers`. The notes of "helm install" list the rest.
 
 # The image of the nodes. In a clone, build it with docker/Dockerfile, and push it to a registry that your cluster can read.
 image: bitacora:0.3.0
@@ -9,8 +9,9 @@ imagePullSecret: ""
 # Every node has all data, so more nodes serve more reads and survive more failures.
 replicas: 3
 # For topics that are too large for one node: how many nodes keep each key. With 0, every node keeps all keys.
-# With copies, the chart refuses to change `replicas` while nodes run, or `copies` from or to 0: install a second release instead, and
-# move the clients to it (docs/CLUSTER.md). Nothing can check this for "kubectl scale", or for "helm template", which Argo CD uses.
+# With copies, the chart refuses to change `replicas` while nodes run: install a second release instead, and move the clients to it
+# (docs/CLUSTER.md). Nothing can check this for "kubectl scale", or for "helm template", which Argo CD uses.
+# A change of `copies` from or to 0 can make some keys unavailable until the last pod is replaced. A second release avoids that, too.
 copies: 0
 
 # Kafka brokers to connect to first, as host:port,host:port. Required unless strimzi.enabled is true.

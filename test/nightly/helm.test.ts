@@ -201,6 +201,7 @@ describe('the Helm chart', function () {
       containers[0].volumeMounts.filter((each) => each.mountPath === '/tmp');
     expect(atTmp(pod)).to.deep.equal([mount]);
     expect(atTmp(await podOf({}))).to.have.length(1);
+    expect(await failureOf(podOf({ extraVolumes: [{ ...volume, name: 'secrets' }] }))).to.include('another name');
   });
 
   it('has an Ingress and no NetworkPolicy on request', async () => {
@@ -253,14 +254,12 @@ describe('the Helm chart', function () {
 
     it('refuses what has probably been changed, and says where', async () => {
       const cases = {
-        'options.CLUSTER_NAME': 'options: { CLUSTER_NAME: NO }',
         'options.KAFKA_SASL_USERNAME': 'options: { KAFKA_SASL_USERNAME: 1234567890123456789 }',
         'views.v.where.country.$in[1]': withView('{ country: { $in: [SE, NO] } }'),
         'views.v.where.id': withView('{ id: -9007199254740993 }'),
         'views.v.where as true': withView('{ y: 1 }'),
         'views.v.fields[0]': 'views: { v: { table: a, fields: [007] } }',
         'issuers.i.audience': 'issuers: { i: { url: "https://example.com", audience: 0123 } }',
-        'tables as false': 'options: { DEFAULT_TABLE: a }\ntables: { a: {}, no: {} }',
         'tables.a.relations.b.where.id': withRelation('key: id, where: { id: 1234567890123456789 }'),
       };
       for (const [place, yaml] of Object.entries(cases))
@@ -276,12 +275,24 @@ describe('the Helm chart', function () {
       expect((await renderYaml(withView('{ country: "NO", id: { $exists: true } }'))).notes).not.to.include('Check');
     });
 
+    it('still takes true and false as texts and names in options and tables, and lists them', async () => {
+      const { notes, objects } = await renderYaml(
+        'options: { DEFAULT_TABLE: "false", CLUSTER_NAME: true }\ntables: { "false": {} }',
+      );
+      expect(JSON.stringify(objects)).to.include('{"name":"CLUSTER_NAME","value":"true"}');
+      expect(notes).to.include('options.CLUSTER_NAME: true').and.include('the name tables.false');
+      const field = await renderYaml(withRelation('key: id, where: { "true": x }'));
+      expect(field.notes).to.include('the name tables.a.relations.b.where.true');
+    });
+
     it('takes a boolean for every option that is a switch', async () => {
       const schema = JSON.parse(await readFile(join(chart, 'values.schema.json'), 'utf8'));
       const switches = Object.values<Option>(nodeOptions)
         .filter(({ type }) => type.parse('yes') !== undefined && type.parse('yes') === type.parse('on'))
         .filter(({ env }) => schema.properties.options.propertyNames.enum.includes(env));
-      const { containers } = await podOf({ options: Object.fromEntries(switches.map(({ env }) => [env, true])) });
+      const options = Object.fromEntries(switches.map(({ env }) => [env, true]));
+      expect((await render({ brokers, options })).notes).not.to.include('Check');
+      const { containers } = await podOf({ options });
       expect(containers[0].env).to.deep.include({ name: 'READ_ONLY', value: 'true' });
     });
   });
@@ -294,11 +305,14 @@ describe('the Helm chart', function () {
     await writeFile(path, (await readFile(path, 'utf8')).replace(/lookup "apps\/v1"[^}]*/, '.Values.global.running '));
     const upgrade = async (before: object, after: object, changes = {}): Promise<string> => {
       const { spec } = find('StatefulSet', (await render({ brokers, ...before })).objects) as StatefulSet;
-      return failureOf(podOf({ ...after, global: { running: { spec: { ...spec, ...changes } } } }, from));
+      const values = { brokers, ...after, global: { running: { spec: { ...spec, ...changes } } } };
+      return render(values, { from }).then(({ notes }) => notes.match(/The nodes change .*/)?.[0] ?? 'none', String);
     };
-    expect(await upgrade({ copies: 2 }, { copies: 2, replicas: 6 })).to.include('from 3 parts to 6 parts');
-    expect(await upgrade({}, { copies: 2 })).to.include('from whole tables to 3 parts');
-    expect(await upgrade({ copies: 2 }, {})).to.include('from 3 parts to whole tables');
+    expect(await upgrade({ copies: 2 }, { copies: 2, replicas: 6 })).to.include(
+      'running nodes from 3 parts to 6 parts',
+    );
+    expect(await upgrade({}, { copies: 2 })).to.include('The nodes change from whole tables to 3 parts');
+    expect(await upgrade({ copies: 2 }, {})).to.include('The nodes change from 3 parts to whole tables');
     expect(await upgrade({ copies: 2 }, { copies: 2, memory: '4Gi' })).to.equal('none');
     expect(await upgrade({}, { replicas: 6 })).to.equal('none');
     expect(await upgrade({ copies: 2 }, { copies: 2, replicas: 6 }, { replicas: 0 })).to.equal('none');

@@ -25,7 +25,8 @@ helm.sh/chart: {{ .Chart.Name }}-{{ .Chart.Version | replace "+" "_" }}
 
 {{/*
 Fails if the upgrade would change the total of SHARD while nodes run. Nodes with different totals ignore each other, so some keys would
-have no node until the last pod is replaced. `lookup` finds nothing in "helm template".
+have no node until the last pod is replaced. An upgrade that only turns SHARD on or off goes through, as with earlier charts, and this
+template prints a warning for NOTES.txt. `lookup` finds nothing in "helm template".
 */}}
 {{- define "checkShards" }}
 {{- $running := lookup "apps/v1" "StatefulSet" .Release.Namespace .Release.Name }}
@@ -37,8 +38,11 @@ have no node until the last pod is replaced. `lookup` finds nothing in "helm tem
     {{- end }}
   {{- end }}
   {{- $after := ternary "whole tables" (printf "%d parts" (int .Values.replicas)) (not .Values.copies) }}
-  {{- if ne $before $after }}
-    {{- fail (printf "replicas and copies would change the running nodes from %s to %s, and keys would be unavailable meanwhile. Install a second release with the new values, and move the clients to it. Or stop all nodes first: kubectl scale statefulset %s --namespace %s --replicas=0" $before $after .Release.Name .Release.Namespace) }}
+  {{- if eq $before $after }}
+  {{- else if has "whole tables" (list $before $after) }}
+    {{- printf "The nodes change from %s to %s. Some keys may be unavailable until the last pod is replaced." $before $after }}
+  {{- else }}
+    {{- fail (printf "replicas would change the running nodes from %s to %s, and keys would be unavailable meanwhile. Install a second release with the new values, and move the clients to it. Or stop all nodes first: kubectl scale statefulset %s --namespace %s --replicas=0" $before $after .Release.Name .Release.Namespace) }}
   {{- end }}
 {{- end }}
 {{- end }}

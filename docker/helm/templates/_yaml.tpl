@@ -1,16 +1,14 @@
 {{/*
 Helm reads values as YAML 1.1, and a template never sees what was typed: NO arrives as false, 0123 as 83, and a long id rounded.
-This template fails for a value that has probably been changed. It prints a line for each value that may have been, and NOTES.txt shows
-those lines. Earlier charts accepted such values in `options` and `tables`, and most of them are right, so they cannot be refused.
+This template fails for a long number, and for a doubtful value in `views` or `issuers`. Earlier charts accepted doubtful values in
+`options` and `tables`, where they may be what the user typed. So it only prints a line for each of those, and NOTES.txt shows the lines.
 */}}
 {{- define "checkYaml" }}
 {{- $switches := "^(BITACORA_)?(KAFKA_SSL|CREATE_TOPIC|ALLOW_RETENTION|READ_ONLY|REDIS_SPLIT_TRANSACTIONS|REDIS_ALLOW_FLUSH|RECORD_AUTHOR|ORDERED_INDEX|READY_FROM_SNAPSHOT)$" }}
 {{- range $name, $value := .Values.options }}
   {{- $path := print "options." $name }}
   {{- if kindIs "bool" $value }}
-    {{- if not (regexMatch $switches $name) }}
-      {{- fail (printf "put the value of %s in quotes: Helm has read it as %v, as it does with on, off, yes, no, y and n" $path $value) }}
-    {{- end }}
+    {{- if not (regexMatch $switches $name) }}{{ printf "\n  %s: %v" $path $value }}{{ end }}
   {{- else if kindIs "float64" $value }}
     {{- include "checkDigits" (list $path $value) }}
     {{- if not (regexMatch "_(MS|MAX|PARTITIONS|THREADS)$" $name) }}{{ printf "\n  %s: %s" $path (toJson $value) }}{{ end }}
@@ -44,9 +42,10 @@ those lines. Earlier charts accepted such values in `options` and `tables`, and 
   {{- end }}
   {{- range $key, $value := .value }}
     {{- $path := print $.path "." $key }}
-    {{- if regexMatch "^(true|false|-?[0-9.]+e\\+[0-9]+)$" $key }}
-      {{- fail (printf "Helm has read a name in %s as %s, as it does with on, off, yes, no, y, n and long numbers. Put the name in quotes, or %s" $.path $key $asText) }}
-    {{- else if regexMatch "^-?[0-9.]+$" $key }}
+    {{- $isBoolean := has $key (list "true" "false") }}
+    {{- if or (regexMatch "^-?[0-9.]+e\\+[0-9]+$" $key) (and $isBoolean (ne $.section "tables")) }}
+      {{- fail (printf "Helm has read a name in %s as %s, as it does with on, off, yes, no, y, n and long numbers. Put the name in quotes. If it really is %s, %s" $.path $key $key $asText) }}
+    {{- else if or $isBoolean (regexMatch "^-?[0-9.]+$" $key) }}
       {{- printf "\n  the name %s" $path }}
     {{- end }}
     {{- $isInFilter := or $.isInFilter (and (eq $key "where") (ne $.path $.section)) }}

@@ -18,7 +18,12 @@
 {{- if and .Values.sqlPort (eq (int .Values.sqlPort) (int .Values.redisPort)) }}
 {{- fail "give sqlPort and redisPort different numbers" }}
 {{- end }}
-{{- include "checkShards" . }}
+{{- range .Values.extraVolumes }}
+{{- if has .name (list "data" "secrets" "config" "kafka" "tls" "temporary-files") }}
+{{- fail (printf "give the volume %s in extraVolumes another name: the chart uses that name for a volume of its own" .name) }}
+{{- end }}
+{{- end }}
+{{- $_ := include "checkShards" . }}
 {{- $security := fromYaml "{ runAsNonRoot: true, fsGroupChangePolicy: OnRootMismatch, seccompProfile: { type: RuntimeDefault } }" }}
 {{- $imageUser := dict "runAsUser" 1000 "runAsGroup" 1000 "fsGroup" 1000 }}
 {{- range $name, $value := ternary .Values.podSecurityContext $imageUser (hasKey .Values "podSecurityContext") }}
