@@ -12,7 +12,7 @@ export interface Parameter<Value> {
   readonly schema: object;
   /** The value of a request without the parameter. */
   readonly absent?: Value;
-  /** `latin1` has one character for each byte. Throws `parameter_invalid`. */
+  /** Returns the value of the text `latin1`, which has one character for each byte. Throws `parameter_invalid`. */
   read(latin1: string, name: string): Value;
 }
 

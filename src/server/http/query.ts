@@ -55,7 +55,7 @@ function textsInBody(body: Buffer, givenPrefix: Buffer | undefined): QueryTexts 
 
 /**
  * Drops the members that generated clients send for what a program has not set. An empty `fields` asks for values without fields, so it
- * is dropped only beside `group` or a count, where it can have no such meaning.
+ * is dropped only beside a count or a `group`. An empty `group` counts too: it shows that the client sends empty defaults.
  */
 function withoutUnset(texts: ReadonlyMap<string, string>): ReadonlyMap<string, string> {
   const takesFields = !texts.has('group') && texts.get('count') !== 'true';

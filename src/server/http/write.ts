@@ -60,7 +60,7 @@ export async function putKey(call: Call<PutValues>): Promise<void> {
   sendWritten(call, await table.writes.one(write, wait));
 }
 
-/** Serves `PATCH /rpc`. Without `ttlMs`, a patch keeps the expiry, and a request without a body removes it. */
+/** Serves `PATCH /rpc`. Without `ttlMs`, a patch keeps the expiry, and a request without a body removes the expiry. */
 export async function patchKey(call: Call<Pick<PutValues, 'key' | 'wait' | 'ttlMs'>>): Promise<void> {
   const { key: text, wait, ttlMs } = call.values;
   const { table, request, body } = call;
