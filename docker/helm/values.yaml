@@ -51,7 +51,8 @@ extraVolumes: []
 extraVolumeMounts: []
 
 # Tables with settings of their own, in place of options.KAFKA_TOPIC (docs/CONFIGURATION.md). They need options.DEFAULT_TABLE. Nodes
-# get them from a ConfigMap, and follow a change within two minutes, without a restart. For example:
+# get them from a ConfigMap, and follow a change within two minutes, without a restart. Pods restart only if you add the first
+# or remove the last of `tables`, `views` and `issuers`. For example:
 #   products: { topic: products-2026-12-25, valueFormat: json }
 #   customers: {}
 tables: {}
@@ -74,7 +75,7 @@ rackFromZone: false
 # Port for clients of Redis (docs/REDIS.md), usually 6379. 0: none.
 redisPort: 0
 
-# Port for clients of PostgreSQL (docs/SQL.md), usually 5432. 0: none. SQL needs a `memory` of at least 4Gi.
+# Port for clients of PostgreSQL (docs/SQL.md), usually 5432. 0: none. See `memory` for what SQL needs.
 sqlPort: 0
 
 # The identity of the nodes, for example for an IAM role. By default, it is the default account of the namespace.
@@ -104,7 +105,8 @@ podSecurityContext:
   runAsGroup: 1000
   fsGroup: 1000
 
-# Memory of each node. Keys and values may take three quarters of it. SQL needs 4Gi, or a lower MEMORY_MAX in `envFrom` (docs/SQL.md).
+# Memory of each node. Keys and values may take three quarters of it. A SQL process starts with 4Gi, or with a lower MEMORY_MAX in
+# `envFrom`. Its copies of large tables need more (docs/PRODUCTION.md#memory-for-sql).
 memory: 2Gi
 # Processors that each node is sure to get. It may use more.
 cpu: 500m

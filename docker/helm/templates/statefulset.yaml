@@ -92,7 +92,7 @@ spec:
             matchLabels: {{- include "selector" $ | nindent 14 }}
         {{- end }}
         {{- end }}
-      # 5 s before the node is told to stop, 10 s for its requests, 20 s for a last snapshot, and some to spare.
+      # The preStop hook takes 5 s, and the node then stops within 15 s, with its last snapshot. The rest is spare.
       terminationGracePeriodSeconds: 60
       containers:
         - name: node
