@@ -48,7 +48,7 @@ export interface Replies {
   readonly next: Batch;
 }
 
-/** The process asks the node on behalf of a job. */
+/** A request from the SQL process to the node, on behalf of a job. */
 export type Question =
   | { readonly kind: 'tables' }
   /** The statement's consistency level applies to `tables`. The list is empty for a statement on the catalogue. */
@@ -66,7 +66,10 @@ export type ToChild =
   | { readonly kind: 'close'; readonly job: number }
   | { readonly kind: 'answer'; readonly job: number; readonly id: number; readonly outcome: Outcome };
 
-/** The node ends a broken process at once. It ends a full one after its last job, to free the copies that nobody needs. */
+/**
+ * The state of a SQL process. The node kills a `broken` process at once. A `full` process lacked memory for a table, and the node kills it after its
+ * last job, to free unused copies.
+ */
 export type Health = 'well' | 'full' | 'broken';
 
 /**

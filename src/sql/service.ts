@@ -19,7 +19,7 @@ export { sqlIsOff } from './node/room.ts';
 export { changeableSettings, checkSetting } from './settings.ts';
 export type { ReadTable, RunOptions, SqlClient };
 
-/** The rows of one statement. Close it, unless `next` has returned undefined or has rejected. */
+/** The result of one statement. The caller must close it, unless `next` has returned undefined or has rejected. */
 export interface SqlResult extends Omit<ResultHead, 'positions'> {
   readonly tables: readonly ReadTable[];
   /**

@@ -1,7 +1,7 @@
 import { SqlError, unsupported } from './sql-error.ts';
 
 interface Rule {
-  /** Matches the values, as PostgreSQL shows them, with which results are right. */
+  /** Matches the supported values, as PostgreSQL shows them. Other values would make results wrong. */
   readonly values: RegExp;
   readonly example: string;
 }
@@ -19,7 +19,7 @@ export const changeableSettings: ReadonlyMap<string, Rule | undefined> = new Map
   ['timezone', undefined],
 ]);
 
-/** Throws a `SqlError` unless a client may change the setting, and give it this value if there is one. */
+/** Throws a `SqlError` if clients may not change the setting, or if `value` is given and is not supported. */
 export function checkSetting(name: string, value?: string): void {
   if (!changeableSettings.has(name)) {
     const hint = `These settings can be changed: ${[...changeableSettings.keys()].join(', ')}.`;

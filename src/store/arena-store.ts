@@ -50,7 +50,7 @@ export interface ArenaStoreOptions {
 
 const empty = Buffer.alloc(0);
 const emptyView = new DataView(empty.buffer, 0, 0);
-/** A sweep compacts one entry for this many that it checks, because compacting takes longer. */
+/** A sweep gives the compactor one entry for every this many entries that it checks, because compacting an entry takes longer than checking it. */
 const sweptPerCompacted = 8;
 const droppedPerStepMax = 512;
 /** A page of `scan` ends after skipping this many keys without a value. Most keys have a value, so that is rare. */
@@ -223,7 +223,10 @@ export class ArenaStore implements Store {
     return isRoundOver;
   }
 
-  /** Walks by hash, because a walk through the arena would miss entries that the compactor moves meanwhile. */
+  /**
+   * Drops the copies whose offsets are below `starts`, in steps. It iterates by hash, because iterating over the arena would miss entries that the
+   * compactor moves meanwhile.
+   */
   *dropBefore(starts: readonly number[], dropped: Dropped): Generator<void, void> {
     for (let hash = 0; hash < 2 ** 32; yield) {
       if (this.#building !== undefined && !this.buildIndex()) continue;

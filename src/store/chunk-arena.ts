@@ -149,7 +149,7 @@ export class ChunkArena {
     return this.#chunks.length;
   }
 
-  /** Returns undefined if no chunk has this number. */
+  /** Returns the chunk with this number, or undefined if there is none. */
   chunkNumbered(number: number): Chunk | undefined {
     return this.#chunks[number];
   }

@@ -51,7 +51,7 @@ export class Compactor {
     this.#relocate = relocate;
   }
 
-  /** Call this with the size of each entry that was written. */
+  /** Does the compaction work that is due after a write. Call it with the size of each entry that was written. */
   written(bytes: number): void {
     if (this.#chunk === undefined && !this.#isDue()) return;
     this.owe(bytes);
@@ -63,7 +63,10 @@ export class Compactor {
     this.#owedBytes += bytes * (reclaimedPerWritten / this.#deadShareMax);
   }
 
-  /** Walks past up to `entriesMax` entries, or fewer if less work is due. */
+  /**
+   * Does one step of compaction: examines up to `entriesMax` entries and moves the live ones. Stops early if no more work is due, or if it has moved its
+   * limit of bytes.
+   */
   work(entriesMax: number): void {
     const arena = this.#arena;
     const movedBytesMax = movedBytesPerCall * (deadShareUsual / this.#deadShareMax);

@@ -34,7 +34,7 @@ export class DumpCheck {
   /** The copies seen so far with the hash `#lastHash`, to detect duplicates. */
   #keys = new Set<string>();
 
-  /** See `DumpTotals` for `idEnd`. */
+  /** All ids must be below `idEnd`. Without `idEnd`, ids must count up from 0 in the order of the entries. */
   constructor(hash: KeyHash, hasIds: boolean, idEnd?: number) {
     this.#idEnd = idEnd;
     this.#hash = hash;

@@ -20,7 +20,7 @@ export interface DumpPart extends PartName {
 export interface PartKeeper {
   /** Called before the first entry is taken. `end` follows, also if the dump fails. */
   beginDump(): { readonly parts: readonly DumpPart[]; end(): void };
-  /** The parts that a dump would have now. */
+  /** The parts that the keeper would save if a dump began now. */
   readonly ready: readonly PartName[];
   /** The parts that the keeper can use from a snapshot. */
   readonly wanted: readonly PartName[];

@@ -8,7 +8,7 @@ const firstBit = 1 << 31;
 
 /** The order of keys that a dump had. */
 export interface SavedOrder {
-  /** See `keyOrderPieces`. */
+  /** The ids in the order of their keys, as `keyOrderPieces` wrote them. */
   readonly pieces: readonly Buffer[];
   /** The ids that still belong to the keys that had them in the dump, without those of beaten copies. */
   readonly ids: IdSet;
@@ -22,7 +22,7 @@ export interface KeysById {
   /** Returns a negative number if the key of `id` sorts before `bytes[start, end)`, a positive one if it sorts after, and 0 if they are equal. */
   compareKey(id: number, bytes: Buffer, start: number, end: number): number;
 
-  /** Like `compareKey`, for two ids. */
+  /** Compares the keys of two ids. Returns a negative number if `left` sorts first, a positive one if `right` does, and 0 if the keys are equal. */
   compareIds(left: number, right: number): number;
 
   /**
@@ -53,7 +53,7 @@ export class Entries implements KeysByReference, KeysById {
   readonly hasIds: boolean;
   /** For each partition, the offset below which entries come from a snapshot that did not note headers. All cursors share this array. */
   readonly headersKnownFrom: number[] = [];
-  /** Set by a restore, until the keys are in order. */
+  /** The key order from a snapshot. A restore sets it, and `buildIndex` takes it when it starts. */
   savedOrder: SavedOrder | undefined;
   /** The number of running dumps that keep ids. No id is reused meanwhile, so that each id means one key in the whole dump. */
   idHolders = 0;
@@ -91,7 +91,7 @@ export class Entries implements KeysByReference, KeysById {
     return this.#references.get(id);
   }
 
-  /** Returns an id for a new key. With `isFresh`, no other key ever had it. */
+  /** Allocates an id for a new key. With `isFresh`, it does not reuse a freed id. */
   addId(reference: number, isFresh: boolean): number {
     if (this.#freeIds.length > 0 && !isFresh && this.idHolders === 0) {
       const id = this.#freeIds.pop();
@@ -194,7 +194,7 @@ export class Entries implements KeysByReference, KeysById {
   }
 }
 
-/** Visits all entries of an arena, while others come, go and move. */
+/** Iterates over the live entries of an arena. Entries may be added, dropped or moved between steps. */
 export class EntryWalk {
   readonly entry: EntryCursor;
   readonly #arena: ChunkArena;

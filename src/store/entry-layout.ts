@@ -121,7 +121,7 @@ export function writeEntry(
   copyBytes(chunk, at + keyLength, source, record.valueStart, valueLength);
 }
 
-/** Marks the entry as dead, for whoever walks the chunk. */
+/** Marks the entry as dead, so that the compactor and `EntryWalk` skip it. */
 export function markDead(chunk: Chunk, position: number): void {
   chunk.bytes[position]! |= deadBit;
 }
@@ -252,7 +252,7 @@ export class EntryCursor {
     this.#headersKnownFrom = headersKnownFrom;
   }
 
-  /** See `StoredValue.hasHeaders`. */
+  /** Whether the record may have headers besides those for its times and its content type. It is also true if that is not known. */
   get hasHeaders(): boolean {
     const knownFrom = this.#headersKnownFrom;
     if ((this.#traits & withHeaders) !== 0 || knownFrom === undefined) return true;

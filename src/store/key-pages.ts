@@ -8,7 +8,10 @@ const empty = Buffer.alloc(0);
 const pageBytesMax = 256 * 1024;
 const idsPerStep = 1_024;
 
-/** Returns a page of the results of `take` for the keys in the range. It skips up to `passedMax` keys for which `take` returns undefined. */
+/**
+ * Calls `take` for the keys in the range, in order, and returns one page of its results. A key is skipped if `take` returns undefined. The page also
+ * ends after `passedMax` skipped keys.
+ */
 export function pageOf<T>(
   index: OrderedIndex,
   all: Entries,

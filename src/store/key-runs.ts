@@ -25,7 +25,7 @@ export class KeyRuns {
     this.#entries = entries;
   }
 
-  /** Call this for each new entry, until the index is being built. */
+  /** Adds a new entry to the current run, or starts a new run. Call it for each new entry until building the index begins. */
   note(id: number, { buffer, keyStart, keyEnd, partition }: RecordView): void {
     const entries = this.#entries;
     const firsts = this.#firsts;

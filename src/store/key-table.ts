@@ -2,12 +2,12 @@ import type { KeysByReference } from './entries.ts';
 import type { NewsPort, Share } from './share.ts';
 
 const firstSlots = 64;
-/** At most this many of ten slots are used. */
+/** The maximum load factor of a segment, in tenths. */
 const usedTenthsMax = 8;
 const depthMax = 24;
 /** Limits how far the directory grows to split one segment. */
 const placesPerSegmentMax = 8;
-/** After `presize`, at most this many of ten slots are used on average. */
+/** The highest average load factor that `presize` aims for, in tenths. */
 const presizedTenths = 7;
 const segmentsPerYield = 64;
 /** The directory is sent to readers in messages of this many places, because Node.js compares each shared buffer in a message with all the others. */

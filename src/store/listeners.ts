@@ -31,7 +31,7 @@ export interface Listener {
 
   /** The node has applied a record of the key `buffer[keyStart, keyEnd)`, even one that changed nothing, or Kafka has deleted one. */
   arrived?(buffer: Buffer, keyStart: number, keyEnd: number): void;
-  /** The key has another value, or none. `record` is the key's current record, or undefined if the value has expired or vanished. */
+  /** The key's value has changed or is gone. `record` is the key's current record, or undefined if the value has expired or vanished. */
   changed?(key: string, record: Pick<Copy, 'partition' | 'offset'> | undefined): void;
   /** The store is about to be cleared, or the table ends. */
   cleared?(): void;
@@ -50,7 +50,10 @@ export interface Listener {
   readonly bytes?: number;
 }
 
-/** These members may be used for each record, so each has a list of its own. */
+/**
+ * The members of `Listener` that may be used for every record. Each has its own list of listeners, so that a write visits only those that have the
+ * member.
+ */
 const frequent = [
   ...['rowChanging', 'rowChanged', 'expired', 'keyAdded', 'keyRewritten', 'keyRemoved', 'batchEnded'],
   ...['arrived', 'needs', 'bytes'],

@@ -148,8 +148,8 @@ export class OrderedIndex {
   }
 
   /**
-   * Finds the first key that does not sort before `bytes[start, end)`: at `#at` in the leaf, or at the start of the
-   * next one.
+   * Finds the first key that does not sort before `bytes[start, end)`, and stores its place in `#leaf` and `#at`. If `#at` is the end of the leaf, that
+   * key is the first of the next leaf.
    */
   #seek(bytes: Buffer, start: number, end: number): void {
     const leaves = this.#leaves;
@@ -173,7 +173,7 @@ export class OrderedIndex {
     this.#at = from;
   }
 
-  /** Like `#seek`, but returns false unless the key sorts after all others. */
+  /** Sets `#leaf` and `#at` to the end of the index. Returns whether the key belongs there, because it sorts after all others. */
   #seekEnd(bytes: Buffer, start: number, end: number): boolean {
     this.#leaf = this.#leaves.length - 1;
     const { ids, count } = this.#leaves[this.#leaf]!;

@@ -30,7 +30,7 @@ export class PagedUint32 {
     this.#length += 1;
   }
 
-  /** Adds zeros up to `length`. Nothing may have been popped before. */
+  /** Extends the array with zeros up to `length`. Do not call it after `pop`, because popped values would reappear. */
   extend(length: number): void {
     while (this.#pages.length * pageLength < length) this.#pages.push(new Uint32Array(pageLength));
     this.#length = length;

@@ -31,7 +31,10 @@ export class Rows {
     return this.#superseded.bits.length;
   }
 
-  /** Like `valueOf`, but returns undefined for a superseded value. Readers use this, while indexes of fields have all stored values. */
+  /**
+   * Returns the entry with the key's value, or undefined if the key has no value or the value is superseded. Readers use this method. Indexes of fields
+   * also hold superseded values.
+   */
   currentOf(id: number): EntryCursor | undefined {
     return this.#superseded.has(id) ? undefined : this.valueOf(id);
   }
@@ -70,7 +73,7 @@ export class Rows {
     return entry === undefined || entry.isTombstone || entry.isBeaten ? undefined : entry;
   }
 
-  /** Like `valueOf`, but also returns a tombstone. */
+  /** Returns the id's entry, even if it is a tombstone or a beaten copy. The entry is valid until the next call. Returns undefined if the id is unused. */
   entryOf(id: number): EntryCursor | undefined {
     const entries = this.#entries;
     const reference = id < entries.idEnd ? entries.referenceOf(id) : 0;

@@ -11,7 +11,7 @@ const spinsBeforeWait = 2_000;
 const waitMs = 1;
 const nothing = new Chunk(new ArrayBuffer(0));
 
-/** Reads, in another thread, the store that a `Share` belongs to. */
+/** Reads a shared store from another thread, without locks. */
 export class SharedReader {
   /** The next offset to apply in the partition of the last value, at the time when the value was read. */
   position = 0;
@@ -90,7 +90,7 @@ export class SharedReader {
     return Atomics.load(this.#store.control, versionAt) !== version;
   }
 
-  /** Works like `KeyTable.find`, but bounds its loop, because a concurrent change may garble the memory. */
+  /** Looks up the key's entry in the hash table. The number of probes is limited, because a concurrent change could otherwise make the loop endless. */
   #find(bytes: Buffer, start: number, end: number): EntryCursor | undefined {
     const hash = this.#hash(bytes, start, end);
     const slots = this.#directory[(hash >>> 1) >>> (31 - this.#directoryBits)]!;

@@ -17,7 +17,7 @@ const unknown = 0;
 const absent = 1;
 const seen = 2;
 
-/** See texts/leaf-format.ts. */
+/** A block of sorted texts, encoded in the first `end` bytes as texts/leaf-format.ts describes. */
 interface Leaf {
   bytes: Buffer;
   end: number;
@@ -39,7 +39,7 @@ export class SortedTexts {
   #leaves: Leaf[] = [];
   #fences = new Fences();
   #capacity = 0;
-  /** For each byte, whether a text has begun with it. */
+  /** Caches for each byte value whether a text begins with it: `unknown`, `absent` or `seen`. Deleting a text does not reset `seen`. */
   readonly #initials = new Uint8Array(256);
   /** The text that was added last, its leaf, and where its entry ends. `#addedLeaf` is -1 if the entry may have moved. */
   readonly #added = new TextList();
@@ -119,7 +119,10 @@ export class SortedTexts {
     }
   }
 
-  /** Like `walkUp`, for the texts before `last`, from the highest down. */
+  /**
+   * Visits the texts before `last` in descending order, until the visitor returns false. A visitor that changes the set or starts another walk must
+   * return false.
+   */
   walkDown(last: string, visit: (text: Visited) => boolean): void {
     if (this.#leaves.length === 0) return;
     this.#seekString(last);
@@ -334,7 +337,7 @@ export class SortedTexts {
     return isFound;
   }
 
-  /** Gives the bytes from `start` to `end` another size. The caller fills them. */
+  /** Resizes the leaf's range `[start, end)` to `size` bytes, and shifts the bytes after it. The caller fills the range. */
   #resize(leaf: Leaf, start: number, end: number, size: number): void {
     const newEnd = leaf.end + size - (end - start);
     if (newEnd > leaf.bytes.length) this.#reallocate(leaf, newEnd);

@@ -22,7 +22,7 @@ export interface Store {
   get(key: Buffer, nowMs: number): StoredValue | undefined;
 
   /**
-   * Works like `get`, but for a key that was deleted or has expired, it returns the partition of the key's winning record. Returns undefined only
+   * Returns the key's value. If the key was deleted or has expired, it returns the partition of the key's winning record instead. Returns undefined only
    * for an unknown key.
    */
   look(key: Buffer, nowMs: number): StoredValue | number | undefined;
@@ -122,8 +122,8 @@ export interface Store {
   state(key: Buffer, nowMs: number): KeyState | undefined;
 
   /**
-   * Like `scan`, but returns only keys that have changed since the positions `since` (by partition), including those that no longer have a value. A
-   * key has changed if any of its copies is at or after the position of its partition. Without `since`, returns all keys that have a value.
+   * Returns a page of the keys in `range` that have changed since the positions `since`, including keys that no longer have a value. A key has changed
+   * if any of its copies is at or after the position of its partition. Without `since`, it returns the keys that have a value.
    */
   changes(range: KeyRange, since: readonly number[] | undefined, nowMs: number): ChangedKeys;
 

@@ -12,7 +12,10 @@ const aboutColumns =
   /^(pg_(attribute|attrdef|constraint|index|indexes)|relnatts|(rel)?hasindex(es)?|has_column_privilege|pg_get_serial_sequence|columns|column_\w+|\w+_column_\w+|\w+_constraints|constraint_\w+)$/;
 /** The functions and types with these names take the name of a table. */
 const aboutTables = /^((to_)?reg(class|type)|has_\w+_privilege|pg_\w+_size|\w+_to_xml\w*|\w+_description)$/;
-/** A file number that does not exist. PostgreSQL opens a table's file to plan a statement, so reading a stand-in table fails instead of finding no rows. */
+/**
+ * The number of a file that does not exist. Stand-in tables point to it, so a statement that reads one fails instead of finding no rows. PostgreSQL
+ * opens a table's file when it plans the statement.
+ */
 const missingFile = 4_000_000_000;
 /** Tables are created in batches of this size, because a transaction can hold only a limited number of locks. */
 const tablesAtOnce = 50;
@@ -75,7 +78,7 @@ export class Catalogue {
     this.#defined.set(name, definition);
   }
 
-  /** Returns the tables that are open, or that a constant or a parameter names by name or OID. */
+  /** Selects the tables whose columns the statement may need: all open tables, and any table whose name or OID is in a constant or a parameter. */
   concerned(tables: readonly ListedTable[], { constants }: Route, { parameters = [] }: Statement): ListedTable[] {
     if (tables.every(({ isOpen }) => isOpen)) return [...tables];
     const texts = [...constants, ...parameters.flatMap(readingsOf)];

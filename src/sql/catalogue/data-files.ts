@@ -16,7 +16,7 @@ export async function cacheFile(): Promise<string> {
   return join(pglite, '../../.cache/bitacora', `pglite-${version}-builtin.data`);
 }
 
-/** Returns undefined if the file is missing or damaged. */
+/** Returns the cached archive, or undefined if the file is missing or damaged. */
 export async function readCache(file: string): Promise<Buffer | undefined> {
   const bytes = await readFile(file).catch(() => Buffer.alloc(0));
   const archive = bytes.subarray(0, -checksumBytes);

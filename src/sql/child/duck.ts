@@ -138,7 +138,10 @@ async function startInstance(bytesMax: number): Promise<DuckDBInstance> {
   return instance;
 }
 
-/** Runs `work` without counting its time against the statement's limit. The statement's consistency level applies to `tables`. */
+/**
+ * Runs `work`, which copies tables from the node. The copying does not count against the statement's time limit. The statement's consistency level
+ * applies to `tables`.
+ */
 function copying<T>(task: Task, tables: readonly string[], work: (ask: Ask) => Promise<T>): Promise<T> {
   // The requests of one turn share a message, so opening all tables of a statement takes one round trip.
   const waiting: FeedRequest[] = [];

@@ -1,6 +1,9 @@
 import { type ColumnType, storedType } from './shape.ts';
 
-/** Says how a cell is written. `epochMs` is a `timestamptz` as a number. Other times with a zone are in UTC, and bytes are in base64. */
+/**
+ * The format of a cell's text. `epochMs` is a `timestamptz` written as milliseconds since 1970. Other times with a zone are in UTC, and bytes are in
+ * base64.
+ */
 export type CellType = ColumnType | 'epochMs';
 
 /** A cell with only this byte is NULL. A text that begins with this byte is escaped by doubling the byte. */

@@ -80,7 +80,7 @@ export class Column {
   #schema: DeclaredFields | undefined;
   #declared: DeclaredType | undefined;
   #kinds = 0;
-  /** The bits of the kinds that too many rows have had to track them. `#rareCounts` counts the rows of each other kind. */
+  /** A bit set of the kinds that occur in too many rows to track each row. For the other kinds, `#rareCounts` counts the rows. */
   #commonKinds = 0;
   readonly #rareCounts = new Map<number, number>();
   /** `#kindOf` leaves a cell's text here if the text cannot be copied straight from the JSON. */
@@ -131,7 +131,7 @@ export class Column {
     this.#retype();
   }
 
-  /** Learns from the value in `document.bytes[start, end)`. Unless `row` is negative, the value also becomes the cell of that row. */
+  /** Updates the column's type for the value in `document.bytes[start, end)`. Unless `row` is negative, it also writes the value as that row's cell. */
   take(document: Document, start: number, end: number, schema: DeclaredFields | undefined, row: number): void {
     if (document.bytes[start] === 0x6e) return;
     const converted = this.#setting?.convert(document, start);

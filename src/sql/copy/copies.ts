@@ -7,7 +7,7 @@ import type { Ask } from './messages.ts';
 import type { CopiedTable, TableShape } from './shape.ts';
 import { disconnect, type Snapshot, Snapshots } from './snapshots.ts';
 
-/** The connection sees these tables as they are now, whatever later statements change. */
+/** The tables that one statement has opened. Its connection sees them as they were at that time, even if later statements update the copies. */
 export interface OpenTables extends Snapshot {
   readonly tables: readonly CopiedTable[];
   readonly positions: Readonly<Record<string, readonly number[]>>;
@@ -75,7 +75,7 @@ export class Copies {
     }
   }
 
-  /** Returns undefined if a feed has ended. */
+  /** Refreshes the copies and begins a transaction on them. Returns undefined if a feed has ended, and the caller must then retry. */
   async #tryToOpen(
     names: readonly string[],
     ask: Ask,

@@ -38,12 +38,12 @@ export class Copy {
   /** `#received` is the serial number of the last batch. `#batchCount` counts the batches since `#restart`. */
   #received = 0;
   #batchCount = 0;
-  /** Has 1 for each id whose value cannot be decoded. */
+  /** A flag for each row id. It is 1 if the row's value cannot be decoded. */
   #undecoded = new Uint8Array(0);
   #undecodedCount = 0;
   /** Describes some of the rows that cannot be decoded, by their ids. */
   readonly #examples = new Map<number, string>();
-  /** Has the time at which each id expires, or 0. */
+  /** The expiry time for each row id, or 0 if the row does not expire. */
   #expiriesMs = new Float64Array(0);
   #nextExpiryMs = Number.POSITIVE_INFINITY;
   #lockCount = 0;
@@ -200,7 +200,7 @@ export class Copy {
   #skipPass({ unchanged }: OpenedFeed): boolean {
     if (this.moment === undefined || unchanged?.serial !== this.#received) return false;
     const { moment } = unchanged;
-    // A later statement may have had its turn first.
+    // A later statement may already have advanced the copy beyond this moment.
     if (this.moment.positions.some((position, i) => position > moment.positions[i]!)) return false;
     this.#expire(moment.nowMs);
     this.moment = moment;

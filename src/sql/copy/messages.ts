@@ -7,7 +7,10 @@ export type FeedRequest = { readonly table: string } & (
   | { readonly kind: 'find'; readonly feed: number; readonly key: string }
 );
 
-/** Has a member for each kind of request. The member is undefined if the feed has ended, and the SQL process must then open a new feed. */
+/**
+ * The node's reply to a `FeedRequest`, with one member for each kind of request. If the feed has ended, that member is undefined, and the SQL process
+ * must open a new feed.
+ */
 export interface FeedReply {
   /** `feed` is the feed's number. A later feed of a table has a higher number. */
   readonly opened?:

@@ -14,10 +14,10 @@ export class Numbers {
   /** Set when a number or a schema may have changed `type`. The caller resets it. */
   hasGrown = false;
   #integerBits: 32 | 64 | 128 = 32;
-  /** The most digits before the point: `#wholeDigits` in the numbers seen, and `#declaredDigits` by a schema. */
+  /** The largest number of digits before the point. `#wholeDigits` is for the numbers seen so far, and `#declaredDigits` is what a schema declares. */
   #wholeDigits = 0;
   #declaredDigits = 0;
-  /** The most digits after the point: `#scale` as they are written, and `#neededScale` without trailing zeros. */
+  /** The largest number of digits after the point. `#scale` includes trailing zeros, and `#neededScale` does not. */
   #scale = 0;
   #neededScale = 0;
   #areDoubles = true;

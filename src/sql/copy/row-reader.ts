@@ -68,7 +68,7 @@ export class RowReader implements ColumnListener {
   /** The cells of the column `_rest`. Once there are too many fields, it holds those that have no column of their own. */
   #rest: Cells | undefined;
   readonly #rareKinds = new Map<number, [column: Column, kind: number][]>();
-  /** Has the beginning of the key for each id in `#rareKinds`. */
+  /** The start of the row's key for each id in `#rareKinds`, for use in error hints. */
   readonly #rareKeys = new Map<number, string>();
   /** Caches the names of the columns by their fields. */
   #names: Map<string, string> | undefined;
@@ -211,7 +211,7 @@ export class RowReader implements ColumnListener {
     for (const column of this.#all) column.forgetRows();
   }
 
-  /** See `Column.narrow`. */
+  /** Gives each `text` or `json` column a narrower type if the rows that widened it are gone. The reader must have seen all rows. */
   narrow(): void {
     for (const column of this.#all) column.narrow();
   }
@@ -276,7 +276,7 @@ export class RowReader implements ColumnListener {
     }
   }
 
-  /** Returns undefined if the field gets no column. */
+  /** Returns the field's column, and creates it if needed. Returns undefined if there are too many fields to add this one. */
   #field(field: string): Column | undefined {
     const fields = this.#fields;
     const hasRoom = this.#rest ? fields.size < fieldsMax && this.#schema?.has(field) : fields.size < candidatesMax;
@@ -298,7 +298,7 @@ export class RowReader implements ColumnListener {
   }
 }
 
-/** Returns as much of the key of the batch's row `i` as a message shows. */
+/** Returns the key of the batch's row `i` for use in a message, cut to 400 bytes. */
 export function keyIn({ keyEnds, valueEnds }: RowBatch, bytes: Buffer, i: number): string {
   const start = valueEnds[i - 1] ?? 0;
   return bytes.toString('utf8', start, Math.min(keyEnds[i]!, start + 400));

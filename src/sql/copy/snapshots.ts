@@ -38,7 +38,10 @@ export class Snapshots {
     return snapshot;
   }
 
-  /** Every change of a copy must run through this. A kept transaction would miss it, and would hold the old rows in memory. */
+  /**
+   * Runs a change to a copy, and discards the transaction that is kept for reuse. Every change must use this method. Otherwise the kept transaction
+   * would miss the change, and would hold the old rows in memory.
+   */
   async changing(change: () => Promise<unknown>): Promise<void> {
     await this.#invalidateSpare();
     try {

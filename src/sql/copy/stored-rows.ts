@@ -28,7 +28,7 @@ export class StoredRows {
   /** Maps each id to its latest row number in `#addedIds`. */
   #addedRows = new Int32Array(0);
   #removedIds: number[] = [];
-  /** Has the size of each id's row, or 0 if it has none. */
+  /** The size in bytes for each row id, or 0 if no row has the id. */
   #sizes = new Int32Array(0);
   #liveBytes = 0;
   #deletedBytes = 0;

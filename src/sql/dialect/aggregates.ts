@@ -29,7 +29,7 @@ export interface Aggregation {
   readonly order: readonly Sort[];
   /** The order in which the rows arrive. */
   readonly inputOrder: readonly Sort[];
-  /** Returns the SQL for the result of an aggregate of DuckDB, over the call's rows for which `filter` holds. */
+  /** Completes `sql`, a call of a DuckDB aggregate, and returns the SQL for its result. `filter` is an extra condition on the aggregated rows. */
   apply(sql: string, filter?: string): string;
 }
 

@@ -27,7 +27,7 @@ function nativeOrRemote(signature: string, call: Call): Value {
   return typeof result === 'string' ? { type: call.type, sql: `(${result})` } : result;
 }
 
-/** Casts a value. With `isByText`, the cast goes by way of the value's text. */
+/** Casts a value to `type`. With `isByText`, the value is printed as text, and that text is parsed as the new type. */
 export function cast(session: Session, value: Value, type: string, isByText = false): Value {
   if (value.type === type || (textTypes.includes(value.type) && (type === 'text' || type === 'varchar')))
     return relabelled(value, type);

@@ -28,11 +28,11 @@ interface Analysed extends Description, Remembered {
   readonly tree: Node;
   /** The length of the tree's text, or of DuckDB's statement if that is longer. */
   size: number;
-  /** Caches DuckDB's statement and the relations that it reads, if the statement is the same for each run. */
+  /** The cached translation, and the relations that it reads. It is set only if the translation is the same for every run. */
   kept?: { readonly sql: string; readonly relations: string };
 }
 
-/** The remembered trees may have this many characters together. */
+/** The size limit of the cache of analysed statements, in characters. */
 const treeCharactersMax = 2_000_000;
 /** A statement of PostgreSQL may have this many columns. */
 const columnsMax = 1664;

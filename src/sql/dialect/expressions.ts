@@ -52,7 +52,7 @@ function expressions(scope: Scope, node: Node, field = 'args'): Value[] {
   return node.list(field).map((arg) => expression(scope, arg.kind === 'NAMEDARGEXPR' ? arg.child('arg') : arg));
 }
 
-/** Changes members of a scope while `work` runs. */
+/** Applies `changes` to the scope, runs `work`, and then restores the old values. */
 export function within<T>(scope: Scope, changes: Partial<Scope>, work: () => T): T {
   const before = Object.fromEntries(Object.keys(changes).map((key) => [key, scope[key as keyof Scope]]));
   Object.assign(scope, changes);
@@ -84,7 +84,7 @@ const variable: Translator = (scope, node) => {
     if (!source?.presence) throw unsupported('This whole row in an outer join', 'Name its columns.');
     return { ...whole, sql: `(case when ${source.presence} is not null then ${whole.sql} end)` };
   });
-  // PostgreSQL allows a column that is not grouped if `_key` is. Two keys may have one text, so the column is grouped too.
+  // With GROUP BY `_key`, PostgreSQL allows other columns that are not grouped. Two keys may have the same text, so we group by the column too.
   return level.groups && !entry.has('groupexprs') ? at(value, level.groups.addKey(value.sql)) : value;
 };
 

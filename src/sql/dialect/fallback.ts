@@ -22,7 +22,7 @@ import {
   type Value,
 } from './value.ts';
 
-/** Says what PostgreSQL computes for DuckDB. It stands in DuckDB's SQL as a literal, so no state outlives a statement. */
+/** Describes a computation that DuckDB delegates to PostgreSQL. The task is embedded in DuckDB's SQL as a literal, so no state outlives a statement. */
 interface Task {
   /** The statement reads the inputs of many rows from a JSON array in `$1`. */
   readonly text: string;
@@ -119,7 +119,10 @@ export interface Call {
  */
 export type Native = (call: Call, ...args: string[]) => Value | string | undefined;
 
-/** Lets DuckDB compute a call where `isUsual` is true or null, and PostgreSQL for the other rows. */
+/**
+ * Translates a call with a fast path. `forms` returns the SQL of a condition and of the fast path. DuckDB computes the fast path for rows where the
+ * condition is true or null. PostgreSQL computes the call for the other rows.
+ */
 export function guarded(
   call: Call,
   forms: (...args: string[]) => readonly [isUsual: string, fast: string],

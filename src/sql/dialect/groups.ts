@@ -12,7 +12,7 @@ function product(factors: readonly Sets[]): Sets {
   return factors.reduce((sets, factor) => sets.flatMap((set) => factor.map((more) => [...set, ...more])), [[]]);
 }
 
-/** Returns the references of each set that an item of GROUP BY stands for. */
+/** Expands an item of GROUP BY, such as `rollup(a, b)`, into its grouping sets. Each set lists the reference numbers of its keys. */
 function setsOf(node: Node): Sets {
   const kind = ['empty', 'simple', 'rollup', 'cube', 'sets'][node.number('kind')];
   if (kind === 'empty' || kind === 'simple') return [node.numbers('content')];

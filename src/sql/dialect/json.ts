@@ -2,7 +2,10 @@ import { type Call, guarded, type Native, remote } from './fallback.ts';
 import { constant, elementTexts } from './texts.ts';
 import { bind, bindSql, mapList, quoted, type Session, type Value } from './value.ts';
 
-/** Returns SQL that tests whether DuckDB prints the document unchanged. DuckDB respells numbers, so an extracted part is only trusted then. */
+/**
+ * Returns SQL that tests whether DuckDB prints the document unchanged. DuckDB may reformat numbers, so a part that it extracts could otherwise differ
+ * from the original text.
+ */
 function isRespelledAlike(json: string): string {
   return `json(${json})::varchar = ${json}`;
 }

@@ -93,7 +93,10 @@ export function unified(values: readonly Value[]): Value[] {
   return values.map((value) => at({ type: 'numeric', digits }, widened(value, digits)));
 }
 
-/** Returns one of several values of one type. `pick` makes the SQL that picks it. */
+/**
+ * Builds an expression that chooses among values of one type, as CASE and COALESCE do. `pick` gets the SQL of the values, and returns the SQL that
+ * chooses.
+ */
 export function oneOf(values: readonly Value[], pick: (sqls: string[]) => string): Value {
   const alike = unified(values);
   const picked = at(alike[0]!, pick(alike.map((value) => value.sql)));

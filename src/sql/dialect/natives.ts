@@ -106,7 +106,7 @@ const numerics: Entry[] = [
   ],
 ];
 
-/** Reads the modifier of the type numeric. */
+/** Decodes the type modifier of `numeric(precision, scale)`. */
 function digitsOf(modifier: number): { precision: number; scale: number } {
   return { precision: modifier < 4 ? Number.NaN : (modifier - 4) >> 16, scale: (modifier - 4) & 0xffff };
 }

@@ -19,7 +19,7 @@ export function asNumeric(value: Value): Value {
   return value.type === 'numeric' ? value : decimal(value.sql, integerDigits[value.type]!, 0);
 }
 
-/** Returns the digits that hold all of these DECIMALs. DuckDB's own choice would round some of them. */
+/** Returns a precision and a scale that fit all of these DECIMALs, within the limit of 38 digits. DuckDB's own common type would round some values. */
 export function commonDigits(values: readonly Value[]): Digits {
   const most = (count: (digits: Digits) => number) =>
     values.reduce((max, { digits }) => Math.max(max, count(digits!)), 0);
@@ -109,7 +109,7 @@ export function rounding(name: string): Native {
   };
 }
 
-/** Returns a DECIMAL that a cast rounds to `scale` places as it would round the numeric. */
+/** Returns the SQL for a DECIMAL that can replace the numeric in a cast to `scale` places. Both round to the same result. */
 export function castable(value: Value, scale: number): string {
   return (value.digits ? value : cut(value, scale + 1)).sql;
 }

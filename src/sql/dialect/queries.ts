@@ -9,7 +9,7 @@ import type { Translation } from './translation.ts';
 import type { Node } from './tree.ts';
 import { at, duckType, elementAt, freshName, integerTypes, typeName, type Value } from './value.ts';
 
-/** These fields of queries, of their range tables and of WITH change the meaning, and have no translation. */
+/** The fields of PostgreSQL's tree that cannot be translated, each with its name for the error message. Ignoring one would change the result. */
 const refusedFields: Readonly<Record<string, string>> = {
   utilityStmt: 'A statement other than SELECT',
   resultRelation: 'A statement other than SELECT',
@@ -24,8 +24,9 @@ const entryKinds = ['table', 'subquery', 'join', 'function', 'table function', '
 const joinKinds = ['inner', 'left', 'full', 'right'];
 const setOperators = ['', 'union', 'intersect', 'except'];
 /**
- * DuckDB would take 1.5 and 1.50 for different texts, so these conditions pick the rows of a set operation on such values.
- * `place` numbers equal rows, those of the left side first, and `rights` counts those of the right side.
+ * For each set operation, the condition that selects its result from the rows of both sides. It is used where DuckDB's own operation would take equal
+ * values, such as the texts 1.5 and 1.50, for different ones. `place` numbers equal rows, left side first. `rights` counts the equal rows of the right
+ * side.
  */
 const keptRows: Readonly<Record<string, string>> = {
   union: 'place = 1',

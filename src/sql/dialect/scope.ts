@@ -36,7 +36,7 @@ export interface Scope {
   subquery(query: Node, isExists?: boolean): Source;
   /** The order of the rows of FROM. */
   order: readonly Sort[];
-  /** Set while the expressions that are computed after GROUP BY are translated. */
+  /** The query's groups. It is set only during the translation of expressions that are computed after GROUP BY, such as HAVING. */
   groups?: Groups | undefined;
   /** Returns the SQL for the elements of a list. It is set while GROUP BY or the target list is translated. */
   unnest?: ((list: string) => string) | undefined;

@@ -24,14 +24,14 @@ const volatileFunctions =
 /** These functions read tables or the state of the server. */
 const serverFunctions = /^(pg_(?!typeof|size_|input_)|txid_|ts_rewrite)|_to_xml/;
 const nowFunctions = /^(now|transaction_timestamp|statement_timestamp)$/;
-/** The tree names current_date, current_time, current_timestamp, localtime and localtimestamp by numbers below this. */
+/** The `op` codes below this number stand for current_date, current_time, current_timestamp, localtime and localtimestamp. */
 const clockOperationsEnd = 9;
 
 function hasWholeRow(node: Node): boolean {
   return node.kind === 'VAR' ? !node.has('varattno') : node.children().some(hasWholeRow);
 }
 
-/** Holds what one run of a statement knows, and asks PostgreSQL about the parts of its tree. */
+/** Holds the state for translating one run of a statement. It asks PostgreSQL to evaluate or print parts of the statement's tree. */
 export class Translation {
   readonly session: Session;
   readonly definitions: Definitions;

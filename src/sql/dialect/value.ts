@@ -87,7 +87,7 @@ export function typeName(type: string): string {
   return `pg_catalog.${identifier(type)}`;
 }
 
-/** Returns a value that has the form of `like`, and is computed by `sql`. */
+/** Returns a value that is computed by `sql`, and has the type, digits and fields of `like`. */
 export function at(like: Omit<Value, 'sql'>, sql: string): Value {
   const fields = like.fields?.map((field, index) => ({ ...at(field, `(${sql}).f${index}`), name: field.name }));
   return { type: like.type, sql, digits: like.digits, fields };
@@ -121,7 +121,7 @@ export function bind(values: readonly Value[], body: (...values: Value[]) => str
   return `invoke(lambda ${varying(bound).join(', ')}: ${body(...bound)}, ${varying(values).join(', ')})`;
 }
 
-/** Does what `bind` does, for one piece of SQL. */
+/** Returns SQL in which `body` can use the expression `sql` several times, while DuckDB computes it once. The body must hold no subquery. */
 export function bindSql(sql: string, body: (sql: string) => string): string {
   return bind([{ type: '', sql }], (value) => body(value.sql));
 }
@@ -131,7 +131,7 @@ export function mapList(list: string, body: (element: string) => string): string
   return `list_transform(${list}, lambda ${name}: ${body(name)})`;
 }
 
-/** Returns the message in which a fault passes through DuckDB. */
+/** Encodes a fault as a DuckDB error message, from which `sqlErrorOf` decodes it again. */
 export function faultMessage(fault: SqlFault): string {
   return `fault ${JSON.stringify(fault)}`;
 }

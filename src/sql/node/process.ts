@@ -22,7 +22,7 @@ export type EndReason = 'idle' | 'room' | 'time' | 'memory' | 'crash' | 'stop';
 export interface JobEvents {
   /** The job's call has been sent, and the process has started. */
   onRunning(): void;
-  /** The call has its copies of tables. */
+  /** The call has finished copying tables, so its time limit applies again. */
   onWorking(): void;
   onReply(outcome: Outcome): void;
   onQuestion(question: Question): Promise<unknown>;
@@ -57,7 +57,7 @@ export class SqlProcess {
   readonly #jobs = new Map<number, JobEvents>();
   /** Holds the calls that wait for their turn, by job, the oldest first. */
   readonly #waiting = new Map<number, Call>();
-  /** Holds the calls that the child works on, by job. The call of a closed job has a timer that ends the child. */
+  /** The calls that the child is working on, by job. If a job is closed, a timer kills the child unless the call stops in time. */
   readonly #sent = new Map<number, { readonly takesTurn: boolean; cancelKill?: () => void }>();
   #lastJob = 0;
   /** The job whose statement PGlite is running, or 0. The child handles no messages meanwhile. */
@@ -188,7 +188,7 @@ export class SqlProcess {
     const sent = this.#sent.get(job);
     if (sent === undefined) return;
     sent.cancelKill = this.#options.clock.after(graceMs, () => {
-      // The child has not heard of the cancellation yet, and the statement that blocks it has a limit of its own.
+      // Another job blocks the child, so the child has not seen the cancellation yet. Keep waiting, because that job has its own time limit.
       if (this.#jobs.has(this.#blockingJob)) return this.#killUnlessStopped(job);
       const message =
         'The SQL process was ended, because a statement went on after it was canceled or had passed BITACORA_SQL_TIMEOUT_MS.';

@@ -14,7 +14,7 @@ export interface Relation {
   readonly location: number;
 }
 
-/** Holds what the parser alone can tell of a statement that reads. */
+/** The facts about a read-only statement that parsing yields, without the catalogue. */
 export interface Route {
   /** The statement, with `shortName` in place of long table names. Padding keeps all positions unchanged. */
   readonly text: string;
@@ -101,7 +101,10 @@ class Survey {
     }
   }
 
-  /** Returns the names that the rest of the statement sees. Without RECURSIVE, a query sees only those before it. */
+  /**
+   * Visits a WITH clause, and returns the names of the WITH queries that the rest of the statement can use. Without RECURSIVE, a WITH query can use only
+   * earlier ones.
+   */
   #visitWith({ ctes = [], recursive }: WithClause, outer: ReadonlySet<string>): ReadonlySet<string> {
     const queries = ctes.flatMap((each) => ('CommonTableExpr' in each ? [each.CommonTableExpr] : []));
     const names = new Set([...outer, ...(recursive ? queries.map(({ ctename }) => ctename!) : [])]);

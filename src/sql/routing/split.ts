@@ -8,7 +8,7 @@ const statementsMax = 1_000;
 /** These are bits of `DeclareCursorStmt.options`. */
 const cursorOptions = { binary: 0x1, scroll: 0x2, hold: 0x20 };
 const writes = /^(Insert|Update|Delete|Merge|Truncate|Create|Alter|Drop|Rename|Index|View|Grant|Comment|Refresh)/;
-/** Some forms of these statements work over PostgreSQL's protocol. */
+/** Matches the statements that control a session, such as SET or FETCH. Only some forms of them work, and only over PostgreSQL's protocol. */
 const sessionKinds = /^(Variable|Transaction|ClosePortal|Deallocate|Unlisten|Discard|Fetch|DeclareCursor)/;
 
 export interface Tree extends Excerpt {

@@ -86,7 +86,10 @@ export class SnapshotFile {
     return this.#store.isOrdered ? [keyOrderName, ...(this.keeper?.ready ?? [])].map(({ name }) => name) : [];
   }
 
-  /** Opens the snapshot, or returns undefined if the file does not exist. Rejects like `SnapshotReader.open`. */
+  /**
+   * Opens the snapshot, or returns undefined if the file does not exist. Rejects with a `SnapshotFault` if the file is damaged, and with the system's
+   * error if it cannot be read.
+   */
   async open(): Promise<SnapshotReader | undefined> {
     try {
       return await SnapshotReader.open(this.path);
@@ -162,7 +165,7 @@ export class SnapshotFile {
     await rm(this.path, { force: true });
   }
 
-  /** Removes what a killed process left unfinished. */
+  /** Deletes the temporary files of this snapshot that a killed process has left behind. */
   async removeUnfinished(): Promise<void> {
     const folder = dirname(this.path);
     const start = `${basename(this.path)}${unfinishedInfix}`;

@@ -26,7 +26,7 @@ export const footerBytes = 20;
 /** The limit of blocks in a file. Even the largest store with the smallest entries has fewer. */
 const blocksMax = 2 ** 20;
 
-/** The facts that a snapshot has before its first entry. */
+/** The metadata at the start of a snapshot file, before the entries. */
 export interface SnapshotHeader {
   /** The `entryLayoutVersion` of the entries. */
   readonly entryLayout: number;
@@ -62,13 +62,13 @@ export interface SnapshotHeader {
   readonly unavailable?: Readonly<Record<string, number>> | undefined;
 }
 
-/** The facts that a snapshot has after its last entry. */
+/** The metadata at the end of a snapshot file, after the entries. */
 export interface SnapshotSummary {
   /** For each partition, the offset below which the snapshot may contain records. */
   readonly knownTo: readonly number[];
   /** For each partition, the leader epoch of the last record below `knownTo`, or -1 if there is none. */
   readonly leaderEpochs: readonly number[];
-  /** The text of the schemas by which delete events were told from rows. It is absent if the table has no such events, or no registry. */
+  /** The serialized schemas that were used to tell delete events from rows. It is absent if the table has no such events, or no registry. */
   readonly schemas?: string | undefined;
   /** The text of the table's `Overruns`. It is absent if there are none. */
   readonly overruns?: string | undefined;
@@ -80,7 +80,7 @@ export interface SnapshotSummary {
   readonly splitKeys: number;
   readonly keyBytes: number;
   readonly valueBytes: number;
-  /** See `DumpTotals`. */
+  /** All ids are below this. It is absent if the entries are numbered from 0, or have no ids. */
   readonly idEnd?: number | undefined;
   /** The parts in the order of the file. They are present only together with `idEnd`. */
   readonly parts?: readonly PartRow[] | undefined;

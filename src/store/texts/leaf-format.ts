@@ -5,7 +5,7 @@ import { copyText } from './text-list.ts';
  * first text shares nothing. Snapshots contain leaves as they are here: see `IndexKeeper`.
  */
 
-/** A length below this takes one byte, and any other one five. */
+/** A length below this value is stored in one byte. Any other length is stored as this marker and four more bytes. */
 export const longLength = 0xff;
 
 export function headBytes(shared: number, rest: number): number {

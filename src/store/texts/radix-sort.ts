@@ -3,10 +3,7 @@ import { sharedLength, type TextList } from './text-list.ts';
 /** Up to this many texts are sorted by insertion. */
 const smallMax = 12;
 
-/**
- * Returns the numbers of the texts in their order. It sorts by one byte after the other, so the work grows with the size of the list
- * and with nothing else, whatever the texts are.
- */
+/** Returns the indexes of the texts in sorted order. It is a radix sort, so its time is linear in the size of the list, whatever the texts are. */
 export function sortedOrder(list: TextList): Int32Array {
   const { bytes, starts, count } = list;
   const order = new Int32Array(count);

@@ -1,7 +1,7 @@
 import { entryBytes, LeafReader, writeEntry } from './leaf-format.ts';
 import { copyText, sharedLength } from './text-list.ts';
 
-/** Sorted texts as the entries of one long leaf, in blocks that end between two entries. */
+/** A sequence of sorted texts, encoded as one long leaf and cut into blocks. No entry spans two blocks. */
 export type Run = Buffer[];
 
 const ended = -1;
@@ -47,7 +47,10 @@ export class RunMerge {
     losers[0] = winnerAt(1);
   }
 
-  /** See `TextSorter.nextLeaf`. */
+  /**
+   * Merges the next texts into a leaf, or returns undefined if none is left. The leaf has up to `bytesMax` bytes, unless its first text takes most of
+   * that. It is valid until the next call.
+   */
   nextLeaf(bytesMax: number): Buffer | undefined {
     const losers = this.#losers;
     const codes = this.#codes;
