@@ -36,7 +36,7 @@ export class Constant {
   /** The UTF-8 of `#string`. It is made at the first comparison, because a query that an index answers does not need it. */
   #bytes: Buffer | undefined;
 
-  /** `json` must be valid, and have no space around it. `isBound` says that the constant is a bound of a range. */
+  /** Parses a constant. `json` must be valid, and have no space around it. `isBound` says that the constant is a bound of a range. */
   constructor(json: string, hasTyped = true, isBound = false) {
     const document = passingDocumentOf(json);
     this.kind = kindAt(document, 0);

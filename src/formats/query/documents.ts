@@ -53,7 +53,7 @@ export class DocumentReader {
     return lacksSchema === undefined;
   }
 
-  /** Works like `read`, for a value outside of the store. The returned document is checked JSON, and stays valid after further calls. */
+  /** Converts a value outside of the store to a document, or returns why it has none. The document is validated JSON, and stays valid after further calls. */
   of(value: Bytes): Document | NoDocument {
     const { latin1, contentType } = value;
     const isWhole = this.parts === rowParts.all && isDecoded(this.#format, value);

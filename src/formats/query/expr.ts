@@ -18,8 +18,8 @@ export interface Test {
   readonly path: Path;
   readonly visit: Visitor;
   /**
-   * The doubles nearest to the test's constants. With one constant, the verdict on numbers changes only at that double. With several, no other number
-   * passes.
+   * The test's numeric constants, each rounded to a double. With one constant, the test's result for numbers changes only at that double. With
+   * several constants, no other number passes.
    */
   readonly numbers: readonly number[];
   /** The folded text of a `$contains`. A text passes the test exactly if it contains this one after folding. */
@@ -42,7 +42,7 @@ export interface Moments {
   readonly high: number;
 }
 
-/** Returns the moments above or below a whole ms. */
+/** Returns the range of moments after `boundMs` if `isAbove` is set, and otherwise before it. `includes` adds the bound, which must be a whole ms. */
 export function timesBeyond(boundMs: number, isAbove: boolean, includes: boolean): Moments {
   const gap = includes ? 0 : 0.5;
   return isAbove
@@ -127,7 +127,7 @@ export function holds(expr: Expr, document: Document, row?: ShownRow): boolean {
   return expr.op !== 'or';
 }
 
-/** Works like `holds`, but awaits `pause` with the bytes of each piece of work. The document must not change meanwhile. */
+/** Returns whether the document matches. It awaits `pause` with the size in bytes of each piece of work. The document must not change meanwhile. */
 export async function holdsInSteps(
   expr: Expr,
   document: Document,

@@ -123,7 +123,7 @@ export class Filter implements Clause {
     return this.isRelative ? new Filter(this.json, this.#parse, Math.floor(nowMs), this.#types) : this;
   }
 
-  /** Returns the filter, or throws `parameter_invalid` if it has `$now`. `user` names the feature that cannot follow the clock, such as "A watch". */
+  /** Returns the filter, or throws `parameter_invalid` if it has `$now`. `user` names the feature that does not support `$now`, such as "A watch". */
   fixedFor(user: string): Filter {
     if (!this.isRelative) return this;
     throw invalid(`${user} cannot follow the clock, so its filter cannot have $now. Write a fixed time.`);
@@ -155,7 +155,7 @@ export class Filter implements Clause {
     return this.needsShownRow ? ShownRow.of(format, key.toString('latin1'), value) : undefined;
   }
 
-  /** Works like `matches`, but gives other requests a turn after much work. It is meant for a loop over documents that do not change meanwhile. */
+  /** Returns whether the document matches, and yields to the event loop after much work. Use it in a loop over documents that do not change meanwhile. */
   matchesInTurns(document: Document, row?: ShownRow): boolean | Promise<boolean> {
     this.#searchedBytes += this.passes * (document.end - document.start);
     if (this.#searchedBytes <= searchBytesPerTurn) return this.matches(document, row);

@@ -2,7 +2,7 @@ import { backslash, type Document, skipString, unescaped } from '../json/bytes.t
 
 // Search compares *folded* texts: in small letters, without accents, and with one spelling of what keyboards type in several ways.
 
-/** A sought text may have this many characters. With a longer one, V8's search may take as many steps as the product of both texts' lengths. */
+/** The maximum length of a sought text. With a longer text, V8's search may take as many steps as the product of both texts' lengths. */
 export const soughtLengthMax = 250;
 
 /** Folding drops these characters. The vowel signs of Indic scripts and the voiced marks of Japanese stay, since they make another letter. */

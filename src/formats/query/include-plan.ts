@@ -86,7 +86,7 @@ export function planIncludes<T extends Includable>(
   return includes.map((include) => plan(include, parent, 1));
 }
 
-/** Throws `parameter_invalid` if an include would show whole rows. A view must not, because its client needs no right to the included table. */
+/** Throws `parameter_invalid` if an include has no `fields`. A view must not include whole rows, because its client needs no right to the included table. */
 export function checkHaveFields(plan: readonly PlannedInclude<unknown>[]): void {
   for (const { name, fields, include } of plan) {
     if (fields === undefined) throw invalid(`The relation ${shown(name)} needs "fields" before a view can include it.`);

@@ -92,7 +92,7 @@ export class NamedView {
     return unkeptField(this.shown.names, [name]) === undefined;
   }
 
-  /** Returns the types that a schema gives the members of a shown row. Equal schemas get the same object. */
+  /** Narrows a schema's field types to the members that the view shows. The result is cached for each schema object. */
   declared(schema: DeclaredFields): DeclaredFields {
     if (!this.#declared.has(schema)) {
       const { names } = this.shown;

@@ -77,7 +77,10 @@ export function compared(path: Path, constant: Constant, isAbove: boolean, inclu
   return { op: 'test', path, visit: holds, numbers: numbersIn(constant.meanings), times, condition, isExact };
 }
 
-/** Like `compared`, for a field whose type is a time. A text that does not fit the type, such as "n/a", is neither before nor after a time. */
+/**
+ * Returns the test of a range operator on a field whose type is a time. A text that does not fit the type, such as "n/a", is neither before
+ * nor after a time.
+ */
 export function comparedAsTime(path: Path, constant: Constant, isAbove: boolean, includes: boolean): Test {
   const test = compared(path, constant, isAbove, includes);
   if (constant.times.length === 0) return test;
@@ -126,7 +129,7 @@ export function containing(path: Path, sought: string, type?: FieldType): Test {
   return timeCharacters.test(sought) ? { ...test, onTimes: onTimes(path, isTime, shown) } : test;
 }
 
-/** Makes a test that holds if `compared` finds a time, and `shown` passes on the text that reads show of it. */
+/** Makes a test's `onTimes` check. The check passes if `compared` accepts a time in the field, and `shown` accepts the field as responses show it. */
 function onTimes(path: Path, compared: Visitor, shown: Visitor): NonNullable<Test['onTimes']> {
   // MongoDB's dates are shown as objects, such as {"$date":0}. Their text is that of ISO 8601 in UTC.
   const isObject: Visitor = (document, at) => kindAt(document, at) === kinds.object;

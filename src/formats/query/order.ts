@@ -41,7 +41,7 @@ export class SortField {
 
 /** Where an entry stands in the result of a query. It means the same on every node. */
 export interface Place {
-  /** The order of places is the order of these texts. */
+  /** The sort fields' texts followed by the key. Comparing these texts compares the places. */
   readonly text: string;
   /** The sort text of the first sort field. It is empty if the query has no sort. */
   readonly first: string;

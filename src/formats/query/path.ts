@@ -37,7 +37,7 @@ const lengthMax = 1_000;
 const knownPaths = new Map<string, Path>();
 const knownPathsMax = 128;
 
-/** The `rowParts` into which a path leads. */
+/** Returns the `rowParts` that must be decoded to read the path with this name. */
 function rowPartsOf(name: string): number {
   if (!/^\$record(\.|$)/.test(name)) return rowParts.fields;
   if (/^\$record\.(time|partition|offset)$/.test(name)) return rowParts.place;
@@ -142,7 +142,7 @@ export class Path {
     return root.bytes[root.start] === openBrace ? this.#from(root, root.start, 0, visit) : visit(root, missing, false);
   }
 
-  /** Works like `some`, but starts where `reach` has stopped. */
+  /** Returns whether the visitor returns true for one of the path's values. The search continues from a result of `reach`. */
   someFrom({ document, at, depth }: Reached, visit: Visitor): boolean {
     this.#searched = undefined;
     return at === missing ? visit(document, missing, false) : this.#from(document, at, depth, visit);
@@ -165,7 +165,7 @@ export class Path {
     return reached;
   }
 
-  /** Works like `reach`, but starts at the value at `start`, to which the first `first` parts have led. */
+  /** Follows the path to its value or to the first array. It starts at the value at `start`, and skips the `first` parts that have led there. */
   reachFrom(document: Document, start: number, first: number): Reached {
     const at = this.#inObjects(document, start, first);
     const depth = this.#depth;
@@ -242,7 +242,7 @@ export class Path {
     return members;
   }
 
-  /** Whether the rest of the path leads to any value. A number may mean an item and a field, so `seen` notes the places that it has tried. */
+  /** Whether the rest of the path leads to any value. A part such as `0` may mean an item or a field, so `seen` prevents searching an array twice. */
   #leads(document: Document, at: number, depth: number, seen: Set<number>): boolean {
     const { bytes, end } = document;
     if (depth === this.names.length) return true;

@@ -3,7 +3,7 @@ import { JsonReader, valueEnd } from '../json/text.ts';
 import { invalid, Path } from './path.ts';
 
 const fieldsMax = 200;
-/** A result that is cut out of a longer text than this gets its own copy. */
+/** A result is copied if its input is longer than this and more than twice as long as the result. A slice would keep the whole input in memory. */
 const sharedLengthMax = 4_096;
 const noNames: readonly string[] = [];
 
@@ -37,7 +37,7 @@ export class Projection {
     for (const name of names) this.#byLength[name.length] = [...(this.#byLength[name.length] ?? []), name];
   }
 
-  /** Returns an object with the kept members in their order. `whole` must be valid JSON. `Document` describes `isTyped`. */
+  /** Returns a JSON object with only the kept members, in their original order. `whole` must be valid JSON. `isTyped` says that a schema has decoded it. */
   of(whole: string, isTyped = false): string {
     const result = this.#project(this.#within?.of(whole, isTyped) ?? whole, isTyped);
     // In V8, a slice keeps its whole text in memory, so a page of small results would hold all of its large rows.

@@ -39,7 +39,7 @@ export interface Query {
 export const queryLimitMax = 10_000;
 const defaultLimit = 100;
 
-/** Throws `parameter_invalid`. */
+/** Parses and validates a query. Throws `parameter_invalid`. */
 export function parseQuery(texts: QueryTexts): Query {
   const { where = '{}', sort = [], fields, limit = defaultLimit, after, count = false } = texts;
   const useless = count

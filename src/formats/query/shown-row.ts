@@ -4,9 +4,9 @@ import { folded, hasPart, soughtLengthMax, stringAt } from './fold.ts';
 import type { Projection } from './projection.ts';
 import type { Sought } from './sought.ts';
 
-/** The formats by which a row is shown. */
+/** The formats that decode a row's key and value for a response. */
 export interface RowFormat extends Pick<TableFormat, 'names' | 'key' | 'value'> {
-  /** In a named view, a search reads only the `shown` fields. With `cutsDocument`, so do other conditions. */
+  /** The named view, if any. A search reads only its `shown` fields. If `cutsDocument` is set, the other conditions also read only those fields. */
   readonly view?: { readonly shown: Projection; readonly cutsDocument: boolean } | undefined;
 }
 
@@ -25,7 +25,7 @@ const pieceLength = 32 * 1024;
 const unfinished = '\u0300';
 const noFields = documentOf('{}');
 
-/** A row as reads show it, for the conditions that go by what users see. It decodes only what a condition asks for. */
+/** A row as responses show it, for conditions such as `$search` that match what users see. It decodes only the parts that a condition needs. */
 export class ShownRow {
   /** Whether a search has skipped a part of the row that cannot be decoded, either for good or until its schema arrives. */
   hasUnread = false;
@@ -43,7 +43,7 @@ export class ShownRow {
     return new ShownRow(format, at, contentType);
   }
 
-  /** The row is valid until its bytes change. */
+  /** Wraps a row's bytes without copying them. The row becomes invalid when those bytes change. */
   constructor(format: RowFormat, { chunk, keyStart, keyEnd, valueStart, valueEnd }: RowBytes, contentType?: string) {
     this.#format = format;
     // The positions are copied, because the caller may pass a cursor of the store, which moves on.
@@ -82,7 +82,7 @@ export class ShownRow {
     return false;
   }
 
-  /** Works like `has`, but awaits `pause` after each piece of work, with its size. */
+  /** Returns whether the row contains the sought text. It searches in pieces, and awaits `pause` with the cost of each piece. */
   async hasInSteps({ text }: Sought, pause: (bytes: number) => Promise<void>): Promise<boolean> {
     for (const i of this.#allParts().keys()) {
       for (const piece of foldedPieces(this.#read(i) ?? noFields)) {

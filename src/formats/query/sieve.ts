@@ -6,7 +6,7 @@ import type { Clause } from './expr.ts';
 const searchBytes = 32 * 1024;
 /** A document counts as a neighbor of the previous one if it begins at most this many bytes after that one's end. */
 const gapBytesMax = 1_024;
-/** The sieve stops searching once its searches outnumber the documents that it has held back by this many. */
+/** The sieve gives up when it has made this many more searches than it has ruled out documents. */
 const patience = 64;
 
 /**
@@ -33,7 +33,7 @@ export class Sieve {
     this.#searches = [text, Buffer.of(backslash)].map((sought) => ({ sought, absentTo: 0 }));
   }
 
-  /** Call this when the buffers may have changed. */
+  /** Resets the sieve. Call it when the buffers may have changed, because earlier search results are then invalid. */
   forget(): void {
     this.#bytes = undefined;
     this.#credit = patience;

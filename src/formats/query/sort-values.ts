@@ -36,7 +36,7 @@ interface Step {
 class Steps {
   readonly all: readonly Step[];
   readonly ended: readonly Step[];
-  /** These steps have several parts left, so a member with dots in its name may match them. */
+  /** The steps whose paths have two or more parts left, such as `a.b`. Such a path may also match one JSON member named "a.b". */
   readonly nested: readonly Step[];
   #branches: readonly Branch[] | undefined;
   readonly #subsets = new Map<number, Steps>();

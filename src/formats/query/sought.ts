@@ -11,7 +11,7 @@ let foldedByCode: (string | undefined)[] | undefined;
 
 // The next two functions are constants, because V8 would check in each round of a loop that a declared function is still the same.
 
-/** Returns 0 unless the word has a byte beyond ASCII or a backslash. The subtraction sets the top bit of a backslash. */
+/** Returns 0 if all four bytes of the word are ASCII and none is a backslash. The XOR and subtraction set the top bit of a backslash's byte. */
 const unusualBits = (word: number): number => (word | ((word ^ 0x5c5c5c5c) - 0x01010101)) & 0x80808080;
 /** Hashes the first bytes of a word to 14 bits, whatever their letter case. The zeros at the end of `factor` drop the other bytes. */
 const gramSlot = (word: number, factor: number): number => Math.imul(word | 0x20202020, factor) >>> 18;
@@ -27,10 +27,10 @@ export class Sought {
   readonly text: string;
   /** Whether the text belongs to a `$contains`, which reads only fields of the value, including fields of JSON inside a text. */
   readonly isInField: boolean;
-  /** For each character's slot (see `slotOf`), has a bit for each position at which the character occurs in the last `bitsMax` characters of the text. */
+  /** A bit mask for each character, indexed by `slotOf`. Bit `n` is set if the character is at position `n` of the text's last `bitsMax` characters. */
   readonly #places = new Int32Array(256);
   readonly #lastPlace: number;
-  /** A gram is a part of the text with up to four characters. Any match has a whole gram at a multiple of `#stride`. */
+  /** The length of a *gram*, a substring of the text with up to four characters. Checking every `#stride`-th position finds a whole gram of any match. */
   readonly #gramLength: number;
   readonly #stride: number;
   readonly #factor: number;
@@ -69,7 +69,7 @@ export class Sought {
     return false;
   }
 
-  /** Works like `mayBeIn`, but passes over ASCII without escapes in words of four bytes. */
+  /** Returns false if the bytes surely lack the sought text. It is faster than `mayBeIn`, because it reads ASCII without escapes four bytes at a time. */
   mayBeInWords({ bytes, view }: WordBytes, start: number, end: number): boolean {
     const { length } = this.text;
     if (length === 0) return true;
@@ -103,7 +103,7 @@ export class Sought {
     return grams;
   }
 
-  /** A backslash begins an escape in JSON, but is a character in plain text. So the bytes are read in both ways at once. */
+  /** Continues `mayBeIn` from the first backslash or non-ASCII byte. A backslash is an escape in JSON but not in plain text, so both readings are tracked. */
   #mayBeInRest(bytes: Buffer, start: number, end: number, matched: number): boolean {
     let asText = matched;
     let asJson = matched;

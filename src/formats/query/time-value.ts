@@ -72,7 +72,7 @@ function plainTime({ bytes, end }: Document, at: number): Time | undefined {
   return /^\d{4}-\d\d-\d\d(?!.* BC$)/i.test(text) ? parseTime(text) : undefined;
 }
 
-/** Reads the usual spellings many times faster than `parseTime`, and returns NaN for the others. The text begins with `dateShape`. */
+/** Returns the moment of a text that begins with `dateShape`, many times faster than `parseTime` does. Returns NaN for an unusual spelling. */
 function usualMoment(bytes: Buffer, start: number): number {
   const month = pairAt(bytes, start + 5);
   const day = pairAt(bytes, start + 8);

@@ -73,7 +73,7 @@ export function textAt(document: Document, at: number, lengthMax = Number.POSITI
   return nullText;
 }
 
-/** Writes the first `lengthMax` bytes of what `textAt` returns, and returns their end. `lengthMax` is at least `plainNumberBytesMax`. */
+/** Writes up to `lengthMax` bytes of a value's sort text into `to`, and returns their end. `lengthMax` must be at least `plainNumberBytesMax`. */
 export function writeText(document: Document, at: number, to: Buffer, start: number, lengthMax: number): number {
   const { bytes, end } = document;
   const kind = kindAt(document, at);

@@ -10,7 +10,7 @@ import { type Column, pageBits, pageRows } from './column.ts';
 
 /** A row with more bytes than this gets no cells. */
 export const rowBytesMax = 256 * 1024;
-/** A field reader reads this many bytes while a plain decoder reads one. */
+/** A field reader is about this many times faster than decoding the whole row. */
 const readerSpeed = 8;
 /** The decoder keeps this many plans. Each set of columns that a row lacks needs its own plan. */
 const plansMax = 8;
@@ -75,7 +75,7 @@ export class CellDecoder {
     return bits;
   }
 
-  /** Ends a block, and lets go of its bytes. */
+  /** Ends a block, and releases the references to its rows' buffers. */
   end(): void {
     if (this.#pageBits === undefined) return;
     this.#reader.release();

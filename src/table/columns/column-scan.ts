@@ -13,7 +13,7 @@ export interface Taker {
   take(block: Block): number;
   /** Reports how many rows of a block were decided by their cells alone. */
   passed(rows: number): void;
-  /** Charges work, and returns whether the slice goes on. See `WorkBudget`. */
+  /** Charges units of work to the slice's `WorkBudget`. Returns false if the walk must pause. */
   spend(units: number): boolean;
   nowMs(): number;
 }
@@ -27,7 +27,10 @@ interface ColumnCache {
 
 /** The values that are read for one block may have this many bytes together. */
 const blockBytesMax = 256 * 1024;
-/** This many text searches may run chunk by chunk, and each takes a byte for each dictionary entry. Further searches judge entries one by one. */
+/**
+ * At most this many text searches run on whole dictionary chunks, because each needs a byte per dictionary entry. Further searches test
+ * entries one by one.
+ */
 const searchesMax = 16;
 /** The work that one block of cells is charged, in units of `WorkBudget`. */
 const blockUnits = 8 * pageRows;
@@ -41,7 +44,7 @@ const block = new Block();
 export class ColumnScan {
   /** Whether a walk has had to decode many rows, and has not finished building the columns. */
   isBuilding = false;
-  /** The scan gives up after decoding this many more rows that are stored as JSON. Each match adds `rowsPerMatch`. */
+  /** How many more rows of plain JSON the scan may decode before it stops using columns. Each match adds `rowsPerMatch`. */
   storedRowsLeft = Number.POSITIVE_INFINITY;
   readonly used: readonly Column[];
   readonly #columns: ColumnCache;

@@ -22,7 +22,7 @@ export class Cells {
   moments: Float64Array | undefined;
   /** Whether every cell that was ever written had a moment. */
   hasOnlyMoments = true;
-  /** The bytes of the longest value. */
+  /** The length in bytes of the longest value that was written to the page. */
   longest = 8;
 }
 

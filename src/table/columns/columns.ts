@@ -22,7 +22,7 @@ export interface ColumnsOptions extends RowPagesOptions, Pick<Basics, 'memory' |
 const restMs = 60_000;
 /** No scan of columns begins if fewer bytes than this are free. */
 const roomBytesMin = 256 * 1024;
-/** After each slice, a build in the background leaves up to this many turns to other work, such as the next search. */
+/** After each slice, a background build yields up to this many turns of the event loop to other work, such as the next search. */
 const turnsLeftMax = 16;
 const everything: Expr = { op: 'and', args: [] };
 
@@ -64,7 +64,7 @@ export class Columns implements Cache {
     this.build(fields);
   }
 
-  /** Builds the columns that the settings name. Call it once memory has the whole topic. */
+  /** Builds the columns that the settings name. Call it once the whole topic has been read into memory. */
   begin(): void {
     this.build(this.named);
   }
@@ -93,7 +93,7 @@ export class Columns implements Cache {
     return new ColumnScan(this, rowPages, used, where, read);
   }
 
-  /** Whether the pages that a scan got are still current. They stay so when single columns are dropped, but not after `drop`. */
+  /** Whether the pages that a scan got are still valid. `drop`, which frees all columns, invalidates them. Removing only some columns does not. */
   has(rowPages: RowPages): boolean {
     return this.#rowPages === rowPages;
   }
@@ -125,7 +125,7 @@ export class Columns implements Cache {
     if (this.all.length === 0) this.drop();
   }
 
-  /** Forgets all columns. Writes then cost nothing more. */
+  /** Frees all columns and stops listening for changes, so that writes have no extra cost. */
   drop(): void {
     for (const column of this.all) this.#remove(column);
     this.#rowPages = undefined;

@@ -21,7 +21,7 @@ const valueBytesMax = 4_096;
 /** An entry begins with its length, and a byte for the depth and `typedBit`. */
 const headBytes = 3;
 const typedBit = 0x80;
-/** Only entries with lower codes go into the hash table, so that it never takes long to grow. Later values get a new entry for each row. */
+/** Only entries with codes below this limit go into the hash table, so that resizing it stays fast. Later values get a new entry for each row. */
 export const sharedCodesMax = 1 << 17;
 const probesMax = 16;
 

@@ -30,7 +30,7 @@ class FieldCells {
   /** The ids of the last cell's values. They are valid after `idOf` has returned `several`. */
   ids: readonly number[] = [];
   #cells!: Cells;
-  /** The page's points, if the field has `every`. It is set only if every cell that is not a point has NaN here. */
+  /** The page's values as moments or doubles, if the field has `every`. It is set only if each cell of another kind has NaN in this array. */
   #points: Float64Array | undefined;
   readonly #column: Column;
   readonly #rangeIds: RangeIds | undefined;
@@ -116,7 +116,7 @@ class FieldCells {
 export class GroupCells {
   readonly #groups: Groups;
   readonly #fields: readonly FieldCells[];
-  /** For each member of `values`; undefined for `$count`. */
+  /** The column that each member of `values` reads. It is undefined for `$count`. */
   readonly #operands: readonly (Column | undefined)[];
   readonly #pairsMax: number;
 

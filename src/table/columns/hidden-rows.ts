@@ -25,7 +25,10 @@ export class HiddenRows {
     }
   }
 
-  /** Returns the flags of the page with the ids from `from` up to `to`, or undefined if the view hides none of those rows. */
+  /**
+   * Returns a flag for each row of the page that has the ids from `from` up to `to`. The flag is `hidden` if the view hides the row. Returns
+   * undefined if the view hides no row in that range.
+   */
   flagsOf(view: View, from: number, to: number): Buffer | undefined {
     const pages = this.#pagesOf(view.name);
     const number = from >>> pageBits;

@@ -3,7 +3,7 @@ import type { RangeIds } from '../../formats/query/groups/range-ids.ts';
 // A scan spends most of its time in these loops. Each reads four rows before it writes, which takes half as long as going row by row.
 // The selecting loops move the rows that pass to the front of `offsets`, without a branch that depends on a verdict.
 
-/** Selects the doubles from `low` to `high`, and returns how many they are. */
+/** Moves the offsets whose number is between `low` and `high`, inclusive, to the front of `offsets`. Returns their count. */
 export function between(numbers: Float64Array, low: number, high: number, offsets: Uint16Array, count: number): number {
   let kept = 0;
   let i = 0;
@@ -98,7 +98,10 @@ export function lookUp(
   return i;
 }
 
-/** Works like `lookUp`, for the slot of each row's point. It also ends before a point that is outside of the slots, or NaN. */
+/**
+ * Writes the id of the range that contains each row's point into `found`, and returns the index at which it stopped. It stops when fewer than
+ * four rows are left, or at the first four rows that include a point that is NaN, outside of the slots, or in an empty slot.
+ */
 export function lookUpSlots(
   points: Float64Array,
   { slots, base, slotsPerPoint }: Pick<RangeIds, 'slots' | 'base' | 'slotsPerPoint'>,

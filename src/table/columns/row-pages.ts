@@ -74,8 +74,8 @@ export class RowPages {
   }
 
   /**
-   * Fills the block with ids from `from` up to at most `to`, in one page. The rows need cells in `used`, a subset of `all`. `flags` come from
-   * `HiddenRows`.
+   * Fills the block with the rows whose ids begin at `from`. It may stop before `to`, and the ids must be in one page. It decodes rows that lack
+   * a cell in the columns `used`, a subset of `all`. It skips rows that `flags`, from `HiddenRows`, marks as hidden.
    */
   fill(
     block: Block,

@@ -40,7 +40,7 @@ function allOf(parts: readonly Selector[]): Selector {
 }
 
 function oppositeOf(inner: Selector): Selector {
-  /** The buffer is made at its first use, because an `$or` may list thousands of empty filters. */
+  /** Holds the offsets that pass `inner`. It is allocated at its first use, because an `$or` may list thousands of empty filters. */
   let buffer: Uint16Array | undefined;
   const select: Selector['select'] = (page, offsets, count) => {
     buffer ??= new Uint16Array(pageRows + 1);
@@ -83,7 +83,7 @@ export class ColumnTest implements Selector {
     this.#fullChunks = test.sought === undefined ? 0 : Math.max(0, column.dictionary.chunks.length - 1);
   }
 
-  /** Whether only rows can tell the verdicts, because the test goes by how reads show the column's values. */
+  /** Whether the test needs the rows instead of their cells, because it matches values as responses show them. */
   get needsRows(): boolean {
     return this.#test.isOfShownRow ?? (this.#test.onTimes !== undefined && this.column.dictionary.hasTimes);
   }
@@ -180,8 +180,8 @@ export class ColumnTest implements Selector {
   }
 
   /**
-   * Finds the range of doubles that pass. They form one range, because the verdict changes only at the constant, and no test passes both sides but not
-   * the constant.
+   * Finds the range of doubles that pass. There is only one such range: the result changes only at the test's constant, and a test that passes
+   * numbers on both sides of the constant also passes the constant.
    */
   #findRange(): { readonly low: number; readonly high: number } {
     const [point = 0] = this.#test.numbers;

@@ -53,7 +53,7 @@ export class Includes {
     return this.sources.map(({ table }) => table);
   }
 
-  /** A text that is equal for clients that get the same included rows from the same tables. */
+  /** Identifies the includes, so that clients can share a live query. Clients with the same name get the same included rows from the same tables. */
   get name(): string {
     const parts = [this.own, ...this.sources].map(({ table, relations, view }) => [
       table.name,

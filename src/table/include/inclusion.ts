@@ -82,7 +82,7 @@ export class Inclusion {
     this.#positions = includes.sources.map((source) => [...source.table.replica.positions]);
   }
 
-  /** Whether the includes have used half of the request's time, or all that was left of it. */
+  /** Whether the includes have used half of the request's timeout, or its deadline has passed. */
   get isLate(): boolean {
     return this.#deadline.leftMs < this.#reserveMs;
   }

@@ -17,7 +17,7 @@ import type { Source } from './source.ts';
 const limits = { keys: 100, ids: 1_000, keyBytes: 4_096 } as const;
 const allRows = parseQuery({});
 
-/** Notes what one include meets in one response, and says afterwards why it cannot match. */
+/** Records the join values that one include sees in one response, and then gives hints on why the include cannot match. */
 export class Mismatch {
   /** Whether the include has found a row for any parent. */
   hasFound = false;
@@ -88,7 +88,7 @@ export class Mismatch {
   }
 }
 
-/** Returns why the include fits no key in a sample of the table, or undefined. For a correct include, the first key usually ends the search. */
+/** Returns a message if the include's `key` fits no key in a sample of the table, or else undefined. For a correct include, the first key usually fits. */
 function keyMismatch({ link: { names }, source }: PlannedInclude<Source>, value: string): string | undefined {
   const { table, view } = source;
   // One field may hold a whole key, as an object or as its text.

@@ -15,7 +15,7 @@ import type { View } from '../view.ts';
 
 const lookForIndexMs = 20;
 
-/** A table as one client includes it. Only this node's memory counts, and a row that the client may not read does not exist. */
+/** A table that one client's includes read. It reads only this node's memory, and treats rows that the client may not read as missing. */
 export class Source implements Includable {
   readonly rights: Rights;
   readonly view: View;
@@ -53,7 +53,7 @@ export class Source implements Includable {
     throw new BitacoraError('not_caught_up', detail);
   }
 
-  /** Waits until look-ups find all that `consistency` asks for. Rejects as a read does. */
+  /** Waits until this node's table meets `consistency`, and its index of keys is complete. Rejects with the same errors as a read. */
   async reach(consistency: Consistency): Promise<void> {
     await this.table.reads.reach(consistency);
     await this.table.keys.whole(consistency.deadline);
@@ -69,7 +69,7 @@ export class Source implements Includable {
     return value && [key!, value];
   }
 
-  /** Runs a query with the index that it names. */
+  /** Runs a query with the index that `query.index` names. It waits until the deadline if that index is still being built. */
   *resultOf(query: Query, deadline: Deadline): Steps<QueryResult> {
     const { table } = this;
     this.checkWhole();

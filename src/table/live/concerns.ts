@@ -20,7 +20,7 @@ const passBytesMin = 256;
 /** A field of a sort costs as much as this many conditions. */
 const sortPasses = 2;
 
-/** A query whose result is kept. */
+/** A live query whose latest result is cached. */
 export interface Kept {
   readonly query: ViewedQuery;
   /** The last place in the order that can affect the result. It is undefined while the query runs. */
@@ -40,7 +40,7 @@ export class Concerns {
   readonly #scheduler: Scheduler;
   readonly #reader: DocumentReader;
   readonly #entered = new Map<Kept, Entered<Set<Kept>> | undefined>();
-  /** The queries that are not outdated. Only these are in the other sets, so writes cost nothing while all queries wait to run. */
+  /** The queries that are not outdated. Writes check only these queries, so writes have no extra cost while all queries wait to run. */
   readonly #armed = new Set<Kept>();
   readonly #withoutConstants = new Set<Kept>();
   readonly #found = new Set<Set<Kept>>();
@@ -82,7 +82,7 @@ export class Concerns {
     this.#entered.delete(kept);
   }
 
-  /** Makes the next change that may concern the query outdate it. */
+  /** Starts checking changes for the query. The next change that may affect its result outdates it. */
   arm(kept: Kept): void {
     this.#armed.add(kept);
     for (const queries of this.#setsOf(kept)) queries.add(kept);
@@ -183,7 +183,10 @@ export class Concerns {
   }
 }
 
-/** Returns the filter of the query's named view if the query has to be judged on cut rows. A change to any row of the view then outdates it. */
+/**
+ * Returns the named view's filter if the query has a `$search` or `inner` paths, and otherwise undefined. Such a query reads rows without
+ * their hidden fields, so it is not checked exactly: a change to any row of the view outdates it.
+ */
 function coarseFilterOf({ view, inner, filter }: ViewedQuery): Filter | undefined {
   return inner.length > 0 || filter.hasSearch ? view.named?.filter : undefined;
 }

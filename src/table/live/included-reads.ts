@@ -6,7 +6,7 @@ import { cut, FieldIndex, sections } from '../index/field-index.ts';
 import type { Table } from '../table.ts';
 import type { View } from '../view.ts';
 
-/** Noting a name takes about this many bytes in addition to its characters. */
+/** Recording the name of one read takes about this many bytes in addition to its characters. */
 const nameBytes = 120;
 /** A look-up of children is noted under `anyChild` if its values could match more index entries than this. */
 const meaningsMax = 64;
@@ -79,7 +79,7 @@ interface Children {
   readonly readers: Readers;
 }
 
-/** Finds the live queries that a change in an included table affects: those whose includes have read the row, or have looked for it in vain. */
+/** Finds the live queries that a change in an included table affects: those whose includes have read the row, or have looked it up and not found it. */
 export class IncludedReads {
   /** The readers whose queries are not outdated. */
   readonly armed = new Set<Reader>();
@@ -104,7 +104,10 @@ export class IncludedReads {
     return this.armed.size > 0 && this.#children.size > 0;
   }
 
-  /** Notes each key that the text may name, now or after a write. If a text later gains further meanings, the index of keys outdates all queries. */
+  /**
+   * Records a read of each key that the text may name, now or after a write. If the text can later name further keys, the index of keys outdates
+   * all queries.
+   */
   noteRow(reader: Reader, text: Buffer, view: View): void {
     if (!this.armed.has(reader)) return;
     const { format } = this.#table;
@@ -159,7 +162,7 @@ export class IncludedReads {
     else if (value !== undefined) this.#byValue.outdate(value);
   }
 
-  /** Outdates the readers that have looked for children like this document, which is the former or the new value of a row. */
+  /** Outdates the readers whose look-up of children matches this document. The document is the former or the new value of a changed row. */
   siftChild(document: Document): void {
     for (const [name, { index, readers }] of this.#children) {
       if (readers.isEmpty) {
@@ -179,7 +182,10 @@ export class IncludedReads {
   }
 }
 
-/** Returns the index entries, without their section byte, of which a child that meets the conditions must have one. */
+/**
+ * Returns the index entries for the conditions, without their section byte. Every child that meets the conditions has one of them. Returns
+ * `[anyChild]` if they cannot be listed.
+ */
 function entriesOf(conditions: readonly Condition[]): string[] {
   let entries = [''];
   for (const { points } of conditions) {

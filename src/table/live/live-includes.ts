@@ -21,7 +21,7 @@ export class LiveIncludes {
     return [...this.#readers.values()].reduce((sum, { bytes }) => sum + bytes, 0);
   }
 
-  /** Forgets the last run. From now on, a change to what the new one reads calls `outdate`. */
+  /** Forgets the reads of the last run. From now on, `outdate` is called when a row that the new run has read changes. */
   arm(outdate: () => void): void {
     this.forget();
     for (const table of this.#includes.tables) {

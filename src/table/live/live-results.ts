@@ -62,8 +62,8 @@ export class LiveResults {
   }
 
   /**
-   * Rejects with `too_many_live_queries`, `too_many_requests` or `scan_disabled`, or as a scan does if the
-   * consistency cannot be had. All other errors are outcomes. The caller must close the subscription.
+   * Subscribes a client to a live query. The caller must close the subscription. Rejects with `too_many_live_queries`, `too_many_requests` or
+   * `scan_disabled`, or with a scan's error if the consistency cannot be reached. The subscription delivers all other errors as outcomes.
    */
   async subscribe(rights: Rights, request: LiveRequest, includes?: Includes): Promise<Subscription> {
     const [{ table }, haveRightsChanged] = [rights, rights.watch()];
@@ -171,7 +171,7 @@ export class LiveResults {
   }
 }
 
-/** Returns a query's name. Clients whose queries have the same name share one. Rights affect a result only through the view and `includes`. */
+/** Returns the key under which clients share a live query. Rights affect a result only through the view and `includes`, so the key has only those. */
 function nameOf(lives: readonly LiveTable[], request: LiveRequest, includes: Includes | undefined): string {
   const { query, consistency, options } = request;
   const positions = consistency.level === 'session' ? [...consistency.positions] : [];

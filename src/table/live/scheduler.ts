@@ -5,11 +5,11 @@ import { nextTurn, stepUnits, WorkBudget } from '../../runtime/turns.ts';
 const share = 0.25;
 /** The quickest lane also uses idle time while a job has waited in it for longer than this. */
 const lateMs = 25;
-/** This share of the elapsed time never counts as idle, because clients that wait for each response leave gaps of that size. */
+/** This share of the elapsed time never counts as idle. Even on a busy node, clients that wait for each response leave gaps of that size. */
 const idleReserve = 0.2;
 /** One millisecond of idle time pays off this many milliseconds of debt. */
 const idleWorth = 3;
-/** An account may owe this much and still work, so that a burst of changes or a garbage collection delays nobody. */
+/** An account may run jobs until its debt exceeds this limit, so that a burst of changes or a garbage collection causes no delay. */
 const debtMsMax = 25;
 /** Quick jobs follow each other within one turn of the event loop for this long. */
 const turnMs = 2;
@@ -54,8 +54,9 @@ interface Lane extends Account {
 }
 
 /**
- * Keeps live queries within a quarter of a busy main thread. Each lane pays for its runs afterwards, and rests while it owes too much. The lanes
- * that owe share the quarter equally, so slow queries cannot starve quick ones. Late quick ones also use idle time. See docs/adr/0032-live-results.md.
+ * Limits live queries to a quarter of a busy main thread. Jobs wait in lanes by their expected duration. The time of each run is added to its
+ * lane's debt, and a lane pauses while its debt is too high. The lanes in debt share the quarter equally, so slow queries cannot starve quick
+ * ones. Quick queries that are overdue also use idle time. See docs/adr/0032-live-results.md.
  */
 export class Scheduler {
   /** The time that accounts have been charged. */
@@ -95,7 +96,7 @@ export class Scheduler {
     });
   }
 
-  /** Runs the job once more, but never within this call. */
+  /** Schedules another run of the job. The run never starts within this call. */
   request(job: Job): void {
     job.isDue = true;
     if (job.isRunning) return;
@@ -120,7 +121,7 @@ export class Scheduler {
     lane.yielding -= 1;
   }
 
-  /** Whether there is time left to look at changes one by one. */
+  /** Whether the time budget still allows checking which queries each change affects. */
   get maySift(): boolean {
     if (this.#sifting.debtMs > debtMsMax) this.#repay();
     return this.#sifting.debtMs <= debtMsMax;

@@ -63,7 +63,7 @@ const expiryWaitMsMax = 3_600_000;
 /** The objects of an entry or a group take about this many bytes. */
 const itemBytes = 300;
 
-/** One query with its latest result, for all clients that have asked the same with the same rights. */
+/** One live query and its latest result. Clients that send the same query with the same rights share it. */
 export class SharedQuery implements Kept {
   /** The query, with its `$now` constants resolved for the beginning of the latest run. */
   query: ViewedQuery;

@@ -11,7 +11,7 @@ export interface Moment {
   readonly bytes: number;
   /** Returns whether to examine a row that a walk has reached. If this method is absent, every row is examined. */
   enters?(id: number): boolean;
-  /** Removes the rows that must not be added from the block, calls `add`, and returns its result. See `Taker.take`. */
+  /** Removes the rows that must not be added from the block, and calls `add`. Returns the result of `add`: the number of rows left to examine one by one. */
   take(block: Block, add: () => number): number;
   /** Notes that a row is about to change, or has just been added. */
   changing(id: number, isNew: boolean): void;

@@ -37,7 +37,7 @@ export function walkOf(offer: Offer, search: Search): Walk {
   return hasRival ? raced(offer, search) : offer.open();
 }
 
-/** Returns false if a pass over all rows now promises to be cheaper. */
+/** Whether the offer is still worth following. Returns false if a pass over all rows is now estimated to be cheaper. */
 export function pays(offer: Offer, search: Search): boolean {
   const { examined, query, parts, best } = search;
   if (offer.expectedRows === undefined || examined < costs.triedRows) return true;

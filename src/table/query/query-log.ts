@@ -56,7 +56,7 @@ export const slowLimits = { slowMs: 100, keptMs: 3_600_000, perTable: 20, perNod
 /** An index cannot save much time for a query that examines fewer rows than this. */
 const examinedMin = 1_000;
 
-/** Counts the queries of one table, keeps the slowest recent ones, and logs some. */
+/** Counts the queries of one table, keeps the slowest recent ones, and logs slow queries at a limited rate. */
 export class QueryLog {
   readonly #parts: QueryLogParts;
   readonly #counts: QueryCounts;

@@ -6,7 +6,7 @@ export interface QueryResult {
   readonly entries: readonly (readonly [key: Buffer, value: StoredValue, place: Place])[];
   /** The next page begins after this place. The last page has none. */
   readonly after: Place | undefined;
-  /** A change to a row after this place cannot alter the page or `after`. Without a horizon, any change can. */
+  /** A change to a row after this place cannot alter the page or `after`. If this is undefined, any change can. */
   readonly horizon?: Place | undefined;
   /** The number of matches, if the query is a count. */
   readonly count: number | undefined;
@@ -14,16 +14,16 @@ export interface QueryResult {
   readonly groups?: readonly string[] | undefined;
   /** The sum of the row counts of all groups. */
   readonly groupedRows?: number | undefined;
-  /** See `Groups.idleFields`. */
+  /** The fields of the grouping for which no row had a usable value. They may be misspelled. */
   readonly idleFields?: readonly string[];
-  /** See `Groups.passedOver`. */
+  /** The kinds of values that the grouping skipped: one set for each member of `values`, then one for each field of `by`. */
   readonly passedOver?: readonly ReadonlySet<string>[];
   /** Names the index that was used, if any, by its fields. Commas separate the fields, and ` or ` separates several indexes. */
   readonly index: string | undefined;
   readonly examined: number;
   /** How many of the examined values were found not to be JSON. */
   readonly notJson: number;
-  /** In a table of records, names a field that the query needs if a record that might match could not be decoded. */
+  /** In a table of records, this is set if a record that might match could not be decoded. It names a field that the query needed, or `$search`. */
   readonly undecodedField?: string | undefined;
   readonly positions: readonly number[];
 }
@@ -31,5 +31,5 @@ export interface QueryResult {
 /** Every result has these members, which describe how it was made. */
 export type QueryFacts = Pick<QueryResult, 'index' | 'examined' | 'notJson' | 'undecodedField' | 'positions'>;
 
-/** The keys and values of one page may have this many bytes. A page with only one entry may have more. */
+/** A page ends once its keys and values reach this many bytes. Its last entry may exceed the limit. */
 export const pageBytesMax = 1024 * 1024;

@@ -33,15 +33,15 @@ import { PageSink } from './sinks/page.ts';
 import type { Sink } from './sinks/sink.ts';
 import { TextSieve } from './text-sieve.ts';
 
-/** A query keeps the event loop for this long at a time. */
+/** The length of a *slice*: a query runs for this long before it yields to the event loop. */
 const sliceMs = 2;
 /** A query checks the clock each time that its conditions have searched this many bytes. */
 const bytesPerClockCheck = 32 * 1024;
 /** A walk by keys or through an index uses columns only after this many rows, so that a small query builds no columns. */
 const rowsWithoutColumns = 1_024;
 /**
- * A query with few matches puts at most this many rows of plain JSON into columns, and leaves the rest for later. A filter rejects such a row in less
- * time.
+ * A query with few matches decodes at most this many rows of plain JSON into columns, and leaves the rest to a background build. Rejecting
+ * such a row with the filter is faster than decoding it.
  */
 const storedRowsMax = 50_000;
 
@@ -106,7 +106,7 @@ class Run<Result> implements Search {
    * rows.
    */
   readonly #filter: Filter;
-  /** The texts of the searches that every match passes. */
+  /** The texts of the `$search` conditions that every match must pass. */
   readonly #sought: readonly Sought[];
   readonly #textSieve: TextSieve | undefined;
   /** A scan whose columns this run does not use, because the text sieve is faster than building them. They may be built after the run. */
@@ -118,7 +118,7 @@ class Run<Result> implements Search {
   #walk: Walk | undefined;
   #keyCount: number | undefined;
   #notJson = 0;
-  /** The first field of the value that the filter or the groups read. */
+  /** The first field that the filter or the grouping reads from a record's value. The result names it if a record cannot be decoded. */
   #valueField: string | undefined;
   #hasUndecoded = false;
   #hasUnsearched = false;
@@ -132,7 +132,7 @@ class Run<Result> implements Search {
   #large:
     | { readonly id: number; readonly key: string; readonly document: Document; readonly copy?: StoredValue }
     | undefined;
-  /** The time at which the run began. Values that had not expired by then count. */
+  /** The time at which the run began. The run ignores values that had expired by then. */
   #nowMs = 0;
   /** The positions at the beginning of the run. They are set only if the result reflects that moment. */
   #positions: readonly number[] | undefined;
@@ -170,7 +170,7 @@ class Run<Result> implements Search {
           });
   }
 
-  /** Returns undefined if the query has to begin again, because it lacks memory or has lost its plan, its keys or its rows. */
+  /** Runs the query slice by slice. Returns undefined if it must restart: memory is short, the plan was abandoned, or the keys or rows were invalidated. */
   async inSlices(path: AccessPath, deadline: Deadline, fits: Fits): Promise<Awaited<Result> | undefined> {
     const { clearings } = this.parts.indexes;
     const offer = path(this, Number.POSITIVE_INFINITY)!;
@@ -315,7 +315,10 @@ class Run<Result> implements Search {
   readonly #visit = (id: number, first?: string): boolean =>
     this.#moment.enters?.(id) === false ? this.goesOn(1) : this.#examine(id, first);
 
-  /** Examines one row, and returns whether the slice goes on. See `Walk` for `first`. */
+  /**
+   * Examines one row, and returns whether the slice goes on. If an index entry proves the match, `first` is the first sort field's text, or ""
+   * without a sort.
+   */
   #examine(id: number, first?: string): boolean {
     const entry = rowOf(this.parts.rows, this.query.view, id, this.#nowMs);
     if (entry === undefined) return this.goesOn(64);
@@ -354,7 +357,7 @@ class Run<Result> implements Search {
       this.#applyFilter(id, documentIn(this.#reader, entry), entry, row);
   }
 
-  /** Whether a search fails on a record, which then need not be decoded for the other conditions and the sink. */
+  /** Whether a record fails a required `$search`. The record then need not be decoded for the other conditions and the sink. */
   #isRuledOut(row: ShownRow, entry: EntryCursor): boolean {
     // Only a table of records can skip decoding. Other tables must decode each value, to count those that are not JSON.
     if (this.parts.format.searchedParts === undefined || entry.bytes * this.#passes > searchBytesPerTurn) return false;

@@ -44,9 +44,9 @@ export interface Search {
   readonly hasColumns: boolean;
   /** Begins to use columns. Returns undefined if the query cannot use any. */
   useColumns(): ColumnScan | undefined;
-  /** Walks all rows of the view, and gives the sink their cells where it can. */
+  /** Returns a walk over all rows of the view. It passes the sink a row's cells instead of the row where possible. */
   walkCells(scan: ColumnScan): Walk;
-  /** Charges the work on this many bytes, and returns whether the slice goes on. */
+  /** Charges the cost of reading this many bytes to the current slice. Returns false if the walk must pause. */
   goesOn(bytes: number): boolean;
 }
 
@@ -70,11 +70,14 @@ export interface Offer {
   isIntact?(): boolean;
 }
 
-/** The unit of cost is one row read from columns. A walk that may end early offers `triedRows * jump`, and a pass over all rows at least `fewRows * jump`. */
+/**
+ * The planner's cost constants. The unit is one row read from columns. A walk that may end early costs `triedRows * jump`, and a pass over all
+ * rows at least `fewRows * jump`.
+ */
 export const costs = {
   /** The cost of reading a row found by an index or by key order. Such a row may lie anywhere in memory. */
   jump: 16,
-  /** A walk that may end early gets this many rows before the planner judges it. */
+  /** A walk that may end early examines this many rows before the planner checks whether another plan is cheaper. */
   triedRows: 4_096,
   /** An index with up to this many entries is always used, so that a small query builds no columns. */
   fewRows: 20_000,

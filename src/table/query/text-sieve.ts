@@ -10,9 +10,9 @@ import { documentIn, typeFor } from '../index/field-indexes.ts';
 import { costs } from './search.ts';
 
 const sampledRows = 32;
-/** A sample reads no row that is larger. */
+/** The sample does not search a row with more bytes than this, and counts it as not ruled out. */
 const sampledBytesMax = 8 * 1024;
-/** The multiples of this fraction spread evenly, whatever period the rows have. */
+/** The fractional parts of this number's multiples spread evenly, so a repeating pattern in the rows cannot bias the sample. */
 const goldenRatio = 0.618_033_988_75;
 
 /** Rules out rows whose stored bytes lack the text of a `$search` or a `$contains` that every match passes. It decodes nothing. */

@@ -59,7 +59,7 @@ export class Groups {
     return cached + 2 * this.#bytes + this.counts.length * (160 * this.#levels.length + 48 * this.totals.length);
   }
 
-  /** The fields of which no row has given a value. They may be misspelled. */
+  /** The fields for which no row had a usable value. They may be misspelled. */
   get idleFields(): string[] {
     const { by, values } = this.grouping;
     return [

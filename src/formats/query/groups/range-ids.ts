@@ -24,7 +24,7 @@ export class RangeIds {
   readonly #ends: number[] = [];
   /** Counts the points that fell outside of the window since it last moved. */
   #windowMisses = 0;
-  /** Caches the last point whose range has bounds that are no doubles. Many rows may have the largest double for "no limit". */
+  /** Caches the last point whose range has bounds that doubles cannot represent. Many rows may share that point, such as the largest double for "no limit". */
   #inexact = { point: Number.NaN, id: 0 };
 
   constructor(ranges: Ranges, idOfText: (text: string) => number) {

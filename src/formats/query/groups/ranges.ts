@@ -13,7 +13,7 @@ import { valueTextOf, valueTextOfTime } from './value-texts.ts';
 export interface Range {
   /** Makes the value text of the range's start. */
   readonly text: () => string;
-  /** The points from `start` on and before `end` are in the range. Both are NaN if doubles cannot tell that exactly. */
+  /** The range has the points from `start` up to, but not including, `end`. Both are NaN if doubles cannot represent the bounds exactly. */
   readonly start: number;
   readonly end: number;
 }
@@ -141,7 +141,7 @@ class NumberRanges implements Ranges {
     return valueTextOf(`${this.#startOf(text)}e${-this.#scale}`);
   }
 
-  /** Returns the start of a number's range, times ten to the `#scale`. */
+  /** Returns the start of the range that contains the number, multiplied by `10 ** #scale`. */
   #startOf(text: string): bigint {
     const { isNegative, digits, exponent } = partsOf(text);
     const length = Math.max(0, exponent + this.#scale);

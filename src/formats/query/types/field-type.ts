@@ -6,7 +6,7 @@ import { writeEpochTime, writeIsoTime } from './time-bytes.ts';
 export const typeNames = ['time', 'epoch_s', 'epoch_ms', 'epoch_us', 'epoch_ns', 'number'] as const;
 export type TypeName = (typeof typeNames)[number];
 
-/** For each epoch type, the number of its digits that are parts of a second. */
+/** For each epoch type, the number of digits that count fractions of a second, such as 3 for milliseconds. */
 export const epochDigits: ReadonlyMap<TypeName, number> = new Map([
   ['epoch_s', 0],
   ['epoch_ms', 3],
@@ -14,7 +14,7 @@ export const epochDigits: ReadonlyMap<TypeName, number> = new Map([
   ['epoch_ns', 9],
 ]);
 
-/** A time in the years 2000 to 2099 is plausible. In each epoch unit these years have other numbers, so a number reveals its unit. */
+/** Times in the years 2000 to 2099 count as plausible. Their numbers do not overlap between epoch units, so a plausible number reveals its unit. */
 export const plausibleSeconds = { from: 946_684_800, to: 4_102_444_800 } as const;
 
 /** A value with more bytes than this is not converted to any type. */
@@ -88,7 +88,7 @@ export class FieldType implements ValueType {
   }
 }
 
-/** Returns undefined if the time has parts of a nanosecond, or its year has more than four digits. */
+/** Converts an epoch number to the JSON of a time. Returns undefined if the time is finer than a nanosecond, or outside of the years 0 to 9999. */
 function epochJson(number: string, unitDigits: number): string | undefined {
   const { isNegative, digits, exponent } = partsOf(number);
   const length = exponent + 9 - unitDigits;

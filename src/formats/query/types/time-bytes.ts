@@ -46,7 +46,7 @@ export function writeIsoTime(bytes: Buffer, start: number, end: number, to: Buff
   return Number.isNaN(offset) ? 0 : writeTime(zonedMark, seconds - offset, nanos, to, 0);
 }
 
-/** Converts the number since 1970 in `bytes[start, end)`, which may have a fraction. The last `unitDigits` digits before the point are parts of a second. */
+/** Converts the epoch time in `bytes[start, end)`, which may have a fraction. `unitDigits` gives its unit: 0 for seconds, 3 for milliseconds, and so on. */
 export function writeEpochTime(bytes: Buffer, start: number, end: number, unitDigits: number, to: Buffer): number {
   let point = start;
   while (point < end && isDigit(bytes[point]!)) point += 1;

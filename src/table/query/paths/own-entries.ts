@@ -30,7 +30,7 @@ export class OwnEntries {
   #copies: Map<FieldIndex, SortedTexts> | undefined;
   #keys: Walk | undefined;
   #state: 'copying' | 'whole' | 'given up' = 'copying';
-  /** The work that copying may still do, measured in skipped entries. Each entry of another key that the walk skips adds 1. */
+  /** The work that copying may still do, measured in skipped entries. Each skipped entry adds 1, and each examined row subtracts `othersPerOwn`. */
   #credit = 0;
 
   constructor(stretches: Stretches, search: Search) {

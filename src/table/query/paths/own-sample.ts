@@ -6,7 +6,7 @@ import type { Search } from '../search.ts';
 import { indexesOf, isSorted, type Stretches } from './stretches.ts';
 
 const [sampledRowsMax, sampledBytesMax] = [32, 64 * 1024];
-/** A sorted walk ends at the limit, so it may cover this many times more rows than another. */
+/** The cost of a sorted walk is divided by this factor, because that walk can stop at the query's limit. */
 const sortedFactor = 8;
 /** The golden ratio's fraction. The fractional parts of its multiples spread evenly between 0 and 1, even the first few. */
 const goldenPart = (Math.sqrt(5) - 1) / 2;

@@ -110,7 +110,7 @@ export class PagingIndex implements Cache {
     this.#isWorking = false;
   }
 
-  /** Indexes changed rows and then builds further, for one turn. Returns the result of `IndexBuilder.buildSome`, if it gets that far. */
+  /** Does one turn of work: indexes the changed rows, and then continues to build the index. If the build returns a promise, the caller must await it. */
   #addSome(index: FieldIndex): Promise<unknown> | undefined {
     const { rows, format, memory, clock } = this.#options;
     const reader = new DocumentReader(format);

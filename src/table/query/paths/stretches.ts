@@ -19,7 +19,7 @@ export interface Stretch {
   readonly endsWithSort: boolean;
 }
 
-/** Stretches that have an entry for every document that matches. */
+/** A list of index ranges that together have an entry for every matching document. */
 export type Stretches = readonly Stretch[];
 
 /** Limits the combinations of values in several `$in`. The filters of an `$or` share this limit. */
@@ -59,8 +59,8 @@ export function stretchesOf(
 }
 
 /**
- * Narrows the ranges of a `$prefix` if the field has no times. A time may be in any zone, so it needs the entries of three days, which plain text does
- * not.
+ * Narrows the ranges of a `$prefix` if the field has no times. For times, the ranges also cover the day before and the day after the prefix,
+ * because a time may be in any zone. Plain text does not need those days.
  */
 function narrowed(condition: Condition, format: Format): Condition {
   const { path, rangesWithoutTimes: ranges } = condition;

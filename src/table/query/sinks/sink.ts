@@ -15,15 +15,21 @@ export interface Sink<Result> {
   readonly paths: readonly Path[];
   /** Estimates the memory that the sink holds. */
   readonly bytes: number;
-  /** The best matches so far, by which a walk can end early. Only the sink for a page has them. */
+  /** The best matches so far, which let a walk end early. Only the sink for a page has them. */
   readonly best?: Best;
   /** Returns false if the key alone rules the row out. */
   wants?(entry: EntryCursor): boolean;
   /** Takes a row that has passed the filter. Returns false if the row turns out not to be JSON. */
   add(id: number, document: Document, row: Keyed): boolean;
-  /** Takes a row whose index entry proves a match. Returns false if the sink needs the document to be sure that it is JSON. See `Walk` for `first`. */
+  /**
+   * Adds a row whose index entry proves a match. `first` is its first sort field's text. Returns false if the sink needs the document to verify
+   * that it is JSON.
+   */
   addIndexed?(id: number, row: EntryCursor, first: string, indexes: FieldIndexes): boolean;
-  /** Takes rows that match by their cells. See `Taker.take` for the result. `only` is the row being examined, if the block has just that row. */
+  /**
+   * Adds rows that match by their cells. Returns how many rows it has left at the front of `block.offsets`, to be examined one by one. `only` is
+   * the row being examined, if the block has just that row.
+   */
   addCells(scan: ColumnScan, block: Block, only?: Keyed): number;
   /** Takes a changed row out again. If a sink has this method, its result reflects the end of the query. Otherwise it reflects the beginning. */
   remove?(id: number): void;
