@@ -93,7 +93,7 @@ export class ConsistentReads {
     const ends = await withDeadline(this.#ends.answer, timeoutMs, clock);
     if (ends === undefined) return;
     const lost = [...positions].filter(([partition, seen]) => seen > (ends[partition] ?? 0));
-    // If this node has applied more records than the partition has, the node has not yet noticed that the topic has changed.
+    // A position counts as lost only if this node has not read beyond the partition's end. If it has, it has yet to notice that the topic changed.
     const isLost = ([partition]: Target): boolean => (ends[partition] ?? 0) >= replica.position(partition);
     const latePartitions = new Set(late.map(([partition]) => partition));
     const first = lost.find((each) => isLost(each) && latePartitions.has(each[0]));

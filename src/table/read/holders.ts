@@ -113,11 +113,11 @@ export class Holders {
     await this.ask([partition], { consistency: { level: 'linearizable' }, timeoutMs }, (send) => send({}));
   }
 
-  /** Waits until a holder of the partition has reached `position`. Returns true if one did in time; later reads at this node then include that position. */
+  /** Waits until a holder of the partition has reached `position`. Returns true if one did in time. Later reads at this node then include that position. */
   async reaches(partition: number, position: number, timeoutMs: number): Promise<boolean> {
     const consistency = { level: 'session', positions: new Map([[partition, position]]) } as const;
     const { topic } = this.#options.replica;
-    // Whatever goes wrong here, the write has succeeded.
+    // Errors are ignored, because the write that the caller waits for has already succeeded.
     const shares = await this.ask([partition], { consistency, timeoutMs }, (send) => send({})).catch(() => []);
     if (shares.length === 0 || shares[0]!.answer instanceof BitacoraError) return false;
     if (this.#writtenTo !== topic) this.#written = new Map();
@@ -181,7 +181,7 @@ export class Holders {
     return { copies, places, partitions: count };
   }
 
-  /** Calls `ask` for a few nodes that together keep the partitions, and for others if these do not answer. */
+  /** Calls `ask` for a few nodes that together keep the partitions. If a node does not answer, it tries other holders of that node's partitions. */
   async ask<T>(
     partitions: readonly number[],
     how: { readonly consistency: Consistency; readonly timeoutMs?: number },
@@ -326,7 +326,7 @@ function isAnswer(answer: unknown): boolean {
   return answer !== undefined && !(answer instanceof BitacoraError);
 }
 
-/** Whether asking again is of no use. A query that was too slow has used up its time, and every node would refuse too many groups. */
+/** Whether the answer is a success, or an error that a retry cannot fix. A slow query has used up its time, and every node would refuse too many groups. */
 function isFinal(answer: unknown): boolean {
   return isAnswer(answer) || hasCode(answer, 'query_too_slow') || hasCode(answer, 'too_many_groups');
 }

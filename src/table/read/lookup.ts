@@ -46,7 +46,7 @@ class DroppedAnswers {
   unread = 0;
 }
 
-/** An answer from beyond the end that this node has heard of. */
+/** An answer whose position lies beyond the last end of the partition that this node knows. */
 interface Ahead {
   readonly answer: PeerAnswer;
   /** The state of the request to Kafka for the partition's end: not sent yet, under way, or failed. */
@@ -149,7 +149,7 @@ export class LookupRace {
     this.outcome ??= { kind: 'log' };
   }
 
-  /** Time is up: the answers so far decide. */
+  /** Ends the look-up at its deadline, and decides the outcome from the answers so far. */
   deadline(here: LocalView): void {
     if (this.outcome === undefined) this.#decide(here, true);
   }
@@ -167,7 +167,7 @@ export class LookupRace {
     return Math.max(this.#ends.get(partition) ?? 0, here.end(partition));
   }
 
-  /** Answers from within the known topic become states, and those that this node has passed are dropped. */
+  /** Moves the answers that lie within the known ends from `#ahead` to `#states`. Drops the answers and states that this node has read past. */
   #admit(here: LocalView): void {
     this.#ahead = this.#ahead.filter(({ answer }) => {
       if (this.#isPassed(answer, here)) return false;

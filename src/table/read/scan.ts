@@ -10,7 +10,10 @@ import { notCaughtUp } from './lookup.ts';
 export const scanLimitMax = 10_000;
 /** A page of this size takes a millisecond or two, including the time to encode it for the client. */
 export const pageEntriesMax = 500;
-/** The most bytes of keys and values in one response. A response stays in memory until a slow client has read it. */
+/**
+ * A response ends after the page with which its keys and values reach this many bytes. The limit is needed because a response stays in memory until a
+ * slow client has read it.
+ */
 const responseBytesMax = 1024 * 1024;
 /** A response ends after this many pages, even if most entries were expired or deleted. */
 const responsePagesMax = 64;
@@ -54,7 +57,7 @@ export class Scan {
     return [...this.options.replica.positions];
   }
 
-  /** Gets the page that the next call of `page` returns, if it is not in this node's memory. */
+  /** Lets a subclass fetch the next page from other nodes before `page` is called. This class reads from memory, so it does nothing. */
   fetch(_range: KeyRange, _deadline?: Deadline): Promise<void> | undefined {
     return undefined;
   }

@@ -6,7 +6,7 @@ import type { WatchRequest } from '../watch/watch-filter.ts';
 import type { ReadParts } from './consistent-reads.ts';
 import { Scan, type ScanOptions } from './scan.ts';
 
-/** A client can send a position with any number of partitions, and the wait for each takes a timer. */
+/** Limits how many partitions a watch waits for at once. Each wait takes a timer, and a client's position may name any number of partitions. */
 const waitsAtOnceMax = 1_000;
 
 type WatchedTable = ScanOptions & Pick<ReadParts, 'reads'>;

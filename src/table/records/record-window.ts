@@ -20,12 +20,15 @@ export interface RecordWindowOptions extends WindowLimits {
   readonly clock: Clock;
 }
 
-/** Dropping records takes a pass through all of them, so many are dropped at once: this fraction of the memory, or of the time span `since`. */
+/** The fractions of the memory, and of the time span `since`, that are dropped at once. Each drop iterates over all records, so drops must be rare. */
 const [droppedMemory, droppedTime] = [0.1, 0.01];
 const stretchesPerWindow = 2_048;
 const stretchesPerPartition = 16;
 const stretchBytesMin = 1_024;
-/** A start skips ahead only if the unread records are this many times more than fit into memory. Below that, reading on is cheaper than the search. */
+/**
+ * At the start, the node skips old records only if the unread ones exceed what fits into memory by this factor. Below that, reading them is cheaper than
+ * searching for the offset to skip to.
+ */
 const skipFactor = 2;
 const searchStepsMax = 24;
 
@@ -64,7 +67,7 @@ export class RecordWindow {
     return this.#aged !== undefined && this.#completeMs <= Math.max(0, this.#aged.atMs - this.#options.sinceMs!);
   }
 
-  /** Whether the follower should ask for the ends now. */
+  /** Whether the table wants to skip old records. The follower should then ask Kafka for the partitions' ends, which makes `narrow` do the skip. */
   get wantsToSkip(): boolean {
     return this.#fitting !== undefined;
   }

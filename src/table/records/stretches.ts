@@ -13,7 +13,7 @@ export interface Stretch {
 /** The approximate overhead of a row in the store, besides its key, value and headers. */
 const rowBytes = headBytes + 64;
 
-/** Knows roughly how large and how old the records in memory are. */
+/** Tracks the approximate size and age of the records in memory, in groups of consecutive records. */
 export class Stretches {
   /** The stretches of each partition, oldest first. */
   readonly #all: Stretch[][] = [];

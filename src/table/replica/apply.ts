@@ -15,7 +15,7 @@ import type { FirstRecords } from './first-records.ts';
 import type { Overruns } from './overruns.ts';
 import type { UnavailableColumns } from './unavailable-columns.ts';
 
-/** A record that is dated further ahead comes from a producer with a wrong clock. */
+/** A record whose timestamp is more than this far in the future counts as `misdated`: its producer's clock is wrong. */
 const aheadMsMax = 3_600_000;
 
 /** How many records to prepare the store for at once. */
@@ -213,7 +213,7 @@ export function emptyRecord(buffer: Buffer, partition: number): RecordView {
   };
 }
 
-/** Says why the store could not take a record. */
+/** Converts an error of the store into a `FatalError` that says why a record could not be applied. */
 export function storeFailure(error: unknown): FatalError {
   if (error instanceof FatalError) return error;
   // V8 throws this error when the system has no more memory.

@@ -3,7 +3,10 @@ import type { RecordView } from '../../store/store.ts';
 /** Maps each key of an owner's batch to the offset of its first record since the watch began, or to infinity if it has had none. */
 export type KeyWatch = Map<string, number>;
 
-/** Shows the owner of a partition whether another producer has written a key between an operation and the append of its batch. */
+/**
+ * Records the first offset at which each watched key is written. The owner of a partition uses it to detect that another producer wrote a key after an
+ * operation ran, but before the operation's batch was appended.
+ */
 export class FirstRecords {
   readonly #byPartition = new Map<number, KeyWatch>();
 

@@ -15,7 +15,7 @@ export interface Overrun extends Version {
 
 type Saved = readonly [key: string, partition: number, offset: number, by: number];
 
-/** Allows for about 20,000 overruns with short keys. A snapshot's summary has room for all of them. */
+/** The memory limit for all overruns, which allows about 20,000 with short keys. A snapshot's summary has room for that many. */
 const bytesMax = 4 * 1024 * 1024;
 /** The bytes of memory that an overrun takes besides its key. */
 const entryBytes = 200;
@@ -54,7 +54,10 @@ export class Overruns {
     if (open.length > 0) this.restorer?.restore(open);
   }
 
-  /** Whether the overrun still needs a restore: it is known, and its key has no record in the partition after the offset `by`. */
+  /**
+   * Whether the overrun still needs a restore. That is so if it is still listed, and the key's last record in the partition is at or before the offset
+   * `by`. Returns false if the key has no record in the partition.
+   */
   isOpen(overrun: Overrun): boolean {
     const last = this.#copyIn(overrun.partition, overrun.key);
     return this.#all.get(versionOf(overrun)) === overrun && last !== undefined && last.offset <= overrun.by;
@@ -71,7 +74,10 @@ export class Overruns {
     this.#bytes = 0;
   }
 
-  /** Returns the open overruns as text for a snapshot, or undefined if there are none. The snapshot's entries have only the tombstones that replaced them. */
+  /**
+   * Returns the open overruns as text for a snapshot, or undefined if there are none. They must be saved separately, because the snapshot's entries have
+   * only the tombstones that replaced the overrun records.
+   */
   toText(): string | undefined {
     const records = this.#open().map(
       ({ key, partition, offset, by }): Saved => [key.toString('base64'), partition, offset, by],

@@ -69,7 +69,7 @@ export interface ReplicaStatus extends FollowerStatus {
   readonly skipped?: Skipped;
 }
 
-/** A table has these parts once its replica is made. Each later part takes what it needs, with `Pick`. */
+/** The parts of a table that exist once its replica is created. Parts that are created later select what they need with `Pick`. */
 export type ReplicaParts = Basics & { readonly replica: Replica; readonly homes: Homes };
 
 /** The jobs that differ between a table of keys and a table of records. */
@@ -95,7 +95,7 @@ export class Replica implements Service {
   readonly sweeper: Sweeper;
   /** Writes tombstones for expired values. If it is undefined, expired values are only dropped from memory. */
   expired: Pick<ExpiredValues, 'found'> | undefined;
-  /** Called whenever memory has come to hold the whole topic, or a snapshot that is served in its place. */
+  /** Called whenever memory holds the whole topic after catching up, or holds a snapshot that is served until Kafka answers. */
   onComplete: (() => void) | undefined;
   /** Why the topic is not read yet, or not used, as text for users. */
   delay: string | undefined;
@@ -461,8 +461,8 @@ export class Replica implements Service {
   }
 
   /**
-   * The store could not take a record or order its keys, most likely because memory is full. Reading on would leave a hole, so
-   * nothing more is applied, read or written, and the process has to end.
+   * Gives the table up and reports a fatal error. Call it when the store cannot take a record or sort its keys, most likely because memory is full.
+   * Reading on would leave a record out, so nothing more is applied, read or written, and the process has to end.
    */
   #fail(error: unknown): void {
     if (this.#hasFailed) return;
@@ -472,7 +472,10 @@ export class Replica implements Service {
     this.#options.onFatal(failure);
   }
 
-  /** If the topic takes more than MEMORY_MAX, the node stays up and says so, since a restart would end the same way. */
+  /**
+   * Enforces the memory limits. If the topic exceeds MEMORY_MAX, it gives the table up and logs an error. The node stays up, because a restart would end
+   * the same way.
+   */
   #checkMemory(lineage: Lineage): void {
     const { memory, store } = this.#options;
     if (memory === undefined) this.dropper.trim();

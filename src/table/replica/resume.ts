@@ -5,7 +5,7 @@ import { entryLayoutVersion } from '../../store/entry-layout.ts';
 import type { SnapshotHeader, SnapshotSummary } from '../../store/snapshot/snapshot-format.ts';
 import { tombstonesLast } from '../protocol/records.ts';
 
-/** Stands for the coverage of nodes without SHARD. */
+/** The coverage text of a node without SHARD, which keeps all partitions. */
 const whole = 'no SHARD';
 
 export interface NodeNow {
@@ -81,7 +81,7 @@ export async function unrecognized(header: SnapshotHeader, log: Log): Promise<Re
   return { code: 'no_topic_id', reason };
 }
 
-/** Returns the coverage that a snapshot records: the partitions that the node keeps, followed by the `TableKind.settings`. */
+/** Returns the coverage text to store in a snapshot. It names the partitions that the node keeps, followed by the `TableKind.settings`. */
 export function snapshotCoverage(coverage: string | undefined, settings: readonly string[]): string | undefined {
   return settings.length === 0 ? coverage : [coverage ?? whole, ...settings].join(' and ');
 }

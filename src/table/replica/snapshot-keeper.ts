@@ -60,7 +60,7 @@ const unknownSettings = { cleanupPolicy: undefined, maxMessageBytes: 0, minInsyn
 
 /** A node that stops gives up its last snapshot after this time. */
 const lastWriteMsMax = 12_000;
-/** If the topic gets no records, the snapshot is renewed after this fraction of the tombstones' retention, so that it never becomes too old to use. */
+/** If the topic gets no records, the snapshot is rewritten after this fraction of `delete.retention.ms`, so that it never becomes too old to use. */
 const refreshPart = 0.25;
 
 /** Resumes from the last snapshot at the start, and writes a new one at intervals. */
@@ -134,7 +134,10 @@ export class SnapshotKeeper {
     };
   }
 
-  /** Returns advice for the user if the missing topic still has values in the snapshot. Returns undefined if there is nothing to lose. */
+  /**
+   * Returns why a missing topic must not be created, as advice for the user: the snapshot still has values of it. Returns undefined if there is no
+   * usable snapshot with values.
+   */
   async whyNotCreate(): Promise<string | undefined> {
     const { path } = this.#options.file;
     return this.#withSnapshot(async ({ header, summary }) => {
@@ -246,7 +249,7 @@ export class SnapshotKeeper {
     this.#writing.abort();
   }
 
-  /** Neither memory nor the snapshot match the topic any more. `startOver` decides what becomes of the file. */
+  /** Marks the snapshot as invalid, because it and memory no longer match the topic. `startOver` later deletes the file or moves it aside. */
   discard(reason: string): void {
     this.#writing.abort();
     this.#saved = undefined;
@@ -265,7 +268,7 @@ export class SnapshotKeeper {
     }
   }
 
-  /** Whether a new snapshot would be worth more than the last one. */
+  /** Whether to write a new snapshot, because the last one is missing, differs from memory, or is getting too old. */
   #isDue({ topic: { topicId }, positions, logStarts, caughtUpAtMs, deleteRetentionMs }: Lineage): boolean {
     const { clock, file } = this.#options;
     const saved = this.#saved;

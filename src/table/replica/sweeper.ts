@@ -41,7 +41,8 @@ export class Sweeper {
     this.#startedMs ??= clock.monotonicMs();
     if (!lineage?.hasCaughtUp) return true;
     const nowMs = clock.nowMs();
-    // No value is given up until the node has run for `expiredKeptMs`, so that values that expired long ago also get tombstones.
+    // A value that gets no tombstone is normally dropped after `expiredKeptMs`. A node that has run for less time drops none, so that values that
+    // expired long ago still get their tombstones.
     const isNew = clock.monotonicMs() - this.#startedMs < expiredKeptMs;
     let givenUpMs = isNew ? Number.NEGATIVE_INFINITY : nowMs - expiredKeptMs;
     if (deleter === undefined) givenUpMs = Number.POSITIVE_INFINITY;

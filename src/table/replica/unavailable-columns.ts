@@ -4,11 +4,11 @@ import type { Query } from '../../formats/query/query.ts';
 import type { Logger } from '../../runtime/logger.ts';
 import { withCommas } from '../../runtime/with-commas.ts';
 
-/** The counts go into the header of each snapshot, which has to stay small. */
+/** Limits the number of columns that are counted. The counts go into the header of each snapshot, which has to stay small. */
 const columnsMax = 32;
 const nameLengthMax = 128;
 
-/** Counts the records that had Debezium's placeholder, by column, since the beginning of the topic. */
+/** Counts, by column, the records in which Debezium sent a placeholder instead of the column's value. The counts cover the topic from its beginning. */
 export class UnavailableColumns {
   #counts = new Map<string, number>();
   readonly #logged = new Set<string>();

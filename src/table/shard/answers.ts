@@ -16,7 +16,7 @@ import { View } from '../view.ts';
 /** The most bytes of values in one answer to another node, unless a single value is larger. */
 const heldBytesMax = 4 * 1024 * 1024;
 
-/** Answers another node from memory. It never asks others in turn. */
+/** Answers another node's question from this node's memory, without asking any further node. */
 export async function answerFromMemory(table: Table, question: HolderQuestion): Promise<HolderAnswer> {
   const { partitions, consistency, keys, withValues, range, meant, orders = [], example } = question;
   const { store, replica, clock, readTimeoutMs } = table;
@@ -101,7 +101,7 @@ async function matchesOf(table: Table, question: HolderQuestion, deadline: Deadl
   return { keys: entries.map(([key]) => key), matches };
 }
 
-/** Ends a grouped query with the unfinished state of each group, because the asking node merges the states from all nodes. */
+/** Ends a grouped query by returning each group's intermediate state instead of its result. The asking node merges the states from all nodes. */
 const asStates: GroupsEnd = async (_query, groups, facts) => {
   const states = await inSlices([...groups.counts.keys()], async (group) => groups.stateOf(group));
   return { ...facts, entries: [], after: undefined, count: undefined, groups: states, passedOver: groups.passedOver };

@@ -21,7 +21,10 @@ const offeredBytesMax = 8 * 1024 * 1024;
 const copyBytes = 250;
 const hidingMax = 100_000;
 const askAgainMs = 60_000;
-/** If keys are only in their homes, dead copies are dropped anyway once other nodes have not answered for this long. */
+/**
+ * Dead copies are dropped without confirmation once other nodes have not answered for this long. This applies only if each key has one spelling and can
+ * only be in its home.
+ */
 const unansweredMsMax = 3_600_000;
 
 /** Keeps a tombstone or an expired value in memory while it hides a value at another node. See docs/adr/0019-tables-larger-than-one-node.md. */
@@ -122,14 +125,15 @@ export class ShardGuard implements DropGuard {
     const held = await holders.copies(keys, { partitions, consistency: { level: 'linearizable' } });
     if (held.partitions > count || held.copies.some((each) => each instanceof BitacoraError)) return undefined;
     const positions = new Map([...held.places].map(([partition, { position }]) => [partition, position]));
-    // With a deadline, a node whose keys wait for their schema fails instead of leaving them out.
+    // The deadline makes a node fail if some of its keys still wait for their schema. Without one, the node would leave those keys out of its answer.
     const session = timed({ level: 'session', positions }, this.#parts);
     // Any answer tells this node whether other nodes have keys with a schema. If they do, this node's plain keys may be spellings of those keys.
     if (finder?.isPlain) await finder.gather!([], keys.slice(0, 1), session);
     const spellings = finder?.haveSpellings ? await finder.spellingsEverywhere(keys, session) : [];
     return copies.map((copy, i) => {
       const others = held.copies[i] as KeyCopy[];
-      // A tombstone stays if it is later than a live value elsewhere. An expired value stays if there is any live one. The store has the same rule.
+      // A tombstone must stay if it is newer than a live value at another node. An expired value must stay if another node has any live value. The store
+      // applies the same rule to its own copies.
       if (others.some((other) => other.isLive && (!copy.isTombstone || beats(copy, other)))) return true;
       const [first, ...older] = spellings[i] ?? [];
       return first?.key.equals(copy.key) === true && older.some((each) => each.copy.isLive);

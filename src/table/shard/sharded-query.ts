@@ -37,7 +37,7 @@ export class ShardedQuery {
   readonly #query: ViewedQuery;
   readonly #deadline: Deadline;
   readonly #session: ShardSession;
-  /** Whether each row is at one node only, so that their results add up. */
+  /** Whether each row is in only one partition, so that the nodes' counts and groups can simply be added up. */
   readonly #areDisjoint: boolean;
   readonly #indexes = new Set<string>();
   /** The first round of questions uses the client's consistency. Later rounds wait for the positions that earlier rounds have seen. */
@@ -119,7 +119,7 @@ export class ShardedQuery {
     return { entries: [], after: undefined, count, ...this.#facts };
   }
 
-  /** Returns undefined if the groups do not fit. */
+  /** Runs a grouped query across the nodes. Returns undefined if `fits` reports that the groups take too much memory. */
   async groups(fits: Fits): Promise<QueryResult | undefined> {
     const sink = new GroupSink(this.#query, this.#deadline.clock);
     if (this.#areDisjoint) {
@@ -135,7 +135,7 @@ export class ShardedQuery {
         shares = await this.#ask({ count: true, [hasRanges ? 'rangeGroup' : 'group']: json }, holds);
         if (!isHolding) return undefined;
       } finally {
-        // A late node may still answer after another one has answered in its place.
+        // Drops the groups of any later answer. A slow node may still answer after another node has answered in its place.
         isHolding = false;
       }
       for (const [member, kinds] of sink.groups.passedOver.entries())
@@ -187,7 +187,7 @@ export class ShardedQuery {
     }
   }
 
-  /** One page of the keys that match at some node. */
+  /** Fetches one page of candidates: the keys that match at one or more nodes. */
   async #candidates(page: Question & { readonly limit: number }) {
     const order = page.sort === undefined ? byKey : this.#query.order;
     const shares = await this.#ask(page);
@@ -198,7 +198,10 @@ export class ShardedQuery {
     return mergePages(all, ends, page.limit);
   }
 
-  /** Returns what each node has found. `holds` sees each answer as it arrives, and returns false to drop its groups. */
+  /**
+   * Sends the query to nodes that together keep all partitions, and returns each node's matches. The callback `holds` gets each answer with groups as it
+   * arrives, and returns false to drop those groups.
+   */
   async #ask(question: Question, holds?: (matches: HeldMatches) => boolean) {
     const { filter, order, grouping, view } = this.#query;
     const compared = [...filter.fields, ...(question.sort === undefined ? [] : order.fields)].map(({ path }) => path);

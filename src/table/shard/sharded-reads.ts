@@ -75,7 +75,7 @@ export class ShardSession {
 
 type Answered = { readonly partitions: readonly number[]; readonly answer: HolderAnswer };
 
-/** Merges the pages of several nodes into one, ordered by `text`. `ends` has the end of each page that is not its node's last. */
+/** Merges the pages of several nodes into one, ordered by `text`. `ends` lists where the pages end, for those nodes that have further pages. */
 export function mergePages<T extends { readonly text: string }, End extends { readonly text: string }>(
   items: readonly T[],
   ends: readonly End[],

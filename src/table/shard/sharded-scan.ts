@@ -5,7 +5,10 @@ import { pageEntriesMax, Scan, type ScanOptions } from '../read/scan.ts';
 import { beginsWith } from '../view.ts';
 import { mergePages, type ShardParts, ShardSession } from './sharded-reads.ts';
 
-/** Finds the keys of each page at nodes that keep all partitions, then reads each key, because it may have newer records elsewhere. */
+/**
+ * A scan of a sharded table. It collects each page's keys from nodes that together keep all partitions. Then it reads each key, because the key may have
+ * a newer record at another node.
+ */
 export class ShardedScan extends Scan {
   readonly #session: ShardSession;
   /** Returns the consistency with a new deadline. Each page gets its own, because a scan may last longer than one request. */

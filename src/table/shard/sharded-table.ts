@@ -98,7 +98,7 @@ export class ShardedTable extends Table {
     return query.isCount ? attempt().count() : attempt().page();
   }
 
-  /** Watches see only what this node keeps. */
+  /** Watches the partitions that this node keeps. Rejects with `partition_unavailable` for a single key whose home this node does not keep. */
   override watch(request: WatchRequest, rows?: WatchedRows): Promise<ChangePage> {
     const { keys } = request;
     const { homes, replica, shard } = this.#own;
@@ -109,7 +109,7 @@ export class ShardedTable extends Table {
   }
 
   override peek(key: Buffer): Peeked {
-    // This node cannot say that a key does not exist.
+    // The key may be in a partition that this node does not keep. `caughtUp: false` stops the peer from trusting a "not found".
     return { ...super.peek(key), caughtUp: false };
   }
 

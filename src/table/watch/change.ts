@@ -27,7 +27,7 @@ export type WatchedKeys = (
   | { readonly key: Buffer; readonly others?: readonly Buffer[] }
   | { readonly prefix: Buffer }
 ) & {
-  /** Returns all spellings of a key's row, or none if the row has only one. It is set if unwatched keys may spell the same rows as watched keys. */
+  /** Returns all spellings of a key's row, or an empty list if the row has only one. It is set if a watched row may also be stored under an unwatched key. */
   readonly spellingsOf?: ((key: Buffer) => readonly Spelled[]) | undefined;
 };
 

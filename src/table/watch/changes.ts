@@ -64,7 +64,7 @@ export class Changes {
     this.positions = new Positions(options);
   }
 
-  /** Whether to call `applied`. */
+  /** Whether watchers or listeners need the changes. If so, the caller must call `applied` for each record that changes the store. */
   get isWatched(): boolean {
     const { store, clock } = this.#options;
     if (this.#isKept && !this.#isWaitedFor && clock.monotonicMs() - this.#usedAtMs >= keptWithoutWatchersMs)
@@ -207,7 +207,7 @@ export class Changes {
     }
   }
 
-  /** Like `Positions.now`, but records that are applied together get the same object. */
+  /** Returns the position of what is in memory now. The object is cached, so that all records of one batch share it. */
   #base(lineage: Lineage): WatchPosition {
     const { positions } = lineage;
     const isSame =
@@ -241,7 +241,7 @@ export class Changes {
     return walkFrom(withinPartitions(from, now.seen.length));
   }
 
-  /** A page of recent changes. Empty ones are not shared, because they are soon outdated. */
+  /** Returns a page of recent changes, from the cache of shared pages if possible. Empty pages are not cached, because they are soon outdated. */
   #sharedPage(after: WatchPosition, now: WatchPosition, selection: Selection): ChangePage {
     const { keys, interest } = selection;
     if (interest !== undefined || keys.spellingsOf !== undefined) return this.#recent.page(after.seen, now, selection);
@@ -263,7 +263,7 @@ export class Changes {
     this.#dropped();
   }
 
-  /** Lets go of the changes that are no longer recent. */
+  /** Removes the changes that `#recent` has dropped from the live queries' index, and clears the cache of shared pages. */
   #dropped(): void {
     this.#interests.dropBefore(this.#recent.first);
     this.#sharedPages.length = 0;

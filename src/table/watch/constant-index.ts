@@ -25,7 +25,7 @@ interface Field<Posting> {
 }
 
 export interface Entered<Posting> {
-  /** `search` finds one of these in each document that matches the filter. */
+  /** The filter's postings. For any document that matches the filter, `search` finds at least one of them. */
   readonly postings: readonly Posting[];
   leave(): void;
 }
@@ -62,7 +62,10 @@ export class ConstantIndex<Posting> {
     return { postings: points.map((point) => this.#enter(point)), leave };
   }
 
-  /** Finds the postings of the document's values. In a large document, it also finds all postings of the fields with the fewest constants. */
+  /**
+   * Calls `found` for each posting whose constant the document has in the posting's field. If the document is too large to search for every field, the
+   * fields with the fewest constants are not searched, and all their postings count as found.
+   */
   search(document: Document): void {
     let searchesLeft = Math.max(1, Math.floor(searchedBytesMax / (document.end - document.start)));
     const all = this.#fields.values();
@@ -75,8 +78,8 @@ export class ConstantIndex<Posting> {
   }
 
   /**
-   * Returns points of which every match has at least one. If several lists qualify, it takes the one that the fewest filters
-   * share, as likely the most selective.
+   * Chooses the points (pairs of field and constant) under which to index a filter. Every matching document has at least one of them. If several lists
+   * qualify, it takes the one that the fewest filters share, as likely the most selective. Returns undefined if no list qualifies.
    */
   #pointsOf({ conditions, alternatives }: Clause): readonly Point[] | undefined {
     const choices: (readonly Point[])[] = [];

@@ -22,8 +22,8 @@ export class Decoded {
   }
 
   /**
-   * Like `document`, but the result is not checked to be JSON and is valid only until the next call. This saves a copy and a
-   * check for values that no query wants.
+   * Decodes the value into a document, without copying it or checking that it is valid JSON. That saves work for values that no query matches. The
+   * result is valid only until the next call of `peek` on any value.
    */
   peek(reader: DocumentReader): Document | NoDocument {
     const { latin1, contentType } = this.stored;

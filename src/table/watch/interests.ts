@@ -7,7 +7,10 @@ import type { WatchFilter } from './watch-filter.ts';
 /** An interest with more lists than this is merged into one list, which is cheaper than searching each list for every change. */
 const listsMax = 16;
 
-/** The recent changes whose former or new value has one constant in one field. */
+/**
+ * An index entry for one field and one constant, such as `status` and "open". It lists the recent changes whose old or new value has that constant in
+ * that field.
+ */
 interface Posting {
   /** Watchers wait under this name. */
   readonly name: string;

@@ -12,7 +12,7 @@ export function listenToKeys(listeners: Listeners, prefix: Buffer, listener: Key
     cleared: () => listener.cleared(),
     replaced: (by, isSameName) => {
       stop();
-      // Rights hold only for a table of the same name.
+      // The client's rights were checked for the old table's name, so they do not carry over to a table with another name.
       if (!isSameName && listener.refused !== undefined) return listener.refused();
       stop = by.add(own);
       listener.cleared();

@@ -15,11 +15,11 @@ export interface PositionsOptions extends Pick<Basics, 'store' | 'clock'> {
   readonly lineage: () => Lineage | undefined;
   /** Names the partitions in memory, or is undefined for all. A watch can continue only at a node with the same partitions. */
   readonly coverage?: string | undefined;
-  /** See `Keeper.settings`. A watcher's rows from a node with other settings have other fields. */
+  /** The settings that decide which fields rows keep (`Keeper.settings`). A watch cannot continue at a node with other settings, because its rows differ. */
   readonly kept?: string | undefined;
 }
 
-/** Makes the positions of watchers, and judges whether this node can continue from one. */
+/** Creates the positions of watchers, and checks whether this node can continue a watch from a given position. */
 export class Positions {
   /** The time at which the node last found that the topic was recreated or had lost records. Older positions are not valid. */
   clearedAtMs = Number.NEGATIVE_INFINITY;

@@ -139,15 +139,16 @@ export class RecentChanges {
   }
 
   /**
-   * The selected changes since `seen`. The watcher may come from a node that applied the partitions in another order. So up to the first moment at
-   * which this node had everything that the watcher has seen, known changes are left out, and each key is shown as it was at that moment.
+   * Returns a page of the selected changes since `seen`. The watcher may come from a node that applied the partitions in another order. The page
+   * therefore treats the changes specially up to the first moment at which this node had everything that the watcher has seen. In that range, it omits
+   * the changes that the watcher knows, and shows each key as it was at that moment.
    */
   page(seen: readonly number[], now: WatchPosition, { matches, limit, isLive, interest }: Selection): ChangePage {
     const recent = this.#changes;
     const isNew = ({ partition, offset }: Recorded): boolean => offset >= (seen[partition] ?? 0);
     const first = firstWhere(recent, (change) => change.isBeyond(seen));
     const meeting = firstWhere(recent, (change) => change.covers(seen));
-    // From here on, the watcher has each key as this node had it before the change.
+    // From the index `inStep` on, the watcher's state of a key equals this node's state before the change, so the change's transition is valid.
     const inStep = first >= meeting ? first : meeting + 1;
     const mixed = first < meeting ? mixedChanges(recent.slice(first, inStep), first, isNew) : undefined;
     const changes: Change[] = [];

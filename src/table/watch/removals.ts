@@ -63,7 +63,7 @@ export class Removals {
     for (const run of this.#open.values()) {
       run.seen = seen;
       run.removals.sort((a, b) => a.record.offset - b.record.offset);
-      // Runs without removals must not pile up either.
+      // The run itself counts towards the memory limit, so that empty runs cannot pile up.
       this.#count(run, removalBytes);
       this.#runs.push(run);
     }
@@ -85,7 +85,7 @@ export class Removals {
     return untold;
   }
 
-  /** Whether every removal between these starts is known. */
+  /** Whether the kept runs include every removal from the starts `from` up to the starts `to`. */
   hasAll(from: readonly number[], to: readonly number[]): boolean {
     const reached = [...from];
     for (const run of this.#runs)

@@ -5,7 +5,7 @@ import { namesOf, type WatchedKeys } from './change.ts';
 import type { Interest } from './interests.ts';
 import type { WatchPosition } from './watch-position.ts';
 
-/** Why a wait has ended. A position is the one right before the first change. */
+/** Why a wait has ended: a key changed, nothing changed, or memory was cleared. For a change, the outcome is the position right before the first change. */
 type Outcome = WatchPosition | 'unchanged' | 'cleared';
 
 interface Waiting {

@@ -34,7 +34,7 @@ export function walkPage(
   const { keys, limit, isLive } = selection;
   const changes: Change[] = [];
   let { timeMs, seen } = from;
-  // Once changes are missing, the watcher has newer states than the changes since `seen` would show.
+  // If some changes since `seen` are no longer kept, the rest are not sent either: the walk may already have sent newer states of their keys.
   const isMissing = from.walk!.reached !== undefined || !recent.hasAllSince(seen);
   if (!isMissing) {
     const passed = recent.page(seen, now, { ...selection, matches: matcher(keys, after) });
@@ -87,7 +87,8 @@ export function withRemovals(
   const starts = now.starts!;
   const known = typeof after === 'string' ? starts : removals.untold(after.starts ?? [], after.seen);
   if (known === starts) return pageWithStarts(page, starts);
-  // A watcher that knows later starts than this node may get values here whose removal it must hear of again, so the lower start counts.
+  // The watcher may know later starts than this node. This node may then send it values that Kafka has deleted, and must report their removal again. So
+  // the lower of the two starts counts.
   const told = starts.map((start, partition) => Math.min(start, known[partition] ?? 0));
   if (told.every((start, partition) => start === starts[partition])) return pageWithStarts(page, starts);
   if (!removals.hasAll(told, starts))

@@ -14,7 +14,7 @@ export interface WatchRequest {
   readonly after: WatchPosition | 'start' | 'now';
   /** The filter of a live query. Only values that match it count. */
   readonly query?: WatchFilter | undefined;
-  /** If true, every change may concern `query`, whatever the change's own values are. */
+  /** If true, the watcher gets every change, and not only those whose values have the constants that `query` compares with. */
   readonly needsAll?: boolean;
   /** The most changes in a page. */
   readonly limit: number;
@@ -34,7 +34,7 @@ export class WatchFilter {
   /** The format of the table's values. */
   readonly format: Format;
   readonly reader: DocumentReader;
-  /** Must abort when the watcher leaves. Until then, the node keeps former values and notes which changes concern the filter. */
+  /** A signal that the caller must abort when the watcher leaves. Until then, the node keeps former values and tracks which changes concern the filter. */
   readonly signal: AbortSignal;
 
   constructor(filter: Filter, format: RowFormat, signal: AbortSignal) {

@@ -10,7 +10,7 @@ export interface WatchPosition {
   readonly seen: readonly number[];
   /** For each partition, the offset before which the watcher knows that Kafka has deleted the records. If this is undefined, all starts are 0. */
   readonly starts?: readonly number[] | undefined;
-  /** Set while the watcher gets all keys in order. `seen` then holds only for keys up to `after`. */
+  /** The progress of a walk, which sends the watcher all keys in order. While it is set, `seen` applies only to the keys up to `walk.after`. */
   readonly walk?: Walk | undefined;
 }
 
@@ -19,7 +19,7 @@ export interface Walk {
   readonly after: Buffer;
   /** The positions up to which the watcher has seen the keys after `after`, or undefined if it has seen none of them. */
   readonly since: readonly number[] | undefined;
-  /** The node's positions when it sent the last keys, if they are beyond `seen`. A node that has not reached them would send older states. */
+  /** The node's positions when it sent the last keys, if they are beyond `seen`. The next node must reach them first, or it would send older states. */
   readonly reached?: readonly number[] | undefined;
 }
 
@@ -54,7 +54,10 @@ export function parseWatchPosition(text: string): WatchPosition {
   return { ...position, walk };
 }
 
-/** Returns the position with these starts. If it has them already, the same object is returned, because shared pages are found by its identity. */
+/**
+ * Returns the position with these starts. If it already has them, the same object is returned, because the cache of shared pages compares positions by
+ * identity.
+ */
 export function withStarts(position: WatchPosition, starts: WatchPosition['starts']): WatchPosition {
   if (position.starts === starts) return position;
   const { topic, timeMs, seen, walk } = position;

@@ -31,7 +31,7 @@ export class Admission {
     return notAfterMs ?? clock.monotonicMs() + writeTimeoutMs;
   }
 
-  /** Returns undefined if the write need not wait. Otherwise it has to `begin` again when the promise resolves. */
+  /** Returns a promise if the table holds writes back, or undefined if the write need not wait. After the wait, the caller must call `begin` again. */
   hold(deadlineMs: number): Promise<void> | undefined {
     const held = this.#parts.holdWrites?.();
     return held && this.released(held, deadlineMs);

@@ -78,8 +78,8 @@ async function awaitApplied(parts: WriteParts, records: Records, wait: Wait, sta
 }
 
 /**
- * Deletes the older records of a key in other partitions than its home, which would come back when Kafka drops the tombstone there. Each of
- * these tombstones is dated like the record that it replaces, so that it hides nothing else.
+ * Writes tombstones for a deleted key's older values in partitions other than its home. Those values would come back when Kafka drops the tombstone in
+ * the home. Each new tombstone gets the time of the record that it replaces, so that it hides nothing else.
  */
 async function cleanUp(parts: WriteParts, tombstone: WrittenRecord, author: string | undefined): Promise<void> {
   const { key, partition: home, timestampMs: deletedAtMs } = tombstone;

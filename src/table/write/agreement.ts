@@ -20,7 +20,7 @@ export interface OwnerParts extends WriteParts {
   readonly agreement: Agreement;
 }
 
-/** Everything that an owner's tenure rests on. */
+/** The state that an owner depends on. If any of it changes, the owner's tenure ends. */
 interface Terms {
   readonly active: Generation | undefined;
   readonly old: AgreedHomes | undefined;
@@ -141,7 +141,7 @@ export class Agreement {
     if (this.terms !== undefined) return;
     const pending = this.#side()?.pending;
     if (pending !== undefined) return this.#awaitPending(pending);
-    // The choice of the partitioner needs the keys.
+    // The partitioner is chosen from the existing keys, so the node must have read them all.
     if (!replica.hasCaughtUp) throw notCaughtUp('It cannot own a partition yet.');
     const { active } = this;
     if (active !== undefined && active.partitions > replica.partitions!) {

@@ -10,7 +10,7 @@ const noRecords: readonly WrittenRecord[] = [];
 
 /** Gets the outcome of a call, possibly before the method that began it returns. It must not throw. */
 export type Resolve = (outcome: Outcome) => void;
-/** Gets the error of a call, as `Resolve` gets its outcome. */
+/** A callback that gets the error of a call, possibly before the method that began the call returns. It must not throw. */
 export type Reject = (error: unknown) => void;
 
 /** An operation with its arguments, on its way to the owner. */
@@ -26,10 +26,13 @@ export class Call {
   deadlineMs: number;
   /** The ticket of a forwarded call, as in `OwnerCall`, or undefined if the call needs none. */
   ticket: ShownTicket | null | undefined;
-  /** See `KeyWrite`. */
+  /** A timestamp that the call's records must outrank, if the arguments give one. See `KeyWrite.beatsMs`. */
   readonly beatsMs: number | undefined;
   readonly author: string | undefined;
-  /** True for a plain write that goes through the router only so that it cannot overtake calls for its key that began before the table had owners. */
+  /**
+   * True for a plain write that needs no owner. It goes through the router only to stay behind earlier calls for its key, which began before the table
+   * had owners.
+   */
   onlyFollows = false;
   /** True if later writes of the key need not wait for this call, because they make its condition false. */
   mayBeOvertaken = false;
@@ -77,7 +80,7 @@ export class Job implements QueuedWrite {
   readonly bytes: number;
   readonly deadlineMs: number;
   state: QueuedWrite['state'] = 'queued';
-  /** The agreement by which its keys belong to the partition. */
+  /** The agreement under which the job's keys were assigned to this partition. The job is refused if the owner's agreement is another one. */
   readonly terms: object | undefined;
   /** With SHARD, this has the copies of each key of the call in the partitions that this node does not keep. */
   readonly elsewhere: readonly (readonly KeyCopy[])[] | undefined;

@@ -24,7 +24,7 @@ interface Waiting {
 const requestKeysMax = 1_000;
 const requestBytesMax = 1024 * 1024;
 const waitingBytesMax = 64 * 1024 * 1024;
-/** The owner's clock runs at least this fast, compared with the sender's. NTP changes the rate of each by at most 0.05 %. */
+/** The lowest assumed ratio of the owner's clock rate to the sender's. NTP changes the rate of each clock by at most 0.05 %. */
 const clockRateMin = 0.999;
 /** With less time left than this, a sender waits for its deadline instead of fencing the owner. */
 const fenceMsMin = 1_000;

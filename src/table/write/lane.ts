@@ -13,13 +13,13 @@ export interface Try {
 export interface LaneOptions {
   /** Chooses the node that is to run the call. Returns undefined if `recover` has to run first. */
   plan(call: Call): Try | undefined;
-  /** Whether the call needs an owner. If not, it keeps waiting after `recover` has failed only if an earlier call for its keys is still waiting. */
+  /** Whether the call needs an owner. When `recover` fails, a call that needs none stays in the queue only behind an earlier call for one of its keys. */
   needsOwner(call: Call): boolean;
   /** Whether to try the call again after this error. `failingSinceMs` is the time of the call's first error. */
   mayRetry(call: Call, error: unknown, failingSinceMs: number): boolean;
   /** Prepares for more tries, and gives up at the call's deadline. `errors` has the errors of the failed tries. */
   recover(call: Call, errors: readonly unknown[]): Promise<void>;
-  /** Gives the outcome of a call that has left the lane with an error. */
+  /** Handles a call that the lane has given up after an error. The returned promise becomes the call's outcome. */
   fail(call: Call, error: unknown): Promise<Outcome>;
   readonly clock: Clock;
 }
@@ -132,7 +132,7 @@ export class Lane {
     this.#failed.clear();
     for (const turn of held) {
       turn.error = undefined;
-      // Another try would undo the later write.
+      // A later call may have written one of this call's keys. A retry would overwrite that write, so the call fails.
       if (turn.isOvertaken) this.#fail(turn, ownerChanged());
       else this.#try(turn);
     }

@@ -59,7 +59,7 @@ export class OperationBatch implements Batch<Job> {
       return 'later';
     }
     if (job.isBlind) state.run(job);
-    // The first operation that reads has waited for its turn, in `OwnedPartition.prepare`.
+    // While long work is paused, a further operation that reads goes into the next batch. The first one has already waited in `OwnedPartition.prepare`.
     else if (this.#watch !== undefined && isResting()) return 'full';
     else asLongWork(() => state.run(job));
     if (!this.#fits(job)) {
@@ -181,7 +181,8 @@ export class OperationBatch implements Batch<Job> {
     for (const job of jobs) {
       if (job.isBlind || job.terms !== this.sender.terms) continue;
       const isDoubtful = gapEnd === undefined || job.call.names.some((name) => doubtful.has(name));
-      // Pending writes did not get the offsets that the job has seen, and its result may name one.
+      // A job that wrote nothing runs again if its keys are in doubt, or if it read a pending write. That write may have got another offset than the job
+      // saw, and the job's result may include the offset.
       if (job.count === 0 && (isDoubtful || job.hasReadPending)) exceptions.set(job, 'again');
       if (job.count === 0 || !isDoubtful) continue;
       exceptions.set(job, unconfirmed());

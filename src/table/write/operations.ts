@@ -68,7 +68,7 @@ export function presentValue(transaction: Transaction, key: Buffer, onlyIf: Cond
   return found;
 }
 
-/** Whether this may be the `expiresAtMs` of a write. */
+/** Whether the value is valid as the `expiresAtMs` of a write. */
 export function isTime(value: unknown): value is number | undefined {
   return value === undefined || isCount(value);
 }

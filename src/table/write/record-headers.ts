@@ -49,7 +49,7 @@ export class RecordHeaders {
     else this.#bytes += bytesOfHeaders(headers) + entryBytes * (headers.length + 1);
   }
 
-  /** Call this after a batch has used what was fetched. */
+  /** Clears the cache if it is over its limit or holds an error. Call it after a batch has used the fetched headers. */
   trim(): void {
     if (this.#bytes <= keptBytesMax) return;
     this.#known.clear();

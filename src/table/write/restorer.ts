@@ -28,7 +28,7 @@ const retryMsMax = 60_000;
 const restoresMax = 16;
 const examinedMax = 10_000;
 
-/** Writes the records again that the tombstones of expired values have overrun. See docs/adr/0040-expiry.md. */
+/** Restores overruns: records of other producers that the tombstone of an expired value has overwritten by mistake. See docs/adr/0040-expiry.md. */
 export class Restorer {
   readonly #options: RestorerOptions;
   /** When this node first looked at each overrun, and when it may try next. `dueMs` is infinite during a try. */
@@ -56,7 +56,10 @@ export class Restorer {
     while (this.#running < restoresMax && this.#waiting.length > 0) void this.#work();
   }
 
-  /** Looks for a value that the key's tombstone hides under another spelling. The node cannot tell that while it applies the tombstone. */
+  /**
+   * Checks whether the key's expiry tombstone wrongly hides a value under another spelling, and if so adds an overrun. The sweep calls it, because the
+   * node cannot tell that while it applies the tombstone.
+   */
   readonly ended = (key: Buffer): void => {
     const index = this.#options.keyIndex();
     if (index === undefined || index.working !== undefined || this.#examining >= restoresMax) return;
@@ -145,8 +148,8 @@ export class Restorer {
   }
 
   /**
-   * The operation is never forwarded, because it skips the checks that the writes of clients have to pass. `mistaken` has the versions of
-   * the tombstones under other spellings that the restore may hide.
+   * Returns the operation that writes the overrun record again. It is never forwarded, because it skips the checks that clients' writes have to pass.
+   * `mistaken` has the versions of the tombstones under other spellings that the restore may hide.
    */
   #operation(overrun: Overrun, home: number, record: WholeRecord, mistaken: Set<string>): Operation<undefined> {
     const { key, value, expiresAtMs, contentType, headers } = record;
@@ -171,7 +174,7 @@ export class Restorer {
     };
   }
 
-  /** Whether memory shows no later write that a restore would overwrite. `last` is the record that counts for the key's bytes. */
+  /** Whether the restore is still needed and would overwrite no later write that is in memory. `last` is the winning copy of the key in this spelling. */
   #isWanted(overrun: Overrun, home: number, last: KeyCopy | undefined): boolean {
     const { store, replica } = this.#options;
     const { partition, by } = overrun;
@@ -206,7 +209,7 @@ async function lacksKey(log: Log, key: Buffer, from: number, { partition, offset
   return !isFound;
 }
 
-/** Fetches one record, and returns what `take` makes of it. undefined: Kafka no longer has the record. */
+/** Fetches one record from Kafka, and returns the result of `take` for it. Returns undefined if Kafka no longer has the record. */
 async function readAt<T>(
   log: Log,
   { partition, offset }: Version,

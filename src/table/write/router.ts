@@ -14,7 +14,10 @@ import { OwnedPartition } from './owned-partition.ts';
 
 /** A node that has not taken its partition over again for this long no longer counts as the owner. */
 const ownerMsMax = 3_600_000;
-/** In a rolling restart, one holder of a partition may stop before this node has heard that the other is back. */
+/**
+ * How long a call is retried while no holder of its partition is known. In a rolling restart, one holder may stop before this node has heard that the
+ * other is back.
+ */
 const holderWaitMs = 1_000;
 /** The errors after which a node has written nothing, and another node may be able to make the write. */
 const tryElsewhereCodes: ReadonlySet<ErrorCode> = new Set([
@@ -56,8 +59,8 @@ export class Router {
   };
 
   /**
-   * Calls for the same key take effect in their order. Rejects as `Log.append`, with what the operation throws, or with
-   * `condition_unconfirmed` or `partitions_differ`.
+   * Runs the call at the owner of its keys' partition. Calls for the same key take effect in order. Rejects as `Log.append` does, with the operation's
+   * own error, or with `condition_unconfirmed` or `partitions_differ`.
    */
   run(call: Call): Promise<Outcome> {
     const { homes, replica } = this.#options;
@@ -65,7 +68,7 @@ export class Router {
     return new Promise((resolve, reject) => this.begin(call, home, resolve, reject));
   }
 
-  /** Like `run`, but calls back. `home` is the partition of the call's first key. */
+  /** Runs the call at the owner of its keys' partition, and passes the outcome to a callback. `home` is the partition of the call's first key. */
   begin(call: Call, home: number, resolve: Resolve, reject: Reject): void {
     getOrAdd(this.#lanes, home, this.#newLane).run(call, resolve, reject);
   }

@@ -63,7 +63,10 @@ export class SideTopic {
     await this.#options.log.stop();
   }
 
-  /** Resolves when `records` has all that the topic had at the call, if it exists and may be read. Rejects with `log_unavailable`. */
+  /**
+   * Waits until `records` has everything that the topic had at the time of the call. Resolves without reading if the topic is missing or may not be
+   * read. Rejects with `log_unavailable`.
+   */
   async refresh(): Promise<void> {
     const { log, timeoutMs, clock } = this.#options;
     this.run();
@@ -85,7 +88,10 @@ export class SideTopic {
     this.isKnown = true;
   }
 
-  /** Creates the topic if necessary, and reads it up to the record. If Kafka refuses that, it resolves, and `refusal` says why. */
+  /**
+   * Appends the record, after creating the topic if necessary, and waits until the node has read it. If Kafka refuses, the promise still resolves, and
+   * `refusal` says why.
+   */
   async append({ key, value }: SideRecord): Promise<void> {
     const { log, clock } = this.#options;
     try {
@@ -95,7 +101,7 @@ export class SideTopic {
       }
       if (this.refusal === undefined) await log.append({ partition: 0, key, value, timestampMs: clock.nowMs() });
     } catch (error) {
-      // The client's write has not begun, whatever became of this record.
+      // Only this record's outcome is unknown. The client's own write has not begun, so the error can say that nothing was written.
       if (hasCode(error, 'write_outcome_unknown')) {
         const detail = `Cannot write to ${log.name}. Nothing was written. Try again later.`;
         throw new BitacoraError('log_unavailable', detail);

@@ -44,7 +44,7 @@ export class Tenure implements BatchSender {
     const tenure = new Tenure(options);
     await agreement.reachMarkers();
     const former = agreement.ownerOf(partition);
-    // No owner writes after the end of its tenure. The rest of the time allows for clocks that differ.
+    // An owner stops writing after `tenureMsMax`. The extra `renewAfterMs` is a margin for clocks that differ.
     const mayWrite = former !== undefined && clock.nowMs() - former.timestampMs < tenureMsMax + renewAfterMs;
     tenure.#epoch = await log.takeOver(partition, mayWrite ? former.producerId : undefined);
     tenure.end = await agreement.announce(partition, tenure.#epoch);

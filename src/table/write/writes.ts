@@ -99,7 +99,10 @@ export class Writes {
   readonly #router: Router;
   readonly #expiry: Expiry;
   readonly #restorer: Restorer;
-  /** Counts by key the calls that began before the table had owners, and are still under way. A write straight to Kafka would overtake them. */
+  /**
+   * Counts, for each key, the running calls that began before the table had owners. A write straight to Kafka would overtake them, so it goes through
+   * the router instead.
+   */
   readonly #firstCalls = new Map<string, number>();
   #isRunning = false;
 
@@ -152,7 +155,10 @@ export class Writes {
     return this.#side.records.load;
   }
 
-  /** See `Expiry.remove`. */
+  /**
+   * Writes tombstones now for the expired values among `keys`, or in the whole table. Returns whether it found any. Returns false if this process may
+   * not own partitions.
+   */
   async removeExpired(keys?: readonly Buffer[]): Promise<boolean> {
     return this.#mayOwn && this.#expiry.remove(keys);
   }
@@ -196,7 +202,7 @@ export class Writes {
         if (left === 0) resolveAll(outcomes);
       };
       const reject = (error: unknown, place: number): void => {
-        // A bug fails the whole call, but its write still has to end.
+        // An unexpected error rejects the whole call. The write is still resolved, so that its `onEnded` callback runs.
         if (!(error instanceof BitacoraError)) rejectAll(error);
         resolve(error as BitacoraError, place);
       };
@@ -293,7 +299,7 @@ export class Writes {
     else this.#router.begin(call, home, resolve, reject);
   }
 
-  /** Whether a plain write may go straight to Kafka after it has waited in vain behind the table's first conditional write. */
+  /** Whether a plain write may go straight to Kafka after it failed, unwritten, in the queue behind the table's first conditional write. */
   #mayGoWithoutOwner(write: OwnedWrite, deadlineMs: number, error: unknown): boolean {
     const { writeTimeoutMs, clock } = this.#options;
     if (!(error instanceof BitacoraError && unwritten.has(error.code)) || this.#needsOwner(write)) return false;
