@@ -45,7 +45,7 @@ export type Consistency = (
 
 export type Timed = Consistency & { readonly deadline: Deadline };
 
-/** Gives a deadline to a request that may wait more than once, unless it has one already. */
+/** Returns the consistency with a deadline, and creates one if it has none. Requests that wait more than once use this to share one time limit. */
 export function timed(asked: Consistency, limit: { readonly clock: Clock; readonly readTimeoutMs: number }): Timed {
   if (asked.deadline !== undefined) return asked as Timed;
   const deadline = new Deadline(limit.clock, limit.readTimeoutMs, asked.signal);

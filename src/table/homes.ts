@@ -34,9 +34,12 @@ export class Homes {
   readonly #chosen: PartitionerName | undefined;
   #found: PartitionerName = 'murmur2';
   #fits: Partitioning['fits'] = {};
-  /** How many keys there were when `#found` was found. */
+  /** The number of keys when the last sample was taken. */
   #keysAtLastSample = 0;
-  /** The partition count under which every record so far is in its key's home. It is undefined before the first record, and 0 once a record is elsewhere. */
+  /**
+   * The topic's partition count, as long as every record so far is in its key's home. It is undefined before the first record, and 0 once a
+   * record is elsewhere or the count has changed.
+   */
   #keptPartitionCount: number | undefined;
 
   constructor(choice: PartitionerChoice, store: Pick<Store, 'sample' | 'size'>) {
@@ -59,7 +62,7 @@ export class Homes {
     return homes === 1 ? 0 : partitioners[partitioner](key, homes);
   }
 
-  /** This node's proposal for all nodes. */
+  /** Returns the partitioner and partition count that this node would propose as the agreement. */
   proposal(partitions: number): AgreedHomes {
     return { partitioner: partitions === 1 ? 'murmur2' : (this.#chosen ?? this.#fitting(partitions)), partitions };
   }
@@ -140,7 +143,7 @@ export class Homes {
     const count = Math.max(sampleKeysMin, Math.min(sampleKeysMax, Math.floor(sampleMax / partitions)));
     const sample = this.#store.sample(count);
     const fits = names.map((name) => {
-      // The remainder by 2^32 is the hash itself.
+      // A partitioner returns `hash % partitions`, so passing 2^32 partitions yields the whole hash.
       const hashes = sample.map(({ key }) => partitioners[name](key, 2 ** 32));
       // Keys stay where they are when partitions are added, so the topic may have had fewer when they were written.
       let best = 0;

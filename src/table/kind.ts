@@ -8,7 +8,7 @@ import { View } from './view.ts';
 /** Decodes each record as the table applies it. Memory then depends on the schemas by which `format` has read the records. */
 export interface Decoding {
   readonly format: Format;
-  /** Names, for a log line, what a changed schema may affect. */
+  /** A phrase for the log that says which records a schema change may affect. */
   readonly dependents: string;
   /** Returns the row to store in place of the value, or else the kind of the record. If the value names a schema, call `format.prepare` first. */
   rowOf(value: Buffer, contentType: string | undefined): KeptRow | RecordKind;
@@ -31,7 +31,10 @@ export interface TableKind {
   readonly settings: readonly string[];
   /** Whether this is a table of records: each record is a row that never changes, and its key is its place in the topic. */
   readonly hasRecords?: true;
-  /** Returns the rows that exist for a client with these prefixes. See `View.ofKeys`. */
+  /**
+   * Returns the view of a client that has a right to the prefixes in `granted`. `known` has further prefixes that the client may see, such as
+   * read-only ones.
+   */
   viewOf(granted: readonly Buffer[], known?: readonly Buffer[]): View;
   /** Throws `parameter_invalid` for a field that would seem to be missing from every row. */
   checkQuery?(query: Parameters<typeof checkKeptQuery>[1]): void;

@@ -16,7 +16,7 @@ import { Table, type TableParts } from './table.ts';
 /** The parts that `openTable` makes itself. */
 type Made = 'store' | 'replica' | 'homes' | 'holders' | 'window' | 'settings' | 'snapshots';
 
-/** The table runs and stops its `log`. `indexes` and `columns` need `ordered`, and `shard` needs `peers`. */
+/** The options of `openTable`. The table starts and stops `log` itself. `indexes` and `columns` require `ordered`, and `shard` requires `peers`. */
 export interface OpenTableOptions extends Omit<TableParts, Made | 'missLookup'>, Omit<ReplicaOptions, Made> {
   /** The limits of a table of records. Such a table has no snapshots, peers or `shard`. */
   readonly records?: WindowLimits | undefined;
@@ -25,7 +25,7 @@ export interface OpenTableOptions extends Omit<TableParts, Made | 'missLookup'>,
   readonly partitioner: PartitionerChoice;
   /** Whether the table keeps its keys in order. Scans need that, and it takes memory. */
   readonly ordered: boolean;
-  /** Without snapshots, every start reads the whole topic. */
+  /** Where and how often to write snapshots. Without them, every start reads the whole topic. */
   readonly snapshots?: { readonly path: string; readonly intervalMs: number } | undefined;
   readonly missLookup?: MissLookupPolicy;
 }

@@ -55,13 +55,13 @@ export interface HolderQuestion {
   readonly withValues: boolean;
   /** Asks for the keys in this range that have a value. */
   readonly range?: KeyRange | undefined;
-  /** Asks for the stored keys that the texts may mean, and for all spellings of the keys. */
+  /** Asks for the stored keys that each of `texts` may refer to, and for all spellings of `keys`. */
   readonly meant?: { readonly texts: readonly Buffer[]; readonly keys: readonly Buffer[] } | undefined;
   /** Asks for the keys whose values in these partitions match. */
   readonly query?: HolderQuery | undefined;
   /**
-   * Used with `meant`. If set, the holder must fail when the time ends while keys still wait for their schema.
-   * Writes and local look-ups go on without those keys.
+   * Applies to `meant`. If set, the holder must fail if some keys still lack their schema at the timeout. Writes and local look-ups do not set
+   * it, and ignore those keys.
    */
   readonly needsAllKeys?: boolean | undefined;
   /** For a range by value, the orders of key fields that the sender has seen. */
@@ -79,9 +79,9 @@ export interface HolderQuery extends Pick<QueryTexts, 'sort' | 'limit' | 'after'
   readonly where: string;
   /** The grouping. `count` is sent with it, because a node that does not know groups returns only the count. */
   readonly group?: string | undefined;
-  /** Replaces `group` if that has `every`. An older node then returns no groups, which tells that it is too old. */
+  /** Is sent instead of `group` if the grouping uses `every`. An older node then returns no groups, so the sender can tell that the node is too old. */
   readonly rangeGroup?: string | undefined;
-  /** The time from which the relative constants of `where` count, if it has any. */
+  /** The current time, against which relative times in `where` are resolved. It is set only if `where` has any. */
   readonly nowMs?: number | undefined;
   readonly prefixes: readonly Buffer[];
   /** The `typesText` of the fields that the query names. */
@@ -96,7 +96,7 @@ export interface HeldMatches {
   readonly count: number | undefined;
   /** All groups, as version 1 of `Groups.stateOf` writes them. */
   readonly groups1?: readonly string[] | undefined;
-  /** See `Groups.passedOver`. Older nodes do not send it. */
+  /** The holder's `Groups.passedOver`, from which the sender makes hints about values that the grouping skipped. Older nodes do not send it. */
   readonly passedOver?: readonly (readonly string[])[] | undefined;
   /** Repeats `HolderQuery.nowMs`. Older nodes mistake a relative constant for an object, and do not send this member. */
   readonly nowMs?: number | undefined;

@@ -34,7 +34,7 @@ export interface QueryPage extends Omit<QueryResult, 'entries' | 'after' | 'hori
   readonly hints: readonly Hint[];
   /** Describes the included tables, if the query has `include`. */
   readonly included?: IncludedTables | undefined;
-  /** A named view reports its matches as `examined`. Metrics and the log use this member, which counts the rows that were really examined. */
+  /** How many rows were really examined, for metrics and the log. It can differ from `examined`, which counts only the matches in a named view. */
   readonly walked: number;
 }
 
@@ -71,7 +71,8 @@ export function* cutPage(
   let i = 0;
   for (; shownLength < pageBytesMax; i += 1) {
     const mayEnd = entries.length > 0 && !isLive;
-    // The size of hidden fields must not end a page, so a named view reads on where the stored bytes have cut its result.
+    // The result may have been cut off by its stored size. A named view then fetches more rows, so that the page length does not reveal the
+    // size of hidden fields.
     while (isNamed && i === read.length && after !== undefined && !query.grouping && entries.length < query.limit) {
       const more: QueryResult | undefined = yield* readOn(table, query, after, entries, options.deadline, mayEnd);
       if (more === undefined) break;
@@ -122,8 +123,8 @@ export function* cutPage(
 }
 
 /**
- * Returns further entries for a page. It leaves out a row that the page has already, which happens if its sort fields have changed.
- * With `mayEnd`, it returns undefined when the time is over.
+ * Continues the query to fetch more entries for a page. Rows that are already on the page are skipped; a row can recur if its sort fields have
+ * changed. With `mayEnd`, returns undefined once the deadline has passed.
  */
 function* readOn(
   table: Table,

@@ -25,7 +25,7 @@ export type RightsSummary = { readonly name: string } & Partial<Record<Right, re
 const everyKey = Buffer.alloc(0);
 /** An entry of the access file never changes, so its views are made once for each table. */
 const views = new WeakMap<Table, WeakMap<Entry, Partial<Record<Right, View>>>>();
-/** Caches each named view with the claims of an entry. For clients without an entry, `everyKey` is the key of the inner map. */
+/** Caches each named view after it is bound to the claims of an access entry. For clients without an entry, `everyKey` is the key of the inner map. */
 const boundViews = new WeakMap<NamedView, WeakMap<object, View | BitacoraError | undefined>>();
 
 /** Checks what one client may do with one table during one request. It logs at most one refusal, however many keys it refuses. */
@@ -33,7 +33,7 @@ export class Rights {
   readonly table: Table;
   /** The client, or undefined if there is no access file and so everybody has all rights. */
   readonly client: Client | undefined;
-  /** If this is set, the client needs rights to the view's name, and callers get rows only through `readable`. */
+  /** The named view that the request addresses, if any. The client then needs rights to the view's name, and callers get rows only through `readable`. */
   readonly named: NamedView | undefined;
   #entry: Entry | undefined;
   #hasRefused: boolean;
@@ -93,8 +93,8 @@ export class Rights {
   }
 
   /**
-   * Returns a function that tells whether the client may now read other rows than at this call. It does not renew these rights,
-   * because a live result goes on using them for other clients.
+   * Returns a function that checks whether the client's readable rows have changed since this call. The check does not update this `Rights`
+   * object, because a live result keeps using the object for other clients.
    */
   watch(): () => boolean {
     const { table, client, named, readable } = this;
@@ -173,7 +173,10 @@ function prefixesIn({ name }: Pick<Table, 'name'>, entry: Entry, right: Right): 
   return prefixesOf(entry, right, name).map((prefix) => Buffer.from(prefix, 'latin1'));
 }
 
-/** Returns undefined if the client has no right to the view, and an error if its claims do not fit. */
+/**
+ * Binds a named view to the client's rights and claims, and caches the result. Returns undefined if the client has no right to the view, and
+ * an error if its claims do not fit.
+ */
 function boundViewOf(table: Table, named: NamedView, entry: Entry | undefined): View | BitacoraError | undefined {
   const byEntry = boundViews.get(named) ?? boundViews.set(named, new WeakMap()).get(named)!;
   if (!byEntry.has(entry ?? everyKey)) {

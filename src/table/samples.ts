@@ -10,7 +10,7 @@ const sharedMs = 100;
 const sampledValues = 16;
 const sampledBytesMax = 64 * 1024;
 
-/** Tells from a few values what the records of a table look like. */
+/** Samples a few values to find out what the records of a table look like. */
 export class Samples {
   readonly #options: SamplesOptions;
   #shared: { readonly values: readonly Bytes[]; readonly untilMs: number } = { values: [], untilMs: 0 };

@@ -1,20 +1,20 @@
 import { BitacoraError } from '../runtime/errors.ts';
 import { nextTurn, paced } from '../runtime/turns.ts';
 
-/** A slice takes some milliseconds if its items are small. */
+/** The number of items in a slice if their sizes are unknown. Processing this many small items takes a few milliseconds. */
 const sliceItems = 128;
 /** The size limit of a slice. In the worst case, a format takes tens of milliseconds for this much JSON. */
 const sliceBytes = 64 * 1024;
 
 type SizeOf<In> = (item: In) => number;
 
-/** Returns the results of `work` in the order of the items. Each slice waits for the one before, and gives other requests a turn. */
+/** Runs `work` on all items, one slice at a time, and yields to the event loop between slices. Returns the results in the order of the items. */
 export function inSlices<In, Out>(items: readonly In[], work: (item: In) => Promise<Out>): Promise<Out[]> {
   const share = (): number => sliceBytes / sliceItems;
   return inSlicesOfBytes(items, share, (slice) => Promise.all(slice.map(work)));
 }
 
-/** Whether `inSlicesOfBytes` would take all items at once. */
+/** Whether all items fit into one slice of `inSlicesOfBytes`. */
 export function fitOneSlice<In>(items: readonly In[], bytesOf: SizeOf<In>): boolean {
   return items.length < 2 || sliceEnd(items, bytesOf, 0) === items.length;
 }

@@ -9,10 +9,13 @@ export const splitExamplesMax = 3;
 const placesMax = 8;
 const idsPerTurn = 20_000;
 
-/** Finds some keys with records in several partitions. It tells only where they are, so that the rights to Kafka decide who sees the keys. */
+/**
+ * Finds examples of keys with records in several partitions. It reports only partitions and offsets, so that only users with access to Kafka
+ * can see the keys.
+ */
 export class SplitKeys {
   readonly #store: Pick<Store, 'rows' | 'size' | 'copies'>;
-  /** The ids that the last search has found. They are checked at each use. */
+  /** The row ids that the last search found. `examples` checks each time that their keys are still split. */
   #ids: number[] = [];
   readonly #search = new SharedWork();
 

@@ -1,6 +1,6 @@
 /**
- * Work that usually needs no wait. The generator yields a promise to wait for, and gets its result or error back.
- * It may yield a function instead, which is called only if the work goes on, so that `atOnce` starts nothing that nobody would wait for.
+ * A generator for work that can usually finish synchronously. To wait, it yields a promise, and is resumed with the promise's result or error.
+ * It may instead yield a function that returns the promise. `atOnce` never calls that function, and so starts no work that nobody awaits.
  */
 export type Steps<Result> = Generator<Promise<unknown> | (() => Promise<unknown>), Result, unknown>;
 

@@ -178,7 +178,7 @@ export class Table implements Service {
     );
   }
 
-  /** Has the table's named views by their names. Tables must not share a view, because it caches filters with the table's types. */
+  /** The table's named views, by name. Tables must not share a view, because a view caches filters that depend on the table's types. */
   get views(): ReadonlyMap<string, NamedView> {
     return this.#views;
   }
@@ -254,7 +254,7 @@ export class Table implements Service {
     return homes.partitioning(replica.partitions ?? 1);
   }
 
-  /** Whether a key's text may name a row that is stored under different bytes. */
+  /** Whether keys are identified by their decoded values, so that a key's text may differ from its stored bytes. */
   get hasKeysByValue(): boolean {
     return this.keys.finder?.isPlain === false;
   }
@@ -276,7 +276,7 @@ export class Table implements Service {
     return this.replica.staleMs;
   }
 
-  /** Returns `RecordWindow.completeSince`, or undefined if this is not a table of records. */
+  /** The time since which a table of records has all records, as `RecordWindow` reports it. It is undefined for other tables. */
   get completeSince(): string | undefined {
     return this.#parts.window?.completeSince;
   }
@@ -407,7 +407,7 @@ export class Table implements Service {
     return this.queryHere(query, consistency);
   }
 
-  /** Like `query`, for whatever part of the table this node keeps. */
+  /** Runs a query on the partitions that this node keeps, without asking other nodes. */
   async queryHere(query: ViewedQuery, asked: Consistency, end?: GroupsEnd): Promise<QueryResult> {
     const consistency = timed(asked, this);
     // Memory may be cleared between the end of the wait and this step.
@@ -457,7 +457,7 @@ export class Table implements Service {
     return readingOf(undefined, home, replica);
   }
 
-  /** Returns the partition that a missing row would be in. */
+  /** Returns the partition to report for a key that has no record. */
   #partitionOf(key: Buffer): number {
     const named = this.keys.partitionOf(key);
     return named === undefined ? this.homeOf(key) : Math.min(named, this.check(key) - 1);

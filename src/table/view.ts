@@ -27,7 +27,7 @@ export class View {
   /** In a table of records, a row exists only if the record's own key begins with one of these prefixes. */
   readonly recordKeys: Prefixes | undefined;
   readonly hasAllKeys: boolean;
-  /** This member is set for a view of the configuration file. Only `ask` applies it; the other methods judge rows by their keys alone. */
+  /** The named view from the configuration file, if any. Only `ask` applies it. The other methods ignore its filter and fields. */
   readonly named: BoundView | undefined;
   /** With SHARD, another node may ask for the rows of some partitions only. */
   readonly #partitions: readonly number[] | undefined;
@@ -92,7 +92,10 @@ export class View {
     return new View(this.prefixes, this.granted, this.recordKeys, partitions, this.named);
   }
 
-  /** Returns a view for finding the row that a text names. Its `has` also asks `hasRow`, so that a hidden row does not shadow another. */
+  /**
+   * Returns a copy of this view whose `has` also calls `hasRow`. Key look-ups use it, so that a hidden row is not chosen over a visible row
+   * with the same key text.
+   */
   keeping(hasRow: (key: Buffer) => boolean): View {
     const view = this.through(this.named!);
     view.#hasRow = hasRow;
@@ -104,8 +107,8 @@ export class View {
   }
 
   /**
-   * Puts the query into this view, narrowed to the query's own `prefix`. Throws `parameter_invalid` if the query names a field that
-   * a named view hides. The result lists each member, because a spread is slow.
+   * Restricts a query to this view and to the query's own `prefix`. Throws `parameter_invalid` if the query names a field that a named view
+   * hides. The members are copied one by one, because object spread is slow.
    */
   ask(query: Query): ViewedQuery {
     const { texts, grouping, order, limit, after, isCount, index } = query;

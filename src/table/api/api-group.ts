@@ -19,7 +19,7 @@ export class ApiGroup {
   }
 }
 
-/** Does the work as one of the user's running queries. Throws `too_many_requests`. */
+/** Runs `work`, and counts it against the user's limit of concurrent queries. Throws `too_many_requests` if the limit is reached. */
 export function asRunningQuery<T>({ client }: Rights, work: () => Promise<T>): Promise<T> {
   const release = client?.hold?.('queries');
   return release === undefined ? work() : (async () => work())().finally(release);

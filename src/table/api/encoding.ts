@@ -60,7 +60,7 @@ export function encode(rights: Rights, write: Write): EncodedWrite | Promise<Enc
 
 type EncodedWrites = readonly EncodedWrite[] | Promise<readonly EncodedWrite[]>;
 
-/** Runs `encode` on each write. It also returns a promise if there is too much text for one turn. */
+/** Encodes the values of all writes. Returns a promise if one of them has to wait, or if there is too much text for one turn of the event loop. */
 export function encodeAll(rights: Rights, writes: readonly Write[]): EncodedWrites {
   if (rights.table.format.isPlain || fitOneSlice(writes, textBytesOf)) return encodeSlice(rights, writes);
   return inSlicesOfBytes(writes, textBytesOf, (slice) => encodeSlice(rights, slice));

@@ -21,11 +21,11 @@ import { BatchWriter, type Lacking, type RowBatch, type StoredRow, shownKey } fr
 export interface FeedFacts {
   readonly hasRecords: boolean;
   readonly types: TypeList;
-  /** Has the fields of the latest schema if the table is empty. */
+  /** The fields of the latest schema. They are given only if the table is empty and the client's view is not private. */
   readonly expectedFields: DeclaredFields | undefined;
   /** Lists the members of a named view's rows. SQL makes a column for each, in this order, even if no row has the member. */
   readonly members?: readonly string[] | undefined;
-  /** See `RecordWindow.completeSince`. */
+  /** For a table of records, the time since which it has all records. */
   readonly completeSince: string | undefined;
   readonly isCutByAge: boolean;
   /** Lists the fields that have had Debezium's placeholder. */
@@ -56,7 +56,7 @@ const sliceMs = 4;
 const batchBytesMax = 1024 * 1024;
 const batchIdsMax = 8_192;
 const batchSlicesMax = 64;
-/** A pass gives up its moment if the copies of rows that changed before their turn take more than this. */
+/** Limits the saved copies of rows that changed before the pass sent them. Beyond it, the pass no longer shows one point in time, and another pass follows. */
 const savedBytesMax = 16 * 1024 * 1024;
 const savedRowBytes = 256;
 
@@ -113,8 +113,9 @@ export class FeedApi extends ApiGroup {
 }
 
 /**
- * Hands out rows in passes: first all, and then those that have changed. A write only marks its id. A pass shows the table as it was when
- * the pass began, because the feed saves a row that changes before its turn. Calls must not overlap.
+ * Sends a table's rows to a reader in passes. The first pass sends all rows, and later passes send the changed ones. A write only marks its
+ * row id as changed. A pass shows the table as it was when the pass began: if a row changes before it is sent, the feed saves its old state.
+ * Calls must not overlap.
  */
 export class RowFeed {
   /** The table, or undefined once the feed has ended. A feed ends when any row may have changed unnoticed. */
@@ -161,7 +162,7 @@ export class RowFeed {
     return this.#isOpen() && table === this.#table && view.name === this.#view.name;
   }
 
-  /** Returns the serial of the last batch and the present moment, if a reader who has that batch would get nothing from another pass. */
+  /** Checks whether anything has changed since the last batch. If not, returns that batch's serial and the current moment. Otherwise returns undefined. */
   unchanged(): { readonly serial: number; readonly moment: Moment } | undefined {
     const isCurrent = this.#moment !== undefined && !this.#hasChanged && this.#isDone() && !this.#lacksKeys;
     return isCurrent ? { serial: this.#last.serial, moment: this.#now() } : undefined;
@@ -211,7 +212,7 @@ export class RowFeed {
     return { serial, rows: writer.batch, removedIds, moment: this.#isDone() ? this.#moment : undefined };
   }
 
-  /** Returns the rows whose keys `shownKey` shows as this text, whatever passes have sent. Returns undefined if the feed has ended. */
+  /** Looks up the rows whose `shownKey` equals this text, whether or not a pass has sent them. Returns undefined if the feed has ended. */
   async find(text: string): Promise<{ readonly rows: RowBatch; readonly moment: Moment } | undefined> {
     for (await this.#awaitKeys(); this.#isOpen(); await this.#awaitKeys()) {
       const { store, format } = this.#table!;

@@ -120,7 +120,10 @@ export class QueryApi extends ApiGroup {
     return timeFieldsOf(this.table, this.rights.view('read'));
   }
 
-  /** Returns the `timeFields` of a named view's first rows. It counts as a running query, and goes without rows if it cannot get them soon. */
+  /**
+   * Returns the fields of a named view that queries compare as times, judged by its first rows. It counts as a running query. If the rows
+   * cannot be read in time, it uses no sample.
+   */
   async timeFieldsOfView(): Promise<TimeFields> {
     const [{ table }, view] = [this, this.rights.readable];
     const consistency = timed(local, { clock: table.clock, readTimeoutMs: timeFieldsWithinMs });
@@ -158,7 +161,7 @@ export class QueryApi extends ApiGroup {
     return within;
   }
 
-  /** Puts the query into the client's view, and counts its relative constants from now. */
+  /** Restricts the query to the client's view, and resolves its relative times against the current time. */
   #viewed(query: Query): ViewedQuery {
     const view = this.rights.readable;
     // A named view skips this check, whose error lists all kept fields. `ask` refuses the fields that the view lacks.

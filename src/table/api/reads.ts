@@ -48,14 +48,15 @@ export class ReadApi extends ApiGroup {
     return reading instanceof Promise ? reading.then((each) => foundIn(view, key, each)) : foundIn(view, key, reading);
   }
 
-  /** Like `get`, with the rows of other tables that `include` asks for. */
+  /** Reads a row by its key text, together with the related rows that `include` asks for. */
   async getIncluding(text: Buffer, include: string, asked: Consistency): Promise<FoundIncluding> {
     const includes = new Includes(include, this.rights, this.others);
     const { replica } = this.table;
     const consistency = timed(asked, this.table);
     const before = [...replica.positions];
     const [found] = await Promise.all([(async () => this.get(text, consistency))(), includes.reach(consistency)]);
-    // The row may have changed since it was read. The present positions would then claim a write that it lacks.
+    // Use the current positions only if the row has not changed since it was read. Otherwise they would cover a write that the returned row
+    // lacks.
     const [read, latest] = [found.reading.found, this.recall(text)?.reading.found];
     const isLatest = latest !== undefined && latest.partition === read?.partition && latest.offset === read.offset;
     const inclusion = new Inclusion(includes, consistency.deadline);
@@ -77,7 +78,7 @@ export class ReadApi extends ApiGroup {
     return atOnce(including(found, new Inclusion(includes), [...table.replica.positions]));
   }
 
-  /** Reads as `readMany` does. Rejects if a text is no key of the table. */
+  /** Reads many rows by key text or bytes. Each key gets its reading or its error. Rejects if a text is not a valid key for the table. */
   async getMany(keys: readonly Key[], consistency: Consistency, valueBytesMax: number): Promise<EachFound[]> {
     const { table } = this;
     const view = this.rights.view('read');
@@ -121,7 +122,7 @@ export class ReadApi extends ApiGroup {
     return this.table.view(key);
   }
 
-  /** See `Keys.recallOrAbsent`. */
+  /** Converts a key text into the key bytes to read, without waiting. Returns undefined if the row is known not to exist. Throws `not_caught_up`. */
   keyAtOnce(text: Buffer): Buffer | undefined {
     this.rights.checkIsTable();
     return this.table.keys.recallOrAbsent(text);

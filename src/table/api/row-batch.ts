@@ -78,7 +78,7 @@ export class BatchWriter {
     return { ...this.#lists, bytes: this.#bytes.subarray(0, this.#end) };
   }
 
-  /** Adds the row and returns true. Returns false if a named view hides the row, or the bytes whose schema has to be fetched first. */
+  /** Adds the row and returns true. Returns false if a named view hides the row. If a schema must be fetched first, returns the bytes that need it. */
   add(id: number, row: StoredRow, contentType: string | undefined): Lacking | boolean {
     const { key: keys, value: values, names } = this.#format;
     const { keyText, valueStart: start, valueEnd: end } = row;

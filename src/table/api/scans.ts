@@ -57,7 +57,7 @@ export interface MatchScan extends Pick<QueryPage, 'positions' | 'notJson' | 'hi
 
 /** Lists and counts keys. Unlike a query, a scan refuses a client that may read only a part of its range. */
 export class ScanApi extends ApiGroup {
-  /** Lists the keys that the store has. */
+  /** Lists the stored keys. Each spelling of a row counts as a separate key. */
   async bytes(range: Range, consistency: Consistency): Promise<RangeScan> {
     const checked = this.#checkedRange(range);
     return rangeScan(this.rights, await this.table.scan(consistency), checked);

@@ -102,7 +102,10 @@ export class TableApi {
     return new PeerApi(this.#rights);
   }
 
-  /** Doors that serve keys as they are stored call this first. Throws `parameter_invalid`, also for a named view unless `takesViews`. */
+  /**
+   * Throws `parameter_invalid` if the table cannot serve raw keys and values. A named view is refused too, unless `takesViews` is set. Doors
+   * that serve raw bytes call this first.
+   */
   checkHasBytes(takesViews = false): void {
     if (!takesViews) this.#rights.checkIsTable();
     this.#rights.table.kind.refuse?.('bytes', this.name);

@@ -18,8 +18,8 @@ import { type EachFound, type FoundIncluding, including, ReadApi } from './reads
 const copiedBytesMax = 4 * 1024 * 1024;
 
 /**
- * Reads keys through a named view. A table asks peers, or answers 503 while it loads, only if a key is missing.
- * A client could tell a missing row from a hidden one by that. So a view never asks peers, and answers nothing until the node has read the whole topic.
+ * Reads keys through a named view. A table asks peers, or responds with 503 while loading, only for a missing key. That would let a client
+ * tell a missing row from a hidden one. So a view never asks peers, and serves no reads until the node has read the whole topic.
  */
 export class ViewReadApi extends ReadApi {
   override get(text: Buffer, consistency: Consistency): FoundIncluding | Promise<FoundIncluding> {
@@ -127,7 +127,10 @@ export class ViewReadApi extends ReadApi {
     return { ...more, key, reading: { ...reading, found } };
   }
 
-  /** Returns the reading of a missing key. It uses only the client's text, because a hidden row may have another spelling or partition. */
+  /**
+   * Returns the result for a missing or hidden row. It depends only on the key that the client sent, so that it cannot reveal a hidden row's
+   * spelling or partition.
+   */
   #missing(key: Key): FoundIncluding {
     const { table } = this;
     return { key: bytesOf(key), reading: readingOf(undefined, table.homeOf(bytesOf(key)), table.replica) };

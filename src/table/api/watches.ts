@@ -28,12 +28,12 @@ export class WatchApi extends ApiGroup {
     return this.rights.client?.hold?.('live');
   }
 
-  /** Watches the keys that the store has. */
+  /** Watches one key or a prefix by stored bytes. Each spelling of a row counts as a separate key. */
   bytes(watched: { readonly key: Buffer } | Prefix): NextChanges {
     return this.#watch(watched, undefined);
   }
 
-  /** Watches one row by its text, or those with a prefix. See `WatchedRows` for `showsBytes`. */
+  /** Watches one row by its key text, or all rows with a prefix. Set `showsBytes` if the watcher receives key bytes, and so tells spellings apart. */
   async rows(watched: { readonly text: Buffer } | Prefix, showsBytes = false): Promise<NextChanges> {
     if ('prefix' in watched) return this.#watch(watched, { text: undefined, showsBytes });
     const view = this.rights.view('read');

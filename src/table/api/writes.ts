@@ -38,7 +38,7 @@ export type OnWritten = (record: Pick<WrittenRecord, 'key' | 'partition' | 'offs
 type Request<T> = Omit<RowRequest<T>, 'view' | 'author' | 'check'> & Partial<Pick<RowRequest<T>, 'check'>>;
 
 const noKeys: readonly Buffer[] = [];
-/** Limits the writes that begin at once if each has to plan its row, or to ask other nodes about its key. */
+/** How many writes may start at once if each needs a write plan, or has to ask other nodes about its key. */
 const costlyWritesMax = 32;
 
 /** Writes rows. The public methods reject, and the private ones may also throw. */
@@ -50,7 +50,10 @@ export class WriteApi extends ApiGroup {
     this.#onWritten = onWritten;
   }
 
-  /** Sets or deletes a row. Deleting a missing row is a write like any other. The method is not `async`, because that would take a fifth of its time. */
+  /**
+   * Sets or deletes a row. Deleting a missing row is a write like any other. The method is not `async`, because that overhead would be a fifth
+   * of its run time.
+   */
   one(write: Write, wait: Wait): Promise<Written> {
     try {
       const encoded = encode(this.rights, write);
@@ -84,8 +87,8 @@ export class WriteApi extends ApiGroup {
   }
 
   /**
-   * Each write succeeds or fails by itself, and those of one row keep their order.
-   * If a key or value does not fit the table's format, it rejects and writes nothing.
+   * Performs independent writes: each succeeds or fails by itself. Writes to the same row keep their order. If a key or value does not fit the
+   * table's format, the call rejects and writes nothing.
    */
   async each(given: readonly Write[], wait: Wait): Promise<(Written | Failed)[]> {
     const writes = await encodeAll(this.rights, given);
@@ -109,7 +112,10 @@ export class WriteApi extends ApiGroup {
     return keys.areBytes && shard === undefined ? Number.POSITIVE_INFINITY : costlyWritesMax;
   }
 
-  /** Makes each write as `one` would, in a single call. The keys must differ. All writes have begun when it returns, so later writes cannot overtake them. */
+  /**
+   * Sets many keys in one call, and returns an outcome for each. The keys must differ. All writes have started when the call returns, so later
+   * writes cannot overtake them.
+   */
   async setEach(writes: readonly PlainWrite[], wait: Wait): Promise<readonly WriteOutcome[]> {
     const { kind } = this.table;
     if (kind.refusesRequests) checkTakesWrites(kind);
@@ -191,8 +197,8 @@ export class WriteApi extends ApiGroup {
   }
 
   /**
-   * Begins the writes in their order, and yields the outcomes of each run of them. A run is one call for all writes that need only their own
-   * record, or else one write that needs more, such as the deletion of a row with several spellings.
+   * Starts the writes in order, in groups, and yields the outcomes of each group. Consecutive writes that need only one record each form a
+   * group. A write that needs more, such as the deletion of a row with several spellings, runs by itself.
    */
   *#beginRuns(
     all: readonly EncodedWrite[],
@@ -222,7 +228,7 @@ export class WriteApi extends ApiGroup {
         }
       }
       if (records.length > 0) {
-        // Each row has its own turn, so that a slow partition holds up no later write to a row in another one.
+        // Each row has its own queue, so that a slow partition does not delay later writes to rows in other partitions.
         const onEnded = rows.map((row) => keys.takeTurn(row));
         yield writes.writeEach(records, wait, onEnded);
         continue;

@@ -51,7 +51,7 @@ export interface HistoryPage {
 const searchesMax = 4;
 const searchBytesMax = 64 * 1024 * 1024;
 const searchMsMax = 2_000;
-/** A page that has found a version stops searching after this time. */
+/** Once a page has at least one version, the search stops after this time. */
 const patienceMs = 500;
 const pageBytesMax = 2 * 1024 * 1024;
 /** The bytes that the JSON of a header takes besides its name and value. */
@@ -113,7 +113,10 @@ export class History {
     };
   }
 
-  /** Takes records from the partition with the latest time, until a limit is reached. `favoured` wins a tie, because it has the current record. */
+  /**
+   * Merges the partitions' records, newest first, until a limit is reached. `favoured` is the partition with the current record, and wins if
+   * times are equal.
+   */
   async #merge(
     searches: readonly PartitionSearch[],
     limit: number,

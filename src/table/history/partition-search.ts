@@ -17,11 +17,11 @@ export interface SearchParts {
   readonly log: Pick<Log, 'readStretch' | 'ends'>;
   /** Returns the indexes of the key's records in the slices, in order. */
   readonly matches: (slices: RecordSlices) => Promise<readonly number[]>;
-  /** A window keeps no more records than a page can use. */
+  /** The most records to keep from one window of offsets. A page cannot use more. */
   readonly recordsMax: number;
 }
 
-/** A window of offsets with more bytes than this is given up for a shorter one. */
+/** The search reads a range of offsets, called a window, at a time. If a window exceeds this many bytes, the search retries with a shorter one. */
 const windowBytesMax = 4 * 1024 * 1024;
 /** A window keeps only its newest records once they have this many headers, because even a header of two bytes takes a hundred in memory. */
 const windowHeadersMax = 50_000;

@@ -4,12 +4,18 @@ import { SharedWork } from '../../runtime/promises.ts';
 import { nextTurn, stepUnits, WorkBudget } from '../../runtime/turns.ts';
 import type { Rows } from '../../store/rows.ts';
 
-/** In one turn, indexes are updated at once for this long, and further changes go to the backlog. Only a large batch takes that long. */
+/** In each turn of the event loop, changes are indexed immediately for this long. Further changes go to the backlog. Only a large batch takes that long. */
 const turnMsMax = 15;
-/** The limits of the backlog. Each query depends on all of it, so it holds little more than the largest request. The bytes count earlier and new values. */
+/**
+ * The limits of the backlog. Every query has to wait for or examine all its keys, so it holds little more than the largest request. `bytesMax`
+ * counts both old and new values.
+ */
 const keysMax = 2_000;
 const bytesMax = 16 * 1024 * 1024;
-/** A full backlog means that changes come faster than they are indexed. It then takes no keys until no turn has exceeded `turnMsMax` for this long. */
+/**
+ * After the backlog was full, it accepts no keys until this long has passed without a turn that exceeds `turnMsMax`. A full backlog means that
+ * changes arrive faster than they are indexed.
+ */
 const restMs = 1_000;
 
 interface Waiting {

@@ -48,7 +48,7 @@ export class FieldIndex {
   sortedTo = 0;
   /** The ids below `sortedTo` whose sorted entries are out of date. */
   changed = new IdSet();
-  /** `sorter` and `saved` are each set until their entries are loaded. */
+  /** Sorts the entries of a new build. It is undefined once they are loaded, or if the entries come from a snapshot (`saved`). */
   sorter: TextSorter | undefined = new TextSorter();
   saved: SavedIndex | undefined;
   /** Tells users why the index was given up. */
@@ -103,7 +103,7 @@ export class FieldIndex {
     return list;
   }
 
-  /** Like `writeEntries`, but returns strings without the id. */
+  /** Returns the index entries of a document as strings, without the row id. */
   entriesOf(document: Document | 'lacking'): string[] {
     const list = this.writeEntries(document, 0, new TextList());
     return Array.from({ length: list.count }, (_, i) => list.stringAt(i).slice(0, -idBytes));

@@ -28,7 +28,7 @@ type FieldIndexesOptions = IndexParts & Pick<Basics, 'logger'>;
 /** While the backlog is overrun, each change also indexes this many keys of the backlog. */
 const keysPerChange = 2;
 const lookForRoomMs = 2_000;
-/** An index that ran out of memory is retried only with this factor of the room that it had filled, so that there are few attempts. */
+/** An index that ran out of memory is rebuilt only when the free memory exceeds its former size by this factor. That keeps failed attempts rare. */
 const retryFactor = 1.1;
 const retryBytesMin = 64 * 1024;
 
@@ -42,7 +42,7 @@ export class FieldIndexes implements Listener, Indexes {
   isComplete = false;
   /** Counts how often the store was cleared, or its values got another meaning. */
   clearings = 0;
-  /** The backlog grows only while no index is being built, and builds wait until it is empty. */
+  /** The changed keys that are not indexed yet. The backlog grows only while no index is being built, and builds wait until it is empty. */
   readonly backlog: Backlog;
   readonly #options: FieldIndexesOptions;
   readonly #reader: DocumentReader;
@@ -114,7 +114,7 @@ export class FieldIndexes implements Listener, Indexes {
     void this.#build();
   }
 
-  /** Adds each id that has outdated entries, or whose row changes, to the set, until the returned function is called. */
+  /** Adds the ids of rows with outdated index entries to `changes`. It then adds the id of each row that changes, until the returned function is called. */
   track(changes: Set<number> | IdSet): () => void {
     for (const id of this.backlog.ids) changes.add(id);
     const left = this.#withLeftovers;

@@ -10,7 +10,7 @@ import type { FieldIndexes } from './field-indexes.ts';
  * value, or to the leaves of `SortedTexts`. Nodes then rebuild their indexes once.
  */
 const version = 3;
-/** This text stands for the schemas of a table without a registry. */
+/** The placeholder that a snapshot stores instead of schemas if the table has no registry. */
 const noSchemas = 'null';
 
 /** Writes the indexes of a table into its snapshots, and hands them back at a start. */

@@ -14,7 +14,7 @@ import { lastsOf, ranked, type Spelled } from './spelled.ts';
 
 export interface KeyIndexOptions extends Pick<Basics, 'store' | 'memory' | 'clock'> {
   readonly values: KeyValues;
-  /** Whether to leave out keys that are plain bytes, as long as no key decodes to a value. */
+  /** Whether to skip indexing until the first key is seen that decodes to a value. */
   readonly skipsBytes: boolean;
 }
 
@@ -55,7 +55,10 @@ export class KeyIndex implements Listener {
   readonly #superseded = new SortedTexts();
   /** Maps each value to the hashes of its spellings that have changed in this batch. */
   readonly #unsettled = new Map<string, number[]>();
-  /** Caches `lastsOf` for each value that has many more spellings than last ones, as of the previous batch. A row may have thousands of spellings. */
+  /**
+   * Caches, for a value with many spellings, the last spelling in each partition as of the previous batch. This avoids ranking thousands of
+   * spellings for each change.
+   */
   readonly #lasts = new Map<string, HashedKey[]>();
   /** The hashes of the keys that have yet to be added. */
   #waiting: number[] = [];
@@ -65,7 +68,7 @@ export class KeyIndex implements Listener {
   #trying = deferred();
   #exampleMs = Number.NEGATIVE_INFINITY;
   #hasSkipped = false;
-  /** See `buildEarly`. */
+  /** Whether keys are being indexed during the first read of the topic, before `build` is called. */
   #isEarly = false;
   #valuesVersion = 0;
   #lessons = 0;
@@ -87,7 +90,7 @@ export class KeyIndex implements Listener {
     return this.#working;
   }
 
-  /** Like `working`, but also resolves when there is a `problem`. */
+  /** A promise that resolves when indexing finishes or meets a `problem`. It is undefined if no work is under way, or there is a problem already. */
   get trying(): Promise<void> | undefined {
     return this.problem === undefined ? this.#working && this.#trying.promise : undefined;
   }
@@ -101,8 +104,8 @@ export class KeyIndex implements Listener {
   }
 
   /**
-   * Adds keys while the topic is read into an empty store, which is cheaper than finding them again. It gives up as soon as it would
-   * have to wait or start again. The index counts as built only after `build`.
+   * Starts to index keys as the topic is read into an empty store, which is cheaper than iterating over the store later. This early build is
+   * abandoned if it would have to wait for a schema or restart. The index counts as built only after `build`.
    */
   buildEarly(): void {
     const { store, values } = this.#options;
@@ -232,7 +235,7 @@ export class KeyIndex implements Listener {
     return [];
   }
 
-  /** Returns what `respelledAs` does, or undefined if there are too many spellings to list them for each record. */
+  /** Returns all spellings of a stored key, or an empty list if it has only one. Returns undefined if there are more than `fewSpellingsMax`. */
   fewSpellings(key: Buffer): Spelled[] | undefined {
     const isCrowded = (value: string): boolean => this.#hashesOf(value, fewSpellingsMax + 1).length > fewSpellingsMax;
     return this.#sharedValuesOf(key).some(isCrowded) ? undefined : this.respelledAs(key);

@@ -3,9 +3,10 @@ import type { Rows } from '../../store/rows.ts';
 import { hasPrefix, type View } from '../view.ts';
 
 /**
- * Passes ids to `examine` until that returns false, and returns whether no id is left. The next call continues after the last id passed.
- * Ids may come in any order, twice, or without a row. A walk may miss rows that change or are added after it was opened; the `Moment` has those.
- * An index passes `first` if it knows that the row matches. That text is the row's `Place.first`, and the sort needs nothing else.
+ * A resumable iteration over row ids. It calls `examine` for each id until that returns false, and returns true if no id is left. The next
+ * call continues after the last id. Ids may come in any order, twice, or without a row. A walk may miss rows that change or are added after it
+ * was opened; the query's `Moment` covers those rows. An index passes `first` if it knows that the row matches. That text is the row's
+ * `Place.first`, and the sort needs nothing else.
  */
 export type Walk = (examine: (id: number, first?: string) => boolean) => boolean;
 

@@ -15,8 +15,8 @@ import { NewKeys } from './new-keys.ts';
 import { type Key, type Lookup, type Row, rowOfBytes } from './row.ts';
 
 /**
- * Says why a row is looked up: to read it, to `put` a value without a condition, to `change` it by a deletion or new expiry, or for a
- * write with a `condition`.
+ * The reason for looking up a row. `read` is a read, and `put` is a write without a condition. `change` is a deletion or a new expiry, and
+ * `condition` is a conditional write.
  */
 export type Purpose = 'read' | 'put' | 'change' | 'condition';
 
@@ -43,11 +43,11 @@ const sampledKeys = 16;
 export class KeyFinder implements Lookup {
   readonly index: KeyIndex;
   readonly values: KeyValues;
-  /** Set with SHARD. It is undefined if this node keeps the whole table. */
+  /** Asks the holders for stored keys. It is set only with SHARD. */
   gather: Gather | undefined;
   readonly #options: KeyFinderOptions;
   readonly #newKeys: NewKeys;
-  /** See `#shortMeaning`. */
+  /** Caches the part of the sort text that follows the number in `#shortMeaning`, with the versions for which it is valid. */
   #short: { readonly lessons: number; readonly version: number; readonly ending: string | undefined } | undefined;
 
   constructor(options: KeyFinderOptions) {
@@ -102,7 +102,10 @@ export class KeyFinder implements Lookup {
       : `the node cannot read its keys yet: ${this.index.problem}`;
   }
 
-  /** Returns `delay`, except while the node indexes its keys again. It stays ready then, because one record makes all nodes do that at the same moment. */
+  /**
+   * Tells users why the key index keeps the node from being ready, if it does. Reindexing does not count, because one record can make all
+   * nodes reindex at the same moment.
+   */
   get whyNotReady(): string | undefined {
     return this.index.wasBuilt && this.index.problem === undefined ? undefined : this.delay;
   }
@@ -215,7 +218,7 @@ export class KeyFinder implements Lookup {
     return working === undefined || index.working !== working;
   }
 
-  /** Waits for all keys. A request may have little time left, and must then fail instead of missing a key. */
+  /** Waits until all keys are indexed. If `deadline` passes first, it rejects, so that the request does not miss a key. */
   async whole(deadline: Deadline | undefined): Promise<void> {
     if (!(await this.ready(true, false, deadline)) && deadline !== undefined) throw stillIndexing();
   }
@@ -266,8 +269,8 @@ export class KeyFinder implements Lookup {
   }
 
   /**
-   * Returns the first meaning of a text such as `42`, if Connect's keys are records of one integer.
-   * That meaning differs from the meaning of `1` only in the number, so no schemas have to be tried.
+   * A fast path that returns the most likely sort text for a text such as `42`, if Connect's keys are records with one integer field. It puts
+   * the number into the cached sort text of `1`, so no schemas have to be tried.
    */
   #shortMeaning(text: Buffer): string | undefined {
     if (text.length > 9 || this.#options.format.names.key !== 'connect') return undefined;

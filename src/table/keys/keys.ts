@@ -67,7 +67,7 @@ export class Keys {
     this.finder = finder;
   }
 
-  /** Whether a write needs no plan, and so can go straight to its record. */
+  /** Whether keys are identified by their bytes. A write then needs no plan, and is just one record. */
   get areBytes(): boolean {
     return this.finder === undefined;
   }
@@ -82,7 +82,7 @@ export class Keys {
     return this.bytesOf({ text });
   }
 
-  /** Finds the rows among those of the view. Bytes are read as they are. Rejects if a text is no key of the table. */
+  /** Resolves each key text to a row within the view. Keys that are given as bytes are used unchanged. Rejects if a text is not a valid key for the table. */
   async rowsToRead(keys: readonly Key[], _view: View, consistency: Consistency): Promise<RowsToRead> {
     return { rows: keys.map((key) => rowOfBytes(this.bytesOf(key))), consistency };
   }
@@ -100,7 +100,7 @@ export class Keys {
     return new Scan(this.options);
   }
 
-  /** Returns the stored key that a client means by the `after` of a scan. */
+  /** Converts a scan's `after` parameter, as the client sent it, into a stored key. */
   afterOf(after: Buffer): Buffer {
     return after;
   }
@@ -137,12 +137,12 @@ export class Keys {
     return undefined;
   }
 
-  /** Keeps later writes to the row behind a direct put that begins now. Call the result when the put has ended. */
+  /** Adds a direct put to the row's queue of writes, so that later writes cannot overtake it. Call the returned function when the put has ended. */
   takeTurn(_row: Row): () => void {
     return () => {};
   }
 
-  /** Like `write`, for changes that may be too many for one turn. */
+  /** Plans and performs a request that may have too many changes to look up in one turn of the event loop. */
   writeMany<T>(request: RowRequest<T>): Promise<T> {
     return this.write(request);
   }

@@ -10,7 +10,7 @@ export interface NewKeysOptions extends Pick<Basics, 'format' | 'store' | 'clock
   readonly index: KeyIndex;
 }
 
-/** Spells the keys that a table does not have yet. */
+/** Chooses the bytes for keys that a table does not have yet. */
 export class NewKeys {
   readonly #options: NewKeysOptions;
 
@@ -24,8 +24,8 @@ export class NewKeys {
   }
 
   /**
-   * Returns the key on which new keys are modeled: the newest one.
-   * A client with a private view gets one of its own, since the keys of others must not affect it.
+   * Returns the stored key whose encoding new keys copy, normally the newest key. For a private view, it is one of the client's own keys,
+   * because other clients' keys must not affect the result.
    */
   example(view: View): Buffer | undefined {
     const { index, values, store, clock } = this.#options;

@@ -18,7 +18,7 @@ export interface RowParts extends Pick<ReplicaParts, 'replica' | 'writeTimeoutMs
   latest(key: Buffer): Promise<StoredValue | undefined>;
 }
 
-/** Within this time after an expiry, a write that another node began before the expiry has arrived. */
+/** How long the tombstone of an expired row with several spellings is delayed, so that writes that other nodes began before the expiry can arrive. */
 const graceMs = 2_000;
 
 /**

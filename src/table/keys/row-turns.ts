@@ -14,7 +14,7 @@ interface Turn {
 export interface Work<T> {
   /** The rows as they were found before the turn. */
   readonly rows: readonly Row[];
-  /** Whether the work on these rows needs more than one record under their bytes, so that no other may overlap with it. */
+  /** Whether the work needs exclusive access to these rows, because it involves more than one plain record for each row. */
   needsRowsAlone(rows: readonly Row[]): boolean;
   /** Whether an earlier write may have changed the rows since they were found. */
   readonly mayBeOld?: boolean | undefined;
@@ -24,8 +24,8 @@ export interface Work<T> {
 }
 
 /**
- * Keeps this node's writes to one row in their order. Writes to the same bytes follow each other into Kafka without a wait for each
- * other's end. Any other write waits until those before it have ended, and finds its rows again.
+ * Queues this node's writes to each row, so that they keep their order. Writes to the same key bytes are pipelined: each is sent without
+ * waiting for the previous one to finish. Any other write waits until the earlier writes have finished, and then looks up its rows again.
  */
 export class RowTurns {
   readonly #turns = new Map<string, Turn>();

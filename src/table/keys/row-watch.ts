@@ -74,7 +74,10 @@ async function nextPage(options: RowWatchOptions, request: WatchRequest): Promis
   }
 }
 
-/** Ends a wait early if one of the values gets a spelling, or the index changes as a whole, as when the first row gets a second one. */
+/**
+ * Returns a signal that ends a watch's wait early. It aborts if one of the values gets a new spelling, or if the whole key index changes, for
+ * example when a row has two spellings for the first time.
+ */
 function listen({ listeners }: RowWatchOptions['store'], values: readonly string[], given: AbortSignal | undefined) {
   const news = new AbortController();
   const wake = (): void => news.abort();
@@ -102,7 +105,7 @@ function rowChanges(
   const { key, record, gone, position } = change;
   const others = index.spellings(index.placeOf(key)).filter((each) => !each.key.equals(key));
   if (others.length === 0) return isWatched(key) ? [change] : [];
-  // Identity tells the walk's own entry from a recent change of the same key, because that change has another buffer.
+  // The buffers are compared by identity: the walk's own entry has this very buffer, while a recent change of the same key has another.
   const isWalked = position.walk?.after === key;
   const isFirstWalk = isWalked && position.walk!.since === undefined;
   const seen = others.filter(({ copy }) => isWalked || copy.offset < (position.seen[copy.partition] ?? 0));

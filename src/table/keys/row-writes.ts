@@ -207,7 +207,10 @@ export abstract class RowWrites extends Keys {
     return { plans, hasChanged: tombstones.includes(undefined) };
   }
 
-  /** Deletes the spellings that are left, such as those that the node has read only together with the tombstone that hides them. */
+  /**
+   * After a deletion, writes tombstones for the row's remaining spellings. For example, the node may have learned of a spelling only when it
+   * read up to the deletion's tombstone.
+   */
   async #sweep<T>({ result, deleted, buried }: Made<T>, manner: WriteSettings): Promise<T> {
     const changes = deleted.map(({ key }): RowChange => ({ key, effect: 'delete' }));
     const findHere = (): Promise<readonly Row[]> => this.#find(changes, View.all);
@@ -249,7 +252,7 @@ export abstract class RowWrites extends Keys {
   }
 }
 
-/** Returns whether the plan is more than the one record, with the same condition, that the client has asked for. */
+/** Returns whether the plan differs from the single record that the client asked for: it has further tombstones, another condition, or a refusal. */
 function needsMore({ before, after, onlyIf, refusal }: WritePlan, intent: Intent): boolean {
   // An earlier write that is under way may change what the condition has to be.
   const dependsOnRow = refusal !== undefined || onlyIf !== intent.onlyIf;
@@ -266,7 +269,7 @@ function purposeOf(changes: readonly RowChange[]): Purpose {
   return changes.every(({ effect }) => effect === 'put' || effect === 'unknown') ? 'put' : 'change';
 }
 
-/** Several texts for one new row get the same bytes, so that their writes keep their order. */
+/** Gives all key texts that name the same row the same bytes, so that their writes keep their order. */
 function withOneSpellingEach(rows: readonly Row[], changes: readonly RowChange[]): readonly Row[] {
   if (rows.length === 1) return rows;
   const firsts = new Map<string | undefined, Row>();

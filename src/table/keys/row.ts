@@ -14,7 +14,10 @@ export interface Row {
   readonly spellings: readonly Spelled[];
   /** Set if the key was given as text and the client has no such row, whatever the store has under these bytes. */
   readonly isAbsent?: boolean;
-  /** Set if another node that finds the row deleted would write it under other bytes. A write must then make sure that the row is not deleted. */
+  /**
+   * Set if the row's bytes differ from the agreed spelling. If the row were deleted, another node would recreate it under other bytes. A write
+   * must therefore check that the row still exists.
+   */
   readonly isAstray?: boolean;
   /** Set if the text names no key within the client's prefixes. `key` is the text then. */
   readonly isRefused?: boolean;

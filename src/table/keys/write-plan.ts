@@ -19,7 +19,7 @@ export interface WritePlan {
   readonly key: Buffer;
   /** The condition of the write's own record. The owner checks it only against the bytes in `key`. */
   readonly onlyIf: Condition | undefined;
-  /** The time that the record has to beat, because the time decides between partitions. */
+  /** The record must be dated later than this time to win over other spellings, because the time decides between partitions. */
   readonly beatsMs: number | undefined;
   /** The spellings that get tombstones after the write, if it has left the row without a value. */
   readonly after: readonly Spelled[];

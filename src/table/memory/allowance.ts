@@ -11,8 +11,8 @@ const mebibyte = 1024 * 1024;
 export type Fits = (bytes: number) => boolean;
 
 /**
- * Limits the memory of concurrent queries. They share a fixed amount. In addition, one query at a time has the *turn*, in which only its own limits apply.
- * A query that finds no room drops what it has, waits for the turn, and begins again.
+ * Limits the memory of concurrent queries, which share a fixed pool. In addition, one query at a time holds the *turn*, a lock that exempts it
+ * from the pool's limit. A query that fits neither way discards its work, waits for the turn, and restarts.
  */
 export class Allowance {
   #freeBytes: number;

@@ -37,8 +37,9 @@ export interface Indexes {
 }
 
 /**
- * The memory that the tables of a node may take together. When rows need room, the budget takes back first caches, then old records, and last indexes.
- * Each of these may also displace the ones before it in that list. See docs/adr/0041-one-memory-budget.md.
+ * The memory that the tables of a node may use together. When rows need room, the budget first evicts caches, then drops old records, and
+ * finally gives up indexes. Likewise, indexes may displace records and caches, and records may displace caches. See
+ * docs/adr/0041-one-memory-budget.md.
  */
 export class MemoryBudget {
   readonly bytesMax: number;
@@ -49,7 +50,7 @@ export class MemoryBudget {
   readonly queries: { readonly local: Allowance; readonly merging: Allowance };
   /** Caches use the room that keys and values leave free, and never keep keys or values out. */
   readonly caches = new Set<Cache>();
-  /** Builds of indexes borrow free room for their runs. No write is refused and no record dropped because of them. */
+  /** The running index builds. Their sorted runs use only free memory, so they never cause a write to be refused or a record to be dropped. */
   readonly builds = new Set<{ readonly runBytes: number }>();
   /** The indexes of each store, by its `rows`. */
   readonly indexes = new WeakMap<object, Indexes>();
@@ -87,8 +88,8 @@ export class MemoryBudget {
   }
 
   /**
-   * Marks a store as a guest, which is being filled beside tables that are in use.
-   * A guest has to leave them room for writes, and never makes one of them give up.
+   * Marks a store as a guest: one that is being loaded while other tables are in use. A guest must leave those tables room for writes, and
+   * none of them is given up because of a guest.
    */
   setGuest(store: Counted, isGuest: boolean): void {
     if (isGuest && !this.#recordStores.has(store)) this.#guests.add(store);

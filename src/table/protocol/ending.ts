@@ -23,7 +23,10 @@ export function formatEnding({ topicId = '-', producerId, ended, readTo, isFollo
   return `1 ${topicId} ${producerId} ${ended.partition} ${ended.offset} ${readTo} ${Number(isFollowed)}`;
 }
 
-/** Returns undefined if the header is missing, malformed or of another version, or if the record is a copy of the one that an owner wrote. */
+/**
+ * Parses the `bitacora-ends` header. Returns undefined if the header is missing, malformed or of another version, or if the record was copied
+ * from another topic or by another producer.
+ */
 export function readEnding(
   headers: RecordHeaders,
   topicId: string | undefined,

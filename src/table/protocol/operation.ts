@@ -18,15 +18,15 @@ export interface Operation<Args = never, Result = unknown> {
   /** Whether a write of `run` may have `keepsHeaders`. The owner then fetches the headers first. */
   keepsHeaders?(args: Args): boolean;
   /**
-   * Gets what `run` needs to understand the value of a key, such as its schema, while other writes go on. Never rejects. The key may have
-   * another value when `run` looks.
+   * Prefetches what `run` needs to decode a key's value, such as its schema, without blocking other writes. Never rejects. The value may
+   * change before `run` reads it.
    */
   prepare?(found: StoredValue): Promise<unknown> | undefined;
   /** Checks arguments from another node. */
   accepts(args: unknown): boolean;
   /**
-   * May run several times, of which one counts, so it must change nothing but the transaction. If it throws a `BitacoraError`, nothing
-   * is written, and the caller gets that error.
+   * Performs the operation. It may be called several times, and only one call takes effect, so it must change nothing but the transaction. If
+   * it throws a `BitacoraError`, nothing is written, and the caller gets that error.
    */
   run(transaction: Transaction, args: Args): Result;
 }
@@ -67,11 +67,14 @@ export interface KeyWrite {
   readonly author?: string | undefined;
   /** The expired record that this tombstone ends. Only an operation sets it, at the owner. */
   readonly ends?: KeyCopy | undefined;
-  /** Marks the two records that restore an overrun, and is their time when partitions are compared. Only an operation sets it, at the owner. */
+  /**
+   * Set on the two records that restore an overrun. It is the time by which they compete with copies in other partitions. Only an operation
+   * sets it, at the owner.
+   */
   readonly restoredAsOfMs?: number | undefined;
 }
 
-/** The condition of a write: the key must have no value, any value, or the value of this version. */
+/** The condition of a write. With `absent`, the key must have no value. With `present`, it must have one. With a version, it must still have that version. */
 export type Condition = 'absent' | 'present' | Version;
 
 export type Version = Pick<KeyCopy, 'partition' | 'offset'>;
@@ -104,7 +107,7 @@ export interface Outcome<Result = unknown> {
 export interface NamedCall {
   readonly name: string;
   readonly args: unknown;
-  /** See `KeyWrite.author`. */
+  /** The name of the client, for the author header of the written records. */
   readonly author?: string | undefined;
 }
 

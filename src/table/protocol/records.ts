@@ -70,7 +70,7 @@ export function homeRecord(write: KeyWrite, partition: number, copies: readonly 
   return { partition, key, value, timestampMs: nowMs, headers: headersOf(write, asOfMs), asOfMs };
 }
 
-/** Makes the `homeRecord` of an expiry name the record that it ends. */
+/** Adds a header to the tombstone of an expired value. The header names the expired record. */
 export function endingRecord(record: HomeRecord, write: KeyWrite, ending: Ending, partitions: number): HomeRecord {
   // The tombstone is dated just after the record that it ends, so that it hides nothing newer in other partitions.
   const justAfterMs = Math.max(rankMs(write.ends!.timestampMs), write.beatsMs ?? 0) + 1;

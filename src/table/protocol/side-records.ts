@@ -65,7 +65,7 @@ export interface TopicChoice {
   readonly entry: number;
 }
 
-/** A process asks whether another one has its node id, or answers that it has. */
+/** A record for detecting duplicate node ids. One process asks whether its id is in use, and a process with the same id answers with `isTaken`. */
 export interface IdCheck {
   /** The process that asks. */
   readonly instance: string;
