@@ -44,7 +44,7 @@ const { earliest, latest } = places;
 const deleteWithinMs = 8_000;
 /** A request is retried for this long, which outlasts a leader election and the time until all brokers know its result. */
 const retryWithinMs = 8_000;
-/** A replica counts as silent if it takes longer than this to say which broker leads. */
+/** How long to wait for the replicas to say which broker leads. After that, the check of the leaders fails with a timeout. */
 const confirmWithinMs = 2_000;
 
 export interface TopicAdminOptions {
@@ -53,7 +53,7 @@ export interface TopicAdminOptions {
   readonly clock: Clock;
 }
 
-/** Describes, creates and measures one topic. Its errors are those of `Log`. */
+/** Describes and creates one topic, and looks up its offsets and single records. Methods reject with the error codes that `Log` lists. */
 export class TopicAdmin {
   readonly #options: TopicAdminOptions;
   /** The shared requests for the ends of partitions, by isolation level and partition. */
@@ -98,7 +98,7 @@ export class TopicAdmin {
     });
   }
 
-  /** Resolves once the leaders of all partitions know that they lead. */
+  /** Creates the topic. Resolves once the leader of every partition answers requests for it. */
   create(settings: TopicSettings): Promise<Creation> {
     const { brokers, topic } = this.#options;
     let creation: Creation | undefined;
@@ -274,8 +274,8 @@ export class TopicAdmin {
   }
 
   /**
-   * A leader that was frozen or cut off may not know yet that it was deposed, so the other replicas are asked too. Returns how many partitions
-   * the topic has now, since some may have been added.
+   * Asks the replicas to confirm the leaders of the partitions in `led`, because a frozen or disconnected leader may not know that it was replaced.
+   * Returns the topic's current number of partitions, which may have grown.
    */
   #confirmLeaders({ topicId, partitions }: TopicMetadata, led: readonly PartitionMetadata[]): Promise<number> {
     const { clock } = this.#options;

@@ -46,7 +46,7 @@ export type { ListedTopic };
 
 export interface KafkaClientOptions {
   readonly connection: KafkaConnection;
-  /** The client sends no request that could change Kafka. */
+  /** If true, the client sends no request that could change Kafka. */
   readonly isReadOnly?: boolean;
   /** If this is set, the process commits its positions to the consumer group `TOPIC-groupSuffix`, so that Kafka's tools show its lag. */
   readonly groupSuffix?: string | undefined;
@@ -149,7 +149,7 @@ export class KafkaClient implements Service {
     });
   }
 
-  /** Call this once for each topic. */
+  /** Creates the `Log` that reads and writes a topic. Call this only once for each topic. */
   topic(name: string, { metrics, readsFromLeaders }: TopicOptions = {}): Log {
     const topic = new KafkaTopic(name, readsFromLeaders ? withoutRack(this.#options) : this.#options, this.#brokers);
     if (metrics !== undefined) topic.register(metrics);

@@ -23,7 +23,7 @@ export interface ControllerState {
   readonly behind: number;
   /** Whether the leader no longer hears from this controller. */
   readonly isSilent: boolean;
-  /** How far the controller's clock is ahead of this machine's; see `clockAhead`. It is known only for the leader. */
+  /** How far the controller's clock is ahead of this machine's clock. It is known only for the leading controller. */
   readonly clockAheadMs?: number;
 }
 

@@ -20,7 +20,7 @@ export interface Creation {
   readonly leftOut: readonly TopicConfig[];
 }
 
-/** Providers differ in the error by which they refuse a setting. */
+/** The errors that mean that Kafka refused a topic setting. Different providers use different ones. */
 const refusalsOfSettings: readonly (string | undefined)[] = ['POLICY_VIOLATION', 'INVALID_CONFIG', 'INVALID_REQUEST'];
 const replicasWanted = 3;
 const createWithinMs = 8_000;
@@ -127,8 +127,8 @@ function configsOf(settings: TopicSettings, replicationFactor: number): readonly
 }
 
 /**
- * Kafka never compacts the segment that is being written, so segments end by size, or within an hour. By default the cleaner waits
- * until half of the log is uncompacted; here a tenth is enough.
+ * Returns topic settings that make Kafka compact soon. Kafka never compacts the active segment, so these settings close it by size, or within an hour.
+ * They also start compaction when a tenth of the log is uncompacted, instead of half.
  */
 function compactedSoon(uncompactedBytesMax: number): Record<string, number> {
   return { 'segment.bytes': uncompactedBytesMax, 'segment.ms': 3_600_000, 'min.cleanable.dirty.ratio': 0.1 };

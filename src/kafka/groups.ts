@@ -26,7 +26,7 @@ export interface Group {
   readonly state: string | undefined;
   /** The name of the assignor. */
   readonly protocol: string | undefined;
-  /** The list is undefined if this client cannot list the members of such a group. The group may then have members. */
+  /** The group's members, or undefined if this client cannot list them for this type of group. Undefined does not mean that the group is empty. */
   readonly members: readonly GroupMember[] | undefined;
 }
 
@@ -58,7 +58,7 @@ export async function allGroups(brokers: Brokers): Promise<Group[]> {
   return (await Promise.all(found)).flat();
 }
 
-/** Returns undefined if the group does not exist. */
+/** Looks up a group by name. Returns undefined if the group does not exist. */
 export function findGroup(brokers: Brokers, name: string): Promise<Group | undefined> {
   return coordinatorOf(brokers, name).ask(async (connection) => {
     const described = (await describe(connection, [name])).get(name);
@@ -170,7 +170,7 @@ function memberOf(
   return { memberId, clientId, host: clientHost.replace(/^\//, ''), assignment: Object.fromEntries(assignment) };
 }
 
-/** Reads a ConsumerProtocolAssignment. There are no bytes during a rebalance. */
+/** Parses a member's ConsumerProtocolAssignment. Returns an empty list if the bytes are invalid or empty, as they are during a rebalance. */
 function assignedIn(bytes: Buffer): Assigned[] {
   const reader = new WireReader(bytes);
   const list = <T>(read: () => T): T[] => {

@@ -37,10 +37,10 @@ export type { ProducerEpoch } from './write/coordinator.ts';
  * - `shutting_down` (only `append`): `drain` was called, and nothing was written.
  */
 export interface Log extends Service {
-  /** Returns undefined if the topic does not exist. */
+  /** Returns the topic's id, number of partitions and settings, or undefined if the topic does not exist. */
   describe(): Promise<TopicDescription | undefined>;
 
-  /** Succeeds if the topic exists already. Settings that Kafka refuses are left out, except those that decide which records it removes. */
+  /** Creates the topic, unless it exists already. Settings that Kafka refuses are left out, except those that decide which records Kafka removes. */
   create(settings: TopicSettings): Promise<void>;
 
   /** Where every partition began and ended at some moment after the call, in partition order. */
@@ -77,7 +77,10 @@ export interface Log extends Service {
    */
   append(record: AppendRecord, deadlineMs?: number): Promise<Appended>;
 
-  /** Like `append`, but calls back. A promise for each record would take a large part of a batch's time. */
+  /**
+   * Appends a record, and passes the outcome to `onSettled`. Unlike `append`, it needs no promise for each record, which saves much time in large
+   * batches.
+   */
   beginAppend(record: AppendRecord, deadlineMs: number, onSettled: OnAppended): void;
 
   /** Puts a write into the queue that `append` uses. It settles with the same errors, or with those of its composer. */
@@ -124,7 +127,7 @@ export function blameQuota(log: Pick<Log, 'quotaError'>, error: unknown): unknow
   return (isUnavailable && log.quotaError?.()) || error;
 }
 
-/** Sends the batches of an owner. A rejection with `anew` means that the epoch has ended; `forget` ends it too. */
+/** One period of ownership of a partition, which sends the owner's batches. It ends when a batch is rejected with `retry: 'anew'`, or on `forget`. */
 export interface Epoch extends ProducerEpoch, BatchSender {
   /** The offset after this owner's marker. All records of earlier owners lie before it. */
   readonly end: number;
@@ -156,8 +159,8 @@ export interface ReadFrom {
   /** The leader epoch of the last record before `knownTo`, or -1 if it is unknown. It reveals whether the log was truncated since (KIP-320). */
   readonly leaderEpoch: number;
   /**
-   * Memory may hold records up to here; by default, up to `offset`. A snapshot is written while records are applied, so it has some
-   * from beyond the position that reading continues from. If the topic has lost those, memory is wrong too.
+   * The offset up to which memory may already hold records. The default is `offset`. A snapshot is written while records are applied, so it may include
+   * records after `offset`. If the topic has lost those records, memory is wrong.
    */
   readonly knownTo?: number;
 }
@@ -188,8 +191,8 @@ export interface TopicSettings {
   /** The largest record batch that the topic accepts, in bytes. */
   readonly maxMessageBytes: number;
   /**
-   * How much of the topic may be uncompacted, for a topic whose few keys are written over and over: every start reads all of it. By
-   * default, the cluster's settings apply.
+   * The size limit for the topic's uncompacted part. Set it if a few keys are overwritten often, because every start reads that whole part. By default,
+   * the cluster's settings apply.
    */
   readonly uncompactedBytesMax?: number;
   /** Whether the topic is a journal, in which every record counts and not only the last one of each key. Kafka must then remove none. */
@@ -208,7 +211,7 @@ export interface PartitionEnds {
 
 export interface TransactionHolder {
   readonly producerId: number;
-  /** The id is undefined if this user may not see it, or if Kafka has lost track of the transaction. */
+  /** The producer's transactional id. It is undefined if this user may not see it, or if Kafka has lost track of the transaction. */
   readonly transactionalId: string | undefined;
 }
 
@@ -275,6 +278,6 @@ export interface ReadHandler {
 export interface LogReader {
   /** Starts to read partitions that were added to the topic. `from` begins with the first new partition. */
   add(from: readonly (ReadFrom | undefined)[]): void;
-  /** The handler is not called after the promise has resolved. */
+  /** Stops reading. The handler is not called after the promise has resolved. */
   stop(): Promise<void>;
 }

@@ -17,7 +17,7 @@ export interface KafkaConnection {
   readonly requestBytesMax?: number | undefined;
 }
 
-/** Event Hubs closes the connection if a request has more than 1,046,528 bytes. */
+/** The default size limit of a request. Azure Event Hubs closes the connection if a request has more than 1,046,528 bytes. */
 export const defaultRequestBytesMax = 1_000_000;
 
 /** The codecs for writing. zstd is missing, because every package that compresses it on Node.js 20 needs a compiler to install. */
@@ -33,7 +33,7 @@ export interface TlsSettings {
   readonly allowPartialTrustChain?: boolean;
 }
 
-/** `username` and `password` are read each time that they are needed, so they may be getters: do not copy the settings. */
+/** The settings of a SASL login. Do not copy the object: `username` and `password` may be getters that return renewed values. */
 export type SaslSettings = PasswordLogin | OAuthLogin | AwsLogin;
 
 export interface PasswordLogin {

@@ -106,7 +106,7 @@ export function hasConfigs(topic: string, changes: ConfigChanges): ChangeCheck {
   };
 }
 
-/** Kafka shows a value as it has parsed it: `0.50` as `0.5`, `TRUE` as `true`, and `compact, delete` without the space. */
+/** Normalizes a setting's value for comparison. Kafka shows `0.50` as `0.5`, `TRUE` as `true`, and `compact, delete` without the space. */
 function normalized(value: string): string {
   const items = value.split(',').map((item) => item.trim().toLowerCase());
   return [...new Set(items.map((item) => (item === '' || Number.isNaN(Number(item)) ? item : Number(item))))].join();

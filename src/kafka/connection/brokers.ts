@@ -14,7 +14,7 @@ export type { TopicMetadata };
 
 export interface BrokersOptions {
   readonly connection: KafkaConnection;
-  /** See `ConnectionOptions`. */
+  /** If true, requests that could change Kafka are refused before they are sent. */
   readonly isReadOnly?: boolean;
   readonly clock: Clock;
   readonly logger: Logger;
@@ -45,7 +45,7 @@ const listPatienceMs = 5_000;
 const listTimeoutMs = 30_000;
 /** A broker that did not answer is asked last for this long. */
 const avoidMs = 30_000;
-/** A leader that takes longer than this may be hanging. A healthy one holds a Fetch for at most half a second. */
+/** If a leader has not answered after this long, the client checks whether it was replaced. A healthy leader holds a Fetch for at most 500 ms. */
 const leaderPatienceMs = 1_500;
 const lookAgainMs = 1_000;
 /** The first version of the Metadata request that can tell Kafka not to create the topic. */
@@ -60,7 +60,7 @@ const addressPattern = /^(?:\[([^\]]+)\]|([^:]+)):(\d{1,5})$/;
 export class Brokers {
   readonly clock: Clock;
   readonly throttles: Throttles;
-  /** See `KafkaConnection`. */
+  /** The size limit for combining records into one request. A larger record is sent alone. */
   readonly requestBytesMax: number;
   readonly #bootstrap: readonly BrokerAddress[];
   readonly #connectionOptions: ConnectionOptions;
@@ -101,7 +101,7 @@ export class Brokers {
     this.#stopRenewing = sasl && mechanismOf(sasl, clock).keepFresh?.(logger);
   }
 
-  /** Asks a question that every broker can answer. */
+  /** Sends a request that any broker can answer, and returns the first response. A slow or failed broker causes a retry at the next one. */
   ask<Q extends Message, A extends Message>(api: Api<Q, A>, body: MessageInput<Q>): Promise<MessageValue<A>> {
     return this.#askAny((connection) => connection.request(api, body));
   }

@@ -23,7 +23,7 @@ export interface ConnectionOptions {
   readonly tls: TlsSettings | undefined;
   readonly sasl: SaslSettings | undefined;
   readonly login?: (() => SaslSettings | undefined) | undefined;
-  /** Requests that could change Kafka are refused before they are sent. */
+  /** If true, requests that could change Kafka are refused before they are sent. */
   readonly isReadOnly?: boolean | undefined;
   readonly clock: Clock;
   /** The time limit for the TCP and TLS handshakes. */
@@ -32,7 +32,7 @@ export interface ConnectionOptions {
   readonly loginTimeoutMs: number;
   /** The default time limit for each request. */
   readonly requestTimeoutMs: number;
-  /** The connection is closed when a larger answer is announced. */
+  /** The size limit of a response. The connection is closed if the broker announces a larger one. */
   readonly answerBytesMax: number;
   /** Called when the broker asks the client to wait because of a quota. Returns how long to wait. By default, the client waits as long as asked. */
   readonly onThrottle?: (api: Api, throttleTimeMs: number) => number;
@@ -40,7 +40,7 @@ export interface ConnectionOptions {
 
 export interface RequestOptions {
   readonly timeoutMs?: number;
-  /** The timeout starts again whenever a part of the answer arrives: many megabytes may take any time over a slow line. */
+  /** If true, the timeout restarts whenever a part of the response arrives. Set this for large responses, which take long on a slow network. */
   readonly isLarge?: boolean;
   /** The highest version to use. */
   readonly versionMax?: number;
@@ -319,7 +319,7 @@ export class BrokerConnection {
     const { clock, onThrottle } = this.#options;
     const waitMs = onThrottle?.(api, throttleTimeMs) ?? throttleTimeMs;
     this.#throttledUntilMs = clock.monotonicMs() + waitMs;
-    // The wait was shortened, so the broker will still ignore this connection when it ends. New requests then need a new connection.
+    // The client waits less than the broker asked, so the broker will still ignore this connection afterwards. Use a new connection from then on.
     if (waitMs < throttleTimeMs) this.#freshUntilMs = Math.min(this.#freshUntilMs, this.#throttledUntilMs);
   }
 

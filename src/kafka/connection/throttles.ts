@@ -20,7 +20,7 @@ export type ThrottleKind = keyof typeof kinds;
 const allKinds = Object.keys(kinds) as readonly ThrottleKind[];
 /** A throttle still counts as current for this long after its end, because a client at its quota is throttled repeatedly, with short breaks. */
 const breakMsMax = 2_000;
-/** A throttle is logged if there was none of its kind for this long. */
+/** A throttle is logged only if the previous throttle of the same kind ended more than this long ago. */
 const logAgainAfterMs = 600_000;
 
 /** A request was not sent, because the broker has asked this client to wait. */

@@ -52,7 +52,10 @@ export function topicMetadata(topic: string, response: MessageValue<typeof metad
   };
 }
 
-/** If brokers report only older leader epochs for this long, the client accepts them, because the cluster's metadata must have been restored. */
+/**
+ * How long cached metadata wins over responses with older leader epochs. After that, the client assumes that the cluster was restored from a backup, and
+ * accepts the older epochs.
+ */
 const newerForgottenMs = 10_000;
 
 /** The newest known metadata of one topic. An answer from a lagging broker neither brings back a deposed leader nor hides added partitions. */

@@ -11,8 +11,8 @@ interface Range {
 const rangesMax = 1_000;
 
 /**
- * The batches of this process that were applied when Kafka acknowledged them, and that the reader has yet to deliver. An unclean election
- * can put other records in their place. The reader would not notice that, because it has not read them.
+ * Tracks this process's batches that were applied on Kafka's acknowledgement, before the reader fetched them. An unclean leader election can replace
+ * such a batch with other records. The reader alone would not notice that, because it never saw the original batch.
  */
 export class AppliedAhead {
   /** The offset ranges of the applied batches, by partition and in order. */

@@ -2,7 +2,7 @@ import { withCommas } from '../../runtime/with-commas.ts';
 
 /** How much a node has read of what was in the topic when it started to read. */
 export interface CatchUpProgress {
-  /** Progress counts offsets. Compaction leaves gaps, so there may be fewer records. */
+  /** The number of offsets read so far. Compaction leaves gaps, so there may be fewer records. */
   readonly offsetsDone: number;
   readonly offsetsTotal: number;
   readonly percent: number;
@@ -20,7 +20,7 @@ export function progressText(progress: CatchUpProgress): string {
 }
 
 /**
- * A partition has caught up once its position has reached the end that the partition had when reading started, and then stays
+ * Tracks which partitions have caught up. A partition has caught up once it has been read to the end that it had when reading started. It then stays
  * caught up.
  */
 export class CatchUp {

@@ -13,7 +13,10 @@ import { deleted, inspectTopic, reasonOf, type TopicNeeds, topicFaults, unfit, t
 export interface FollowerOptions extends TopicFinderOptions {
   /** Whether to create the topic again if somebody deletes it. Set this for a topic whose records can be lost without harm. */
   readonly recreates?: boolean;
-  /** Whether Kafka may delete old records. Without a rule, the topic must be compacted or a journal, and is read again if its first offset moves. */
+  /**
+   * Says whether the topic may delete old records. If this is unset, the topic must be compacted or a journal. A compacted topic is then read again
+   * whenever its first offset moves.
+   */
   readonly retention?: RetentionRule;
   /** Called if the topic is unusable from the start. Without this callback, the follower waits until somebody fixes the topic. */
   readonly onFatal?: (error: FatalError) => void;
@@ -41,9 +44,9 @@ export interface FollowerStatus {
   readonly reason: string | undefined;
   readonly partitions: readonly PartitionStatus[];
   readonly lagMs: number;
-  /** Whether Kafka answered the last question. */
+  /** Whether Kafka answered the latest request about the topic. */
   readonly logAnswers: boolean;
-  /** It is defined only while the node is catching up. */
+  /** How much of the topic has been read. It is undefined unless the node is catching up. */
   readonly progress: CatchUpProgress | undefined;
   /** When Kafka deletes old values. It is absent if no such limit is known. */
   readonly retention?: Retention;

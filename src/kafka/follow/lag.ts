@@ -3,7 +3,7 @@ interface Sighting {
   readonly end: number;
 }
 
-/** The ends of one partition that the node has not reached yet, oldest first and at least `gapMs` apart. */
+/** The end offsets that Kafka has reported for one partition and that the node has not reached yet. They are oldest first, and at least `gapMs` apart. */
 interface Ahead {
   sightings: Sighting[];
   gapMs: number;

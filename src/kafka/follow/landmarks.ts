@@ -13,8 +13,8 @@ interface Stored {
 }
 
 /**
- * Records by which a topic without an id is recognized after a restart. The latest record of each partition does not suffice: the topic
- * may have been recreated just before, and the reader may have continued in the new one. So there are also *trusted* ones, which were
+ * Remembers a few records, the landmarks, by which a node recognizes a topic without an id after a restart. The latest record of each partition is not
+ * enough: the topic may have just been recreated, and that record may come from the new topic. So the class also keeps *trusted* landmarks, which were
  * read before the last check of the topic. See docs/adr/0014-snapshots.md.
  */
 export class Landmarks {

@@ -15,12 +15,12 @@ export function momentNow(clock: Clock): Moment {
   return { wallMs: clock.nowMs(), monotonicMs: clock.monotonicMs() };
 }
 
-/** Returns the age of a moment by the clock that shows more time, because the machine may have slept or its wall clock may have been set. */
+/** Returns the time since a moment. It takes the larger result of the two clocks, because the machine may have slept or its wall clock may have been set. */
 export function ageMsOf({ wallMs, monotonicMs }: Moment, clock: Clock): number {
   return Math.max(clock.monotonicMs() - monotonicMs, Math.abs(clock.nowMs() - wallMs));
 }
 
-/** Where to continue reading, with what was read before still in memory. */
+/** The point from which reading continues after memory was restored from a snapshot. */
 export interface ResumePoint {
   readonly from: readonly Required<ReadFrom>[];
   /** When memory last held everything that the topic did, in milliseconds since the epoch. */
@@ -196,7 +196,7 @@ export class Lineage {
     this.#sightedAt = at;
   }
 
-  /** Whether the node has been behind for so long that it matters how long the topic keeps tombstones. */
+  /** Whether memory was last known to be complete more than `retentionFloorMs` ago. The node must then check whether it has missed tombstones. */
   get isOutOfTouch(): boolean {
     return this.#caughtUp !== undefined && this.#msSince(this.#caughtUp) > retentionFloorMs;
   }
@@ -257,7 +257,7 @@ export class Lineage {
     );
   }
 
-  /** Returns the time since a moment, by the clock that shows more. */
+  /** Returns the time since a moment, measured by both the wall clock and the monotonic clock. The larger result counts. */
   #msSince({ wallMs, monotonicMs }: Moment): number {
     return Math.max(this.#clock.monotonicMs() - monotonicMs, this.#clock.nowMs() - wallMs);
   }

@@ -47,7 +47,7 @@ export class OpenTransactions {
       if (holder === undefined && nowMs - sinceMs >= longMs) late.push(partition);
     }
     if (late.length > 0) {
-      // Kafka may be too old to tell, or this user may lack the right.
+      // Ignore a failure: Kafka may be too old to name the producers, or this user may lack the right to ask.
       const holders = await log.transactionHolders(late).catch(() => new Map<number, TransactionHolder>());
       for (const partition of late) {
         blocked.set(partition, { ...blocked.get(partition)!, holder: holders.get(partition) ?? {} });
@@ -76,13 +76,13 @@ export class OpenTransactions {
     return [...this.#blocked.values()].reduce((sum, { offsets }) => sum + offsets, 0);
   }
 
-  /** Explains to users which writes an open transaction hides from reads. It is undefined if reads show everything. */
+  /** Explains to users which writes a stuck transaction hides from reads. It is undefined if no transaction has been open for `longMs`. */
   get reason(): string | undefined {
     for (const [partition, { holder }] of this.#blocked) if (holder !== undefined) return this.reasonFor(partition);
     return undefined;
   }
 
-  /** Explains to users which writes to the partition an open transaction hides. Returns undefined if it hides none. */
+  /** Explains to users which writes to the partition a stuck transaction hides. Returns undefined if no transaction there has been open for `longMs`. */
   reasonFor(partition: number): string | undefined {
     const { end, holder } = this.#blocked.get(partition) ?? {};
     if (holder === undefined) return undefined;

@@ -68,7 +68,10 @@ export function retentionNotice(description: TopicDescription): string | undefin
   return `Topic "${description.topic}" has ${retentionSettings(description, retention)}: ${retentionEffect(retention)}.`;
 }
 
-/** Uses the largest unit that is exact or fits ten times, and rounds down: a value lasts at least as long as the text says. */
+/**
+ * Formats an amount, such as "7 days", in the largest unit that divides it or fits ten times. It rounds down, so that a value lasts at least as long as
+ * the text says.
+ */
 function inUnits(amount: number, units: Units): string {
   const [size, one, many] =
     units.find(([each]) => amount >= 10 * each || (amount > 0 && amount % each === 0)) ?? units.at(-1)!;

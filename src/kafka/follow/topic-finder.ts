@@ -9,7 +9,7 @@ export interface TopicFinderOptions {
   readonly log: Log;
   /** How the topic is created if it does not exist. */
   readonly settings: TopicSettings;
-  /** Returns why a missing topic must not be created, as text for users, or undefined if it may be. Without this callback, it is always created. */
+  /** Returns why a missing topic must not be created, as text for users. Returns undefined if the topic may be created, which is the default. */
   readonly whyNotCreate?: (() => Promise<string | undefined>) | undefined;
   /**
    * Returns why the first opening or creation of the topic has to wait, or undefined if it can go ahead. It is called whenever Kafka has said
@@ -18,7 +18,10 @@ export interface TopicFinderOptions {
   readonly whyWait?: ((exists: boolean) => Promise<string | undefined>) | undefined;
   /** Selects the partitions to read. The others count as empty. By default, all are read. */
   readonly reads?: ((partition: number) => boolean) | undefined;
-  /** Returns the ends with a later start, to read only a part of the topic. If this is set, the follower does not warn about the topic's settings. */
+  /**
+   * A callback that raises the first offsets in `ends`, so that only a part of the topic is read. If it is set, the follower does not warn about the
+   * topic's settings.
+   */
   readonly narrow?: ((ends: readonly PartitionEnds[]) => Promise<readonly PartitionEnds[]>) | undefined;
   readonly memory: TopicMemory;
   readonly clock: Clock;
@@ -29,7 +32,7 @@ const waitMs = 200;
 
 /** Finds or creates a topic, tells where its partitions end, and knows whether Kafka and the topic are available. */
 export class TopicFinder {
-  /** Whether Kafka answered the last question. */
+  /** Whether Kafka answered the latest request about the topic. */
   logAnswers = false;
   readonly #options: TopicFinderOptions;
   readonly #signal: AbortSignal;
@@ -47,8 +50,8 @@ export class TopicFinder {
   }
 
   /**
-   * Finds or creates the topic, and retries with growing pauses. Calls `meanwhile` after each attempt that leaves only a snapshot to answer reads.
-   * Returns undefined once stopped.
+   * Finds or creates the topic, and retries with growing pauses. Returns undefined once stopped. It calls `meanwhile` after an attempt if Kafka is
+   * unavailable, or if the topic is missing and only a snapshot has its data.
    */
   async find(mayCreate: boolean, isFirst: boolean, meanwhile: () => Promise<void>): Promise<Opening | undefined> {
     const { log, memory, settings, whyNotCreate, clock, logger } = this.#options;
@@ -109,7 +112,10 @@ export class TopicFinder {
     return ends.map((each) => (reads(each.partition) ? each : { partition: each.partition, earliest: 0, end: 0 }));
   }
 
-  /** Returns `ends` after confirming each end below its position with the other replicas. A leader that was deposed unawares reports an old end. */
+  /**
+   * Returns `ends`, but looks up again each end that is below its position, and has the replicas confirm the leader. A leader that does not know that it
+   * was replaced reports an outdated end.
+   */
   async confirmed(ends: readonly PartitionEnds[], positions: readonly number[]): Promise<readonly PartitionEnds[]> {
     const isShort = ({ partition, end }: PartitionEnds): boolean => end < (positions[partition] ?? 0);
     const short = ends.filter(isShort);

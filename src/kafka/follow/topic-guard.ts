@@ -3,9 +3,9 @@ import type { PartitionEnds, TopicDescription } from '../log.ts';
 import { policiesOf, type RetentionRule, retentionEffect, retentionOf, retentionSettings } from './retention.ts';
 
 /**
- * Proof that a partition is still the one that was read, where brokers are too old to tell the topic's id: the first offset at
- * `timestampMs` or later. In one log that offset never goes down, because records are appended at the end or compacted away. A
- * recreated topic holds younger records from offset 0 on (ADR 2).
+ * A timestamp and the partition's first offset at or after it. It detects a recreated topic if the brokers are too old for topic ids. In the same topic,
+ * that offset never decreases, because records are only appended or removed. In a recreated topic, newer records start at offset 0, so the offset drops
+ * (ADR 2).
  */
 export interface Witness {
   readonly timestampMs: number;
@@ -38,7 +38,7 @@ export type Verdict =
 
 /** The requirements of a reader for its topic. By default, the topic must be compacted and keep its beginning. */
 export interface TopicNeeds {
-  /** See `TopicSettings`. */
+  /** Whether the topic must be a journal, which keeps all its records. */
   readonly isJournal?: boolean | undefined;
   /** This is set if the reader is a table that drops the records that Kafka deletes. */
   readonly retention?: RetentionRule | undefined;

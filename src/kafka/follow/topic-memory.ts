@@ -10,7 +10,10 @@ export interface TopicMemory {
    * called later, and decides whether memory may stay.
    */
   resumeEarly?(signal: AbortSignal): Promise<(Opening & { readonly resumed: ResumePoint }) | undefined>;
-  /** Returns why a missing topic must not be created, as text for users: a snapshot has the only copy of its data. Returns undefined if it may be. */
+  /**
+   * Returns why a missing topic must not be created, as text for users: a snapshot has the only copy of its data. Returns undefined if the topic may be
+   * created.
+   */
   whyNotCreate?(): Promise<string | undefined>;
   /** Called when memory is empty and the topic is about to be read from its beginning. */
   startOver?(opening: Opening): void;

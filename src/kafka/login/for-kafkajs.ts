@@ -17,7 +17,7 @@ interface Authenticator {
   authenticate(): Promise<void>;
 }
 
-/** kafkajs passes SASL messages with their length before them. */
+/** The size of the length prefix that kafkajs puts before each SASL message. */
 const lengthBytes = 4;
 
 /** The mechanisms that this module has made. The patch below leaves other kafkajs clients of the embedding program unchanged. */
@@ -65,7 +65,10 @@ export function forKafkajs(mechanism: SaslMechanism): Mechanism {
   return sasl;
 }
 
-/** kafkajs and its callers decide by the name of an error whether to try again. A repeated login may work on a new connection. */
+/**
+ * Converts a login error into one with a kafkajs name, because kafkajs and its callers decide by the name whether to retry. A failed re-login is
+ * retriable, because it may work on a new connection.
+ */
 function asKafkajsError(error: Error, isRepeat: boolean): Error {
   const isOwn = error instanceof WireClientError;
   if (!isOwn && !isRepeat) return error;

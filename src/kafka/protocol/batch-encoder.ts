@@ -47,7 +47,7 @@ export class BatchEncoder {
     this.#usedBytes = 0;
   }
 
-  /** Like `encode`, but the earlier batches stay valid. */
+  /** Encodes a batch of at least one record without overwriting earlier batches. The result is valid until `clear` or `encode` is called. */
   add(records: readonly EncodableRecord[], producer: BatchProducer): Buffer {
     const bytesMax = batchHeaderBytes + recordsBytesMax(records);
     if (this.#buffer.length - this.#usedBytes < bytesMax) {

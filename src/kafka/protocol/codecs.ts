@@ -41,7 +41,7 @@ const decoders: Record<Codec, (compressed: Buffer, maxBytes: number) => Buffer |
 
 const gunzip = promisify<Buffer, zlib.ZlibOptions, Buffer>(zlib.gunzip);
 
-/** Deflate cannot compress better than this. */
+/** The highest possible ratio of gzip's decompressed size to its compressed size. */
 const gzipMaxGrowth = 1_032;
 const gzipTrailerBytes = 4;
 /** Input up to this size is decompressed on the main thread, which is faster than handing it to another thread. */
@@ -247,7 +247,7 @@ function possibleZstdFrameBytes(input: Cursor, maxBytes: number): number {
     bytes += type === 2 ? zstdMaxBlockBytes : size;
   }
   input.take(checksumBytes);
-  // Does not trust a declared size of 0, since nothing would be decoded and verified then.
+  // Ignore a declared size of 0. Otherwise, the frame would be neither decoded nor verified.
   return declaredBytes === 0 ? bytes : Math.min(bytes, declaredBytes);
 }
 

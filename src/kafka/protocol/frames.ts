@@ -6,7 +6,7 @@ import { TooLargeError, WireError, WireReader, WireWriter } from './wire.ts';
 const lengthBytes = 4;
 /** The least room that is added for the next read. Less would mean a system call for every few bytes. */
 const roomBytesMin = 64 * 1024;
-/** Text of another protocol gives at least this number if it is read as a frame's length. */
+/** The smallest length that results if printable text, such as an HTTP request, is misread as a frame's length field. */
 const textLengthMin = 0x2000_0000;
 const noBytes = Buffer.alloc(0);
 
@@ -80,7 +80,7 @@ export class FrameReader {
     return this.#held.subarray(this.#heldBytes);
   }
 
-  /** Like `push`, for `bytes` bytes that are in `room()` already. */
+  /** Records that `bytes` bytes were read into the buffer from `room()`. Returns the frame if it is now complete, or else an empty list. */
   filled(bytes: number): Buffer[] {
     this.#heldBytes += bytes;
     if (this.#heldBytes === lengthBytes) this.#neededBytes = this.#frameEnd(this.#held);

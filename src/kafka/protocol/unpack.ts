@@ -20,7 +20,10 @@ let thread: Worker | undefined;
 /** The latest request to the thread. Requests run one at a time, so that results do not pile up. */
 let turn: Promise<unknown> = Promise.resolve();
 
-/** Like `decompress`, but large batches are unpacked in another thread, so that they do not block the event loop. Node.js does that itself for gzip. */
+/**
+ * Decompresses a batch's records to at most `bytesMax` bytes. Large batches go to another thread, so that they do not block the event loop. For gzip,
+ * Node.js provides that thread.
+ */
 export async function unpack(codec: Codec, packed: Buffer, bytesMax: number): Promise<Buffer> {
   if (codec === 'gzip') return decompress(codec, packed, bytesMax);
   if (packed.length <= packedSyncBytesMax) {

@@ -292,7 +292,7 @@ export class WireWriter {
     this.#buffer.set(value, at);
   }
 
-  /** Like `bytes`, but large buffers are not copied. They must not change until the parts have been sent. */
+  /** Writes a buffer. A large one is referenced instead of copied, so it must not change until the parts have been sent. */
   sharedBytes(value: Buffer): void {
     if (value.length < sharedBytesMin) {
       this.bytes(value);

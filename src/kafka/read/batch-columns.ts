@@ -261,7 +261,7 @@ export class BatchColumns {
   }
 }
 
-/** If a header is repeated its last value counts, as in Kafka's `lastHeader`. If that is null, only `list` has the header. */
+/** Parses a record's headers. The last value of a repeated name counts, as in Kafka's `lastHeader`. If that value is null, only `list` has the header. */
 function headersAt(reader: WireReader): RecordHeaders | undefined {
   const count = reader.varint();
   if (count < 0) throw new WireError(`a record has ${count} headers`);

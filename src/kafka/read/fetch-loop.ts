@@ -112,8 +112,8 @@ const leaderErrors = new Set<number>([
 ]);
 
 /**
- * Fetches from one broker the partitions that it leads, or has as the nearest follower. The next Fetch is sent while the records of the
- * last are delivered, so memory is bounded by two answers.
+ * Fetches partitions from one broker, which is their leader or their nearest follower. The next Fetch is sent while the previous response is being
+ * delivered, so at most two responses are in memory.
  */
 export class FetchLoop {
   readonly #context: FetchContext;
@@ -216,7 +216,7 @@ export class FetchLoop {
     return undefined;
   }
 
-  /** Does not pause if the loop was woken since `wakes` was read. */
+  /** Pauses until the time is over or `wake` is called. It returns at once if `wake` was called since the caller read the counter `wakes`. */
   async #pause(durationMs: number, wakes: number): Promise<void> {
     if (wakes !== this.#wakes) return;
     this.#wake = new AbortController();

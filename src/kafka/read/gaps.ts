@@ -25,7 +25,10 @@ const tieringSettings = ['remote.storage.enable', 'confluent.tier.enable', 'redp
 export interface GapOptions {
   /** Sends a Fetch of uncommitted records at the range's offset. Returns the offset at which its first batch begins, if it brings one. */
   readonly nextBatchOffset: () => Promise<number | undefined>;
-  /** Whether the range has stayed empty for long. If so, even an uncompacted topic without tiered storage may have a gap, from earlier compaction. */
+  /**
+   * Whether Fetches of the range have been empty for a long time. If so, a gap is also considered in a topic that is neither compacted nor tiered,
+   * because the topic may have been compacted in the past.
+   */
   readonly hasWaited?: boolean;
 }
 

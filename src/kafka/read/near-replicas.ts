@@ -61,7 +61,10 @@ export class NearReplicas {
     this.#options = options;
   }
 
-  /** Returns the rack for a Fetch of these partitions. It is empty after a follower has failed, or the leader would name it again and send no records. */
+  /**
+   * Returns the rack to send in a Fetch of these partitions. It is empty if the follower of one of them has failed. Otherwise, the leader would redirect
+   * to that follower again instead of sending records.
+   */
   rackFor(cursors: readonly PartitionCursor[]): string {
     const avoids = this.#failures.size > 0 && cursors.some((cursor) => this.#failures.has(cursor));
     return avoids ? '' : (this.#options.rack ?? '');
@@ -78,7 +81,7 @@ export class NearReplicas {
     moved();
   }
 
-  /** Whether the partition has left this broker because of a fault, which has been logged. */
+  /** Whether the reader has stopped fetching the partition from this follower because of a fault. `leave` has logged that fault already. */
   hasLeft(cursor: PartitionCursor, nodeId: number): boolean {
     return cursor.leader !== nodeId && this.#failures.get(cursor)?.nodeId === nodeId;
   }

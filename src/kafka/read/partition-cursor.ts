@@ -65,7 +65,7 @@ export class PartitionCursor {
     this.readyAtMs = Number.NEGATIVE_INFINITY;
   }
 
-  /** Like `rewind`, after a pause that grows each time. */
+  /** Makes the next Fetch start at the position again, after a pause that grows with each retry. */
   retryLater(nowMs: number): void {
     this.rewind();
     this.readyAtMs = nowMs + this.#backoff.nextMs();

@@ -251,7 +251,7 @@ export class TopicReader implements LogReader {
     return this.#cursors.every(({ leader }) => leader !== undefined);
   }
 
-  /** Starts the loops once for many calls, because one answer may move a thousand partitions. */
+  /** Schedules one call of `#startLoops` for many calls of this method, because one response may move a thousand partitions to other brokers. */
   #startLoopsSoon(): void {
     if (this.#isStartDue) return;
     this.#isStartDue = true;

@@ -59,7 +59,7 @@ export class GroupCommit {
   readonly #writes: PendingWrites;
   readonly #stopping = new AbortController();
   readonly #backoff = new Backoff(50, 1_000);
-  /** The most writes in each of the next batches. These are the halves of a batch that Kafka has refused. */
+  /** The size limits, in writes, of the next batches. They are set when a batch that Kafka refused is split into halves. */
   readonly #splitSizes: number[] = [];
   #appended = 0;
   #batches = 0;
@@ -266,7 +266,7 @@ export class GroupCommit {
     return this.#throttled !== undefined && this.#isLate(write, this.#throttled.untilMs);
   }
 
-  /** Whether too little time is left for Kafka's answer if the write leaves at `notBeforeMs`, or now. */
+  /** Whether too little time would remain for Kafka's response if the write were sent at `notBeforeMs`. A time in the past counts as now. */
   #isLate({ deadlineMs }: QueuedWrite, notBeforeMs: number): boolean {
     const { clock, writeTimeoutMs } = this.#options;
     return deadlineMs - Math.max(notBeforeMs, clock.monotonicMs()) < writeTimeoutMs * answerFraction;

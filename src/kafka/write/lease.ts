@@ -15,12 +15,15 @@ export interface LeaseOptions {
 
 /** An owner may send a batch only within this time after it last knew that it had no successor. */
 const leaseMs = 1_000;
-/** How long a new owner waits if its marker does not fence the old one: a lease, and as long again for a batch that is on its way. */
+/**
+ * How long a new owner waits if its marker does not fence the old owner. One `leaseMs` lets the old lease expire, and the second lets a batch in flight
+ * arrive.
+ */
 export const successorWaitMs = 2 * leaseMs;
 
 /**
- * Stops an owner that Kafka does not fence. The coordinator forgets a transactional id that only writes plain batches, and the next owner
- * then gets another producer id. See docs/adr/0018-conditional-writes.md.
+ * Sends an owner's batches only while its lease is valid. Kafka's fencing is not enough: the coordinator eventually forgets a transactional id that only
+ * writes plain batches. The next owner then gets another producer id, which does not fence the old owner. See docs/adr/0018-conditional-writes.md.
  */
 export class Lease implements BatchSender {
   readonly #options: LeaseOptions;

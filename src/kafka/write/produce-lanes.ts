@@ -43,11 +43,14 @@ type Load = Map<string, Map<number, { readonly parcel: Parcel; readonly records:
 const laneCount = 6;
 /** The most lanes that stuck partitions may use, so that the others stay free. */
 const stuckLanesMax = 3;
-/** The most requests in flight that are not overdue yet. With more, each request would be smaller and cost more for each record. */
+/**
+ * The limit for requests in flight that a batch could have shared and that are not overdue. More would make each request smaller, and each record
+ * costlier.
+ */
 const promptLanesMax = 2;
 /** A request is overdue after this long, and later batches no longer wait for it. */
 const overdueMs = 50;
-/** Larger batches and requests would be no faster, whatever Kafka allows. */
+/** The size limit of a batch, even if Kafka allows more. Larger batches and requests would be no faster. */
 const batchBytesMax = 1024 * 1024;
 const requestBytesMax = 2 * batchBytesMax;
 /** Room for the header of a request, with its client id and transactional id. */

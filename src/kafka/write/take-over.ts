@@ -17,7 +17,7 @@ export interface TakeOverOptions {
   readonly clock: Clock;
 }
 
-/** After epoch 32,767, Kafka gives out a new producer id, which fences nobody. So no owner writes with the last epochs. */
+/** The highest producer epoch that an owner writes with. After epoch 32,767, Kafka assigns a new producer id, which would not fence the previous owner. */
 const usableEpochMax = 32_700;
 
 /**

@@ -31,7 +31,7 @@ interface Identity extends ProducerEpoch {
   nextSequence: number;
 }
 
-/** A batch that was encoded before its turn, because compression takes time. */
+/** A batch in both uncompressed and compressed form. It is encoded before it is queued for a request, because compression takes time. */
 interface Packed {
   readonly plain: Buffer;
   readonly compressed: Buffer;

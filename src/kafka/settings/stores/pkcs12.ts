@@ -38,7 +38,7 @@ const ciphers: Readonly<Record<string, readonly [name: string, keyBytes: number]
 };
 const purposes = { key: 1, iv: 2, mac: 3 } as const;
 const sequenceTag = 0x30;
-/** keytool uses 10,000. A file that asks for many more would keep this process busy. */
+/** The most iterations of password hashing that a file may ask for. Many more would keep this process busy. keytool uses 10,000. */
 const iterationsMax = 1_000_000;
 
 /** Reads a PKCS12 store. Without a password, the file's checksum is not verified, as in Java. Throws a `StoreError`. */
