@@ -34,7 +34,10 @@ export function apicurioCodec(codec: Codec, type: string, { message, encoding }:
   return { read: refuse, write: refuse };
 }
 
-/** Confluent names a message by its indexes in the file. Apicurio gives its short name, and knows only messages that are not nested. */
+/**
+ * Adapts a Protobuf codec to Apicurio, which identifies a message by its short name instead of by its indexes in the file. Nested messages are not
+ * supported.
+ */
 function protobufCodec(codec: Codec, inHeader: string | undefined): Codec {
   const all = codec.names ?? [];
   const prefix = all[0]?.slice(0, all[0].lastIndexOf('.') + 1) ?? '';

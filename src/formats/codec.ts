@@ -22,8 +22,8 @@ export interface Codec {
    */
   queried?(bytes: Buffer): string;
   /**
-   * Returns a field reader that finds the same values as `queried`. It is for values that begin with the same head as `bytes` (see `headLength`),
-   * and must be given them without that head. Throws a `MalformedError`.
+   * Returns a reader that extracts the wanted fields from stored values, in the form that queries see. `bytes` is an example value. The reader
+   * works only for values with the same head (see `headLength`), and the caller must remove that head first. Throws a `MalformedError`.
    */
   fieldReader?(root: Field, bytes: Buffer): FieldReader | undefined;
   /** Returns the length of the value's head: the leading bytes that name its type. Without this method, there is no head. Throws a `MalformedError`. */
@@ -50,10 +50,13 @@ export interface Codec {
 /** Returns the longest JSON that a value of this size may have. JSON repeats the schema's names, so a few bytes could otherwise become megabytes. */
 export const jsonLengthMaxOf = (bytes: number): number => 64 * 1024 + 64 * bytes;
 
-/** Which JSON to make of a value: that of `Codec.read`, `Codec.comparable` or `Codec.queried`. */
+/** Selects a value's JSON form: `shown` for responses, `comparable` for comparing keys, or `queried` for queries. */
 export type View = 'shown' | 'comparable' | 'queried';
 
-/** Says how to write the times in a key, which a client may spell in any way. With `strict`, equal times get equal bytes. */
+/**
+ * Selects how the times in a key are encoded. `loose` may keep the client's spelling of a time. `strict` normalizes it, so that equal times get
+ * equal bytes.
+ */
 export type KeyManner = 'loose' | 'strict';
 
 /** Options for writing a value, which supply what its JSON does not say. */
@@ -76,7 +79,7 @@ export class MismatchError extends Error {
   override readonly name = 'MismatchError';
 }
 
-/** ASCII that JSON takes as it is: no control character, quote or backslash. */
+/** Matches ASCII text that needs no escaping in JSON: it has no control character, quote or backslash. */
 export const plainText = /^[ !#-[\]-~]*$/;
 
 /** Checks that the bytes are JSON, and returns their text. `levelsAbove` is the depth at which other JSON will contain it. Throws a `MalformedError`. */

@@ -1,6 +1,6 @@
 import { partsOf } from './numbers.ts';
 
-/** Longer decimals are slow to convert to text, and no schema needs more than 300 digits. */
+/** The size limit for a decimal. Longer ones are slow to convert to text, and no schema needs more than 300 digits. */
 export const decimalBytesMax = 128;
 
 /** Returns the text of the big-endian integer in `bytes`, with `scale` digits after the point. Returns undefined if it would be too long. */
@@ -16,7 +16,10 @@ for (const [digit, code] of Buffer.from('ABCDEFGHIJKLMNOPQRSTUVWXYZabcdefghijklm
 
 const shortText = Buffer.alloc(8);
 
-/** Works like `decimalText`, for bytes in base64. Most decimals have up to six bytes, and need neither a new buffer nor a bigint. */
+/**
+ * Formats a big-endian integer in base64 as a decimal with `scale` digits after the point. Returns undefined if it would be too long. Most decimals
+ * have up to six bytes, and take a fast path without a new buffer or a bigint.
+ */
 export function base64DecimalText(base64: string, scale: number): string | undefined {
   const { length } = base64;
   for (let i = 0; i < length && i < shortText.length; i += 1) shortText[i] = Math.min(base64.charCodeAt(i), 0xff);
@@ -47,7 +50,10 @@ export function scaledText(value: number | bigint, scale: number): string | unde
   return `${value < 0 ? '-' : ''}${digits.slice(0, -scale)}.${digits.slice(-scale)}`;
 }
 
-/** Reverses `decimalText`, and also accepts an exponent. Returns undefined if the text is malformed, too long, or more precise than the scale. */
+/**
+ * Encodes a decimal text, which may have an exponent, as a big-endian integer: the number times 10^scale. Returns undefined if the text is
+ * malformed, too long, or more precise than the scale.
+ */
 export function scaledBytes(text: string, scale: number): Buffer | undefined {
   if (!/^-?\d+(\.\d+)?(e[+-]?\d{1,4})?$/i.test(text) || !(Math.abs(scale) <= 1_000)) return undefined;
   const { isNegative, digits, exponent } = partsOf(text);

@@ -13,7 +13,7 @@ import type { FieldType } from './query/types/field-type.ts';
 import type { Spellings } from './spelling.ts';
 import type { UsedSchemas } from './used-schemas.ts';
 
-/** The form in which a request gives its data. Keys, and values without a content type, are `text`. Other values are `json`. */
+/** Says how to interpret the data of a request. Keys, and values without a content type, are `text`. Other values are `json`. */
 export type Form = 'text' | 'json';
 
 /** Converts the keys, or the values, of a table from bytes to JSON, and from text to bytes. docs/FORMATS.md describes each format. */
@@ -43,7 +43,7 @@ export interface Format {
   readonly fingerprint?: string;
   /** Encodes the text of a request. Throws or rejects with a `BitacoraError` if the text cannot be encoded. */
   bytesOf(text: Buffer, form: Form): Buffer | Promise<Buffer>;
-  /** Encodes a value like the stored ones, which may name their schema in headers. */
+  /** Encodes a value with the type and framing of the stored values in `likeness`. If those name their schema in headers, the result includes headers. */
   bytesOf(text: Buffer, form: Form, likeness: Likeness | undefined): Encoded | Promise<Encoded>;
   /**
    * Applies a change to the JSON of a stored value, and returns the new bytes in the same schema and framing. Call `prepare` first. Throws a
@@ -58,7 +58,7 @@ export interface Format {
   readonly documents?: Documents | undefined;
   /** Returns the parts of a stored value that `$search` reads. Without it, a search reads the row's key and its whole value. */
   searchedParts?(bytes: Buffer, start: number, end: number, contentType: string | undefined): ShownPart[];
-  /** Whether the stored bytes prove that a row lacks the text. A format with `searchedParts` needs this too. */
+  /** Returns true if the stored bytes alone show that the row does not contain the search text. A format with `searchedParts` must implement this too. */
   surelyLacks?(sought: Sought, stored: WordBytes, start: number, end: number, type: string | undefined): boolean;
   /** Whether a schema may make the field a time. Without this method, any field may be a time if the format has `documents`. */
   mayHaveTimes?(path: Path): boolean;
@@ -86,7 +86,10 @@ export interface Documents {
   showsStored?(firstByte: number, contentType: string | undefined): boolean;
   /** Returns the JSON that a read shows, or undefined if the value cannot be decoded, or its schema has not been fetched yet. */
   shown(latin1: string, contentType: string | undefined): string | undefined;
-  /** Returns the JSON that queries compare, or undefined as `shown` does. Integers and decimals are numbers, and times are as in `Codec.queried`. */
+  /**
+   * Returns the JSON that queries compare, in which integers and decimals are numbers, and times begin with the mark of their form (see
+   * `timeForms`). Returns undefined if the value cannot be decoded, or its schema has not been fetched yet.
+   */
   comparable(latin1: string, contentType: string | undefined): string | undefined;
   /** Returns the `comparable` JSON of `bytes[start, end)`, in place if possible. It may omit the `rowParts` whose bits are not set in `parts`. */
   comparableAt?(
@@ -166,7 +169,7 @@ export interface TableFormat {
   readonly counts?: { readonly undecodable: number };
   /** Finds and compares keys by their values. It is undefined if keys are compared only as bytes. */
   readonly keyValues?: KeyValues | undefined;
-  /** Whether the JSON follows from the stored bytes alone, whatever this node's options and the registry say. */
+  /** Whether the JSON of keys and values depends only on the stored bytes, and not on this node's options or the registry. */
   readonly isPlain: boolean;
   /** This member is set if the values are the shown fields of a named view. */
   readonly isOfView?: true;
@@ -174,7 +177,7 @@ export interface TableFormat {
   readonly hasRecords?: boolean;
 }
 
-/** Returns a text that is equal for tables which make the same JSON of a value. Snapshots and peers compare it. */
+/** Returns an identifier of how the table decodes values: the format's name, and the hash of its schema file if it has one. Snapshots and peers compare it. */
 export function valueReading({ names, value: { fingerprint } }: TableFormat): string {
   return fingerprint === undefined ? names.value : `${names.value} ${fingerprint}`;
 }

@@ -39,19 +39,19 @@ interface Reading {
   readonly values: SortedValue[];
 }
 
-/** One of these endings completes the prefix of a JSON key, wherever the key was cut. */
+/** Endings to try on a truncated JSON key, such as `{"id":`, to make it valid JSON. */
 const jsonEndings = ['', '}', '"}', '0}', '":0}', ':0}', '"":0}'].flatMap((ending) => [ending, `${ending}}`]);
 
-/** Matches half of a surrogate pair, and an exponent of five digits. */
+/** A quick test for JSON that may have no sort text. It matches an escape that may be half of a surrogate pair, or an exponent of five or more digits. */
 const signsOfNoValue = /\\ud|\d[eE][-+]?\d{5,}[",}\]]/;
 
-/** These lists are limited because each look-up tries all spellings, and all names of one-field keys. */
+/** Limits the spellings, and the field names of one-field keys, that are remembered. Each look-up tries all of them. */
 const [spellingsMax, onlyFieldsMax] = [256, 8];
 
 /** The keys of a table as values. It learns from the stored keys how producers spell them. See docs/adr/0025-keys-by-value.md. */
 export class KeyValues {
   readonly orders = new FieldOrders();
-  /** Rises whenever something new is learned from a stored key, after which a text may stand for more values. */
+  /** Counts the times that a stored key revealed a new spelling or new fields. After each, a client's text may match more keys than before. */
   lessons = 0;
   /** Called when keys that were only bytes turn out to have values, or a schema has changed. */
   onChange: (() => void) | undefined;
@@ -81,12 +81,12 @@ export class KeyValues {
     return this.#spellings.areUnique ?? false;
   }
 
-  /** See `Spellings.shapes`. */
+  /** The sets of field names that a key can have, or an empty list if any names are possible. It is set only if keys have fields and one spelling. */
   get shapes(): Spellings['shapes'] {
     return this.#spellings.shapes;
   }
 
-  /** Whether any key has had a value. */
+  /** Whether any stored key has been decoded to a value, instead of being treated as raw bytes. */
   get hasAny(): boolean {
     return this.#seen.size > 0;
   }
@@ -101,7 +101,7 @@ export class KeyValues {
     return [...this.#seen.values()].at(-1)?.example;
   }
 
-  /** See `Spellings.takesText`. */
+  /** Whether the table may have plain-text keys beside keys with a schema. */
   get takesText(): boolean {
     return this.#spellings.takesText ?? false;
   }
@@ -133,7 +133,7 @@ export class KeyValues {
     }
   }
 
-  /** Shows a key as `Format.members` does. If `42` could be a number in this table, the string `"42"` is shown with its quotes. */
+  /** Returns the JSON members that show a key in a response. If the table also has keys that are not strings, a string such as `"42"` keeps its quotes. */
   members(latin1: string): string {
     // Calling `of` also lets the spellings notice a schema that has arrived since the last call.
     const key = latin1.charCodeAt(0) < 2 || this.isMixed ? Buffer.from(latin1, 'latin1') : undefined;
@@ -221,7 +221,10 @@ export class KeyValues {
     return undefined;
   }
 
-  /** Spells the text so that its bytes begin with the prefix, whatever the stored keys are. Returns undefined if it cannot. Call `prepare` first. */
+  /**
+   * Encodes the text as a key whose bytes begin with `prefix`, regardless of the stored keys. Returns undefined if that is impossible. Call
+   * `prepare` first.
+   */
   spellWith(text: Buffer, prefix: Buffer): Buffer | undefined {
     for (const ending of prefix[0] === 0x7b ? jsonEndings : ['']) {
       const like = Buffer.concat([prefix, Buffer.from(ending)]);
@@ -355,7 +358,10 @@ export class KeyValues {
   }
 }
 
-/** Notes a one-field key, and returns whether texts may now stand for more values. Over the limit, the names that sort first stay, so all nodes agree. */
+/**
+ * Records the field name and value kind of a one-field key. Returns whether that adds anything new. Beyond `onlyFieldsMax` names, the one that
+ * sorts last is dropped, so that all nodes keep the same names.
+ */
 function learnField(fields: Seen['onlyFields'], name: string, isString: boolean): boolean {
   const [known, kind] = [fields.get(name), isString ? 'strings' : 'others'] as const;
   if (known === kind || known === 'both') return false;

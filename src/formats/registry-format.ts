@@ -28,7 +28,7 @@ import { type Choice, type Target, written, writtenAsOne } from './registry-writ
 import { confluentHeaderIn, framed, framingBytesMax, framingOf, type SchemaName, schemaIdIn } from './schema-id.ts';
 import { UsedSchemas } from './used-schemas.ts';
 
-/** Larger values would hold up other requests while they are decoded. */
+/** The size limit for decoding. A larger value would block other requests for too long. */
 export const decodedBytesMax = 1024 * 1024;
 
 /** A value names its schema and its type within this number of leading bytes. */
@@ -190,7 +190,7 @@ export class RegistryFormat implements Format {
     });
   }
 
-  /** Returns the JSON of the bytes as `jsonOf` does, but leaves a change event whole. */
+  /** Decodes the bytes to JSON, without extracting the row from a change event. Returns undefined if they cannot be decoded. */
   eventOf(latin1: string, contentType: string | undefined): string | undefined {
     const found = this.#decode(latin1, contentType, 'shown', false);
     return typeof found === 'object' ? found.json.trim() : undefined;
@@ -241,7 +241,10 @@ export class RegistryFormat implements Format {
     return this.spellings?.hasUnframed ? likeness().then((each) => this.#keyHeadersLike(each)) : undefined;
   }
 
-  /** Returns the headers for a key. An existing key keeps its own. A new key has the subject's latest schema, and copies those of a key with that schema. */
+  /**
+   * Returns the headers that name a key's schema. An existing key keeps its own headers. A new key is written with the subject's latest schema, so
+   * it copies the headers of another key that has this schema.
+   */
   async #keyHeadersLike({ stored, others }: Likeness): Promise<IdHeaders> {
     const { registry, subject } = this.#options;
     if (stored !== undefined) return idHeadersIn(stored.contentType, 'key');
@@ -339,7 +342,10 @@ export class RegistryFormat implements Format {
     throw new BitacoraError('value_mismatch', detail);
   }
 
-  /** Returns a choice for each type among the values. A choice lists the latest schema first if it has the type, and then the values' own schemas. */
+  /**
+   * Groups the values by record type, and returns the schemas to try for writing each type. The latest schema comes first if it has the type, then
+   * the values' own.
+   */
   async #choices(values: readonly Bytes[], latest: Answer | undefined, keepsUnions: boolean): Promise<Choice[]> {
     await Promise.all(values.map(({ latin1, contentType }) => this.prepare(latin1, contentType)));
     const choices = new Map<string | undefined, Target[]>();

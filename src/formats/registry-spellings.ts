@@ -14,7 +14,10 @@ export interface RegistrySpellingsOptions {
   readonly dialect?: string | undefined;
 }
 
-/** Binary keys may each seem to name another schema by chance. Once this many schemas have turned out not to exist, `auto` asks for no more. */
+/**
+ * After this many schemas have turned out not to exist, the format `auto` stops asking for more. Binary keys may each look like a different schema
+ * id by chance.
+ */
 const absentMax = 200;
 
 /** Keys that were written with the schemas of a registry: each schema is a spelling. */

@@ -115,7 +115,7 @@ export class SchemaRegistry {
     return this.#known.get(path)?.answer ?? unasked;
   }
 
-  /** Keeps the answer for this path in memory from now on, because indexes need the schema to remove the entries that they have derived with it. */
+  /** Protects a path's cached answer from eviction. An index needs the schema later, to remove the entries that it has derived with that schema. */
   markUsed(path: string): void {
     this.#used.add(path);
   }

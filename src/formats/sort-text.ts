@@ -40,7 +40,7 @@ export interface SortedValue {
 /** The names of an object's fields, in the order in which they are compared. */
 export interface Shape {
   readonly names: readonly string[];
-  /** Tells objects apart whose fields have the same values but other names. */
+  /** A hash of the field names. It distinguishes objects such as `{"a":1}` and `{"b":1}`, whose values are equal. */
   readonly mark: string;
 }
 
@@ -88,7 +88,7 @@ export class FieldOrders {
     return this.#shapes.get(nameOf(sorted)) ?? shapeOf(sorted);
   }
 
-  /** Does the work of `learn` and `shapeOf` faster, for a key with one field. */
+  /** Returns the shape of a key with one field, and remembers the shape if `learns` is set. This is a fast path for the most common keys. */
   shapeOfOne(name: string, learns: boolean): Shape {
     if (this.#single?.names[0] === name) return this.#single;
     if (learns) this.learn([name]);
@@ -187,7 +187,10 @@ export function numberText(number: string, clamps = false): string {
   return digits === '' ? tags.zero : digitsText(digits, exponent, mask);
 }
 
-/** A faster `numberText` for bytes. Returns undefined if the number is too long, or has anything other than digits, a sign and a point. */
+/**
+ * Returns the sort text of the number in `bytes[start, end)`. Returns undefined if the number is too long, or has anything other than digits, a
+ * sign and a point.
+ */
 export function plainNumberText(bytes: Buffer, start: number, end: number): string | undefined {
   const length = writePlainNumber(bytes, start, end, numberBytes, 0);
   return length < 0 ? undefined : shortText(numberBytes, 0, length);

@@ -28,7 +28,7 @@ export class UsedSchemas {
   readonly #registry: SchemaRegistry;
   /** The used schemas, keyed by path. */
   readonly #uses = new Map<string, Use>();
-  /** The paths about which the registry had said nothing when bytes needed them. */
+  /** The paths of schemas that were needed for decoding before the registry had answered for them. */
   readonly #unanswered = new Set<string>();
   readonly #listeners = new Set<() => void>();
 
@@ -41,7 +41,7 @@ export class UsedSchemas {
     return [...this.#unanswered].some((path) => fingerprintOf(path, this.#registry.known(path)) === undefined);
   }
 
-  /** Returns the answer of `SchemaRegistry.known`, and notes the schema as used. */
+  /** Returns the registry's cached answer for a path, without sending a request, and records the schema as used. */
   known(path: string): Answer {
     const answer = this.#registry.known(path);
     if (!this.#uses.has(path)) this.#note(path, fingerprintOf(path, answer));

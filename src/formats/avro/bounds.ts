@@ -16,7 +16,7 @@ export class SchemaRefusedError extends Error {
  * each hold the next one twice, with an empty innermost record, are a billion values in zero bytes.
  */
 export const valuesMax = 100_000;
-/** Small messages get a lower limit, so that many of them are no more work than a large one. */
+/** A message may have this many values for each of its bytes. That keeps many small messages from causing more work than one large message. */
 const valuesPerByte = 8;
 const valuesOfSmallest = 64;
 export const depthMax = 64;

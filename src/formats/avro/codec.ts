@@ -48,7 +48,10 @@ export function avroCodec(schema: string, references: readonly string[], isConne
   const declared = [parsed].flat().map((branch) => declaring(branch, () => references.map(parse), isConnect));
   const branchOf = (bytes: Buffer): number => (Array.isArray(parsed) ? new Walk(bytes, 0).long() : 0);
   const comparable = reader('comparable');
-  /** Encodes a key again from its JSON. That JSON may fit several branches of a union and must still find the key, so the first fitting branch counts. */
+  /**
+   * Normalizes a key by decoding and encoding it. If its JSON fits several branches of a union, the first branch is used, so that a look-up by that
+   * JSON finds the key.
+   */
   const asWritten = (bytes: Buffer): Buffer => attempt(() => codec.write(codec.read(bytes))) ?? bytes;
   let forConnect: Codec | undefined;
   const codec: Codec = {

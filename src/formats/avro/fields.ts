@@ -28,7 +28,7 @@ import type { Layout, Type } from './type.ts';
 
 /** Tells how to read one value. Without a field, the value is only checked. */
 class Step {
-  /** The kind `whole` writes the whole JSON of an array or object into the field. The kind `unknown` declines the row. */
+  /** How the value is read. `whole` writes the complete JSON of an array or object into the field. `unknown` leaves the row to the plain decoder. */
   readonly kind: Layout['kind'] | 'whole' | 'unknown';
   readonly type: Type;
   readonly field: Field | undefined;
@@ -90,7 +90,7 @@ function innerOf(step: Step): readonly Step[] {
   return step.inner;
 }
 
-/** The remaining budget of the current row, in values and in JSON length. Beyond it, the plain decoder might refuse the row. */
+/** How many more values, and how much more JSON, the current row may have. A row over either limit is declined, because the plain decoder might refuse it. */
 const left = { values: 0, jsonLength: 0 };
 /** The most JSON that one byte of a row can become, apart from `Step.jsonLength`. A time is the worst case. */
 const jsonPerByteMax = 32;
@@ -197,7 +197,7 @@ function readOther(step: Step, bytes: Buffer, start: number, end: number, level:
   return at;
 }
 
-/** Reads the items of an array or a map, as `Walk.blocks` does. */
+/** Reads the blocks of items that make up an array or a map. Returns the position after them, or -1 to decline the row. */
 function readBlocks(item: readonly Step[], bytes: Buffer, start: number, end: number, level: number): number {
   for (let at = start; ; ) {
     at = afterVarint(bytes, at, end, true);

@@ -33,7 +33,7 @@ export interface Layout {
   readonly time?: NumberedTime;
 }
 
-/** How to read values: as a `View`, or with each value of a union as `{"\\0":[NAME,VALUE]}`. */
+/** Selects the JSON form of decoded values. Besides the views, there is `named`, which shows a union's branch too: `{"\u0000":[NAME,VALUE]}`. */
 export type Reading = View | 'named';
 
 /** Holds the named types of a schema, so that other types can refer to them, and the settings that all its types share. */
@@ -50,11 +50,11 @@ export type Json = Readonly<Record<string, unknown>>;
 /** A value that is being written. */
 export class Draft {
   readonly parts: Buffer[] = [];
-  /** Whether the value is a default from the schema. A default writes bytes as text, with one character for each byte. */
+  /** Whether the value is a default from the schema. Defaults give bytes as Latin-1 text instead of base64. */
   isDefault = false;
   /** Maps the path of a union to the name of the branch that it should take if the value fits. */
   branches: ReadonlyMap<string, string> | undefined;
-  /** See `WriteAs.isEdit`. */
+  /** Whether a stored value is being patched. If so, a missing nullable field without a default is written as null. */
   isEdit = false;
   key: KeyManner | undefined;
   #values = 0;

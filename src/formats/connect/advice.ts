@@ -7,7 +7,10 @@ interface Sample extends Bytes {
   readonly key: Buffer;
 }
 
-/** `keep: rows` makes a table read-only, and does not shrink keys or the store's overhead. So it is advised only if values shrink by this factor. */
+/**
+ * `keep: rows` is suggested only if it shrinks values by at least this factor. It makes a table read-only, and does not shrink keys or the store's
+ * overhead.
+ */
 const envelopeRatioMin = 2;
 
 /** Suggests settings that would show these records as rows, for the formats that the table leaves at `auto`. Returns undefined if there are none. */

@@ -14,7 +14,7 @@ export class NoRowError extends Error {
 /** Matches the end of a change event as Debezium writes it, and captures its `op`. */
 const eventEnd = /"op":"([a-z])"(?:,"ts_[mun]s":(?:\d+|null)|,"transaction":null)*\}\}?$/;
 const eventEndBytesMax = 160;
-/** Every record that is not a row matches this pattern. Some rows match it too. */
+/** A quick test for records that are not rows, such as deletions and heartbeats. It matches all of those, but also some rows. */
 const signsOfNoRow = /"(?:[dtm]|__deleted|ddl|event_count)"|\{\s*"ts_ms"|null[\s}]{0,28}$/;
 const eventName = /^(before|after|source|op|ts_[mun]s|transaction)$/;
 

@@ -3,7 +3,10 @@ import { jsonReader } from '../fields/json-fields.ts';
 import type { Envelope, Envelopes } from './envelopes.ts';
 import { conversionOf, isNoText } from './typed-fields.ts';
 
-/** Returns a reader for what Connect's `JsonConverter` writes. It declines a row with a new schema, which the plain decoder then makes known. */
+/**
+ * Returns a field reader for the output of Connect's `JsonConverter`. It declines a row whose schema is not cached. The plain decoder then reads
+ * that row and caches the schema.
+ */
 export function converterReader(root: Field, envelopes: Envelopes): FieldReader {
   const readPayload = jsonReader(root);
   const readBare = bareReader(root);

@@ -16,7 +16,7 @@ export interface Opened {
 export class Envelope implements Spelling {
   readonly schema: unknown;
   readonly type: ConnectType;
-  /** Returns the types of the payload's fields. See `declaring`. */
+  /** Returns the types of the payload's fields. With `hasEvents`, a change event yields the fields of its row. */
   readonly fields: (hasEvents: boolean) => DeclaredFields;
   /** The bytes that precede the payload. */
   readonly opening: Buffer;
@@ -90,7 +90,7 @@ function plainPayloads(schema: Schema | null): RegExp | undefined {
 }
 
 const schemasMax = 256;
-/** The rows of a table keep the schema that they were written with, so a scan meets those of several migrations in turn. */
+/** The number of recent envelopes that `recognize` tries. Each row keeps the schema that it was written with, so a scan may alternate between several. */
 const recentMax = 16;
 
 /** A cache of envelopes. Each record repeats its schema, which is most of its bytes, so a known schema is compared as bytes and not parsed again. */
@@ -98,7 +98,7 @@ export class Envelopes {
   readonly #bySchema = new Map<string, Envelope>();
   #recent: Envelope[] = [];
 
-  /** Calls `Envelope.plainPayloadOf` on the most recent envelope. Returns undefined if that shortcut fails; call `open` then. */
+  /** A fast path that returns the payload of a key with one integer field and the most recent schema. Returns undefined for other keys; call `open` then. */
   plainPayloadOf(key: string): string | undefined {
     return this.#recent[0]?.plainPayloadOf(key);
   }

@@ -8,7 +8,7 @@ export type ReaderOf = (root: Field) => FieldReader | undefined;
 
 const nullJson = Buffer.from('null');
 
-/** Returns a reader for the row that `rowOf` finds in a value: the member `after` of a change event, or the value itself. */
+/** Returns a field reader for the row in a Debezium value. The row is the member `after` of a change event, or else the value itself. */
 export function rowReader(root: Field, readerOf: ReaderOf): FieldReader | undefined {
   const columns = root.children;
   // Debezium's placeholder for an hstore is an object with a member of this name. A path to that member is left to the plain decoder.

@@ -7,11 +7,11 @@ import { addTime, putTimeText } from '../fields/times.ts';
 import { quote } from '../json/bytes.ts';
 import type { NumberedTime } from '../times/numbered.ts';
 
-/** How a schema changes the JSON of a value. */
+/** Converts the JSON of a value according to its type in a schema, for example from a number of days to a date. */
 export interface JsonType {
   /** Returns the value in a view. A value that does not fit the type stays as it is. */
   show(json: string, view: View): string;
-  /** Gives a field that holds JSON the value that queries see, without making strings. Returns false if only `show` can do that. */
+  /** A fast path that converts a field's JSON in place to the form that queries see. Returns false if the caller must use `show` instead. */
   readonly convert?: ((field: Field) => boolean) | undefined;
   /** Returns the type of a member, or undefined if the member needs no conversion. The method is absent if objects must be converted whole. */
   readonly member?: ((name: string) => JsonType | undefined) | undefined;

@@ -23,8 +23,8 @@ export interface StoreAs {
 /** One type of a schema of Kafka Connect. All values are valid JSON, as text, so that numbers keep their digits. */
 export interface ConnectType extends JsonType {
   /**
-   * Says how `show` treats a value. With `given`, all views leave it unchanged. With `number`, the view `shown` may put it in quotes. With a
-   * `TimeForm`, the value is a number that stands for a time of that form. The member is absent if no case applies.
+   * Says how `show` treats a value. `given` is never changed. A `number` may get quotes in responses. `timeText` is a time stored as text, and a
+   * `TimeForm` is a time stored as a number. A `struct` is converted member by member. It is undefined for other types.
    */
   readonly shownAs?: 'given' | 'number' | 'timeText' | TimeForm | 'struct' | undefined;
   /** Converts shown JSON back to the JSON of a payload. Throws a `MismatchError`. */

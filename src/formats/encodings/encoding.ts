@@ -20,11 +20,11 @@ export interface Encoding {
   readonly takesText?: boolean;
 }
 
-/** Nothing larger is decoded or inflated, because that would hold up other requests. */
+/** The size limit for decoding and decompressing. A larger key or value would block other requests for too long. */
 export const encodedBytesMax = 1024 * 1024;
 const levelsMax = 64;
 const valuesMax = 100_000;
-/** A time, a decimal or the like takes several times as long to decode as a plain value. */
+/** Limits tagged values, such as times and decimals. Each takes several times as long to decode as a plain value. */
 const taggedMax = 10_000;
 
 /** Counts the values that a decoder meets in one key or value. */

@@ -54,7 +54,10 @@ export function nestedNameError(): MalformedError {
   return new MalformedError('a key of one of its maps is not a simple value');
 }
 
-/** Throws if a key is being read. Call it for a value that JSON shows as another type: two keys could get the same text, so such a key stays bytes. */
+/**
+ * Throws in the view `comparable`, which is for keys. Call it for a value whose type JSON lacks, such as bytes. Two different keys could otherwise
+ * get the same JSON, so a key with such a value is treated as raw bytes.
+ */
 export function checkNotKey(view: View): void {
   if (view === 'comparable') throw new MalformedError('it has a value that JSON has no type for');
 }

@@ -18,7 +18,7 @@ export const holds = { nothing: 0, number: 1, json: 2, members: 3 } as const;
  */
 export interface Label {
   length: number;
-  /** The index of the member among the field's children, or a negative number. */
+  /** The index of the member among the field's children. It is negative if the member is not wanted, or if its name cannot be matched byte by byte. */
   index: number;
   first: number;
   /** The label's last word, which may overlap the words before it. */
@@ -47,7 +47,7 @@ export class Field {
   readonly labels: Label[] = [];
   readonly #aliases: Field[] = [];
 
-  /** Two fields may share their children, as a row and the member `after` of a change event do. */
+  /** Creates a field. Two fields may share the same `children`, as a row and the member `after` of a change event do. */
   constructor(name: string, children?: readonly Field[]) {
     this.name = name;
     this.nameBytes = Buffer.from(name);
@@ -105,7 +105,7 @@ export class Field {
     }
   }
 
-  /** Lets go of the last row's bytes, which may be a large part of a store. */
+  /** Drops the references to the last row's buffer, which may be a large part of a store, so that it can be garbage collected. */
   release(): void {
     this.json.bytes = noBytes;
     for (const child of this.children ?? []) child.release();

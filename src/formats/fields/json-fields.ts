@@ -9,7 +9,10 @@ import { afterCharacter } from './scratch.ts';
  * The loops use numeric literals in place of named constants for speed, as json/bytes.ts explains.
  */
 
-/** A value may end up some levels deep inside a row, so values that come near the depth limit are left to the plain decoder. */
+/**
+ * The deepest nesting that this reader accepts. It is below `depthMax`, because a row may wrap the value in more levels. Deeper values go to the
+ * plain decoder.
+ */
 const levelsMax = depthMax - 8;
 
 const labelBytesMax = 56;
@@ -36,7 +39,7 @@ export function viewOf(bytes: Buffer): DataView {
   return view;
 }
 
-/** Lets go of the bytes that were viewed last. */
+/** Drops the cached view, so that its buffer can be garbage collected. */
 export function releaseView(): void {
   viewed = noBytes;
   view = noView;

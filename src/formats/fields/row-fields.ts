@@ -11,7 +11,7 @@ export const fieldReading = { isOn: true, taken: 0, declined: 0 };
 
 /** Gets the values of some paths from stored rows, in one pass over each row. An instance is out of date once a schema of the format changes. */
 export class RowFields {
-  /** The value of `Document.isTyped` for the row that was read last. */
+  /** Whether the last row was decoded by its format, instead of being read as stored JSON. */
   isTyped = false;
   readonly paths: readonly Path[];
   readonly #documents: Format['documents'];
@@ -24,7 +24,10 @@ export class RowFields {
   readonly #asStored: FieldReader;
   readonly #decoding: FieldReader | undefined;
   readonly #reached: Reached;
-  /** Rises when `decoded` succeeds, and falls when it fails. The readers of some formats write no whole rows, so `decoded` gives up below 0. */
+  /**
+   * The successes of `decoded` minus its failures, starting at 2. Below 0, `decoded` stops trying, because the readers of some formats cannot
+   * produce whole rows.
+   */
   #credit = 2;
 
   /** If `root` has no children, the instance reads whole rows for `decoded`. */
@@ -56,7 +59,10 @@ export class RowFields {
     return isTaken;
   }
 
-  /** Returns the JSON of a whole row that is not stored as JSON, or undefined if only `DocumentReader` can make it. See `read`. */
+  /**
+   * Decodes a whole row that is not stored as JSON. Returns undefined if the caller must use `DocumentReader`. The result is valid until any
+   * `RowFields` reads again.
+   */
   decoded(bytes: Buffer, start: number, end: number, contentType: string | undefined): Document | undefined {
     const { json } = this.#root;
     const isStored = this.#documents?.isAsStored(start < end ? bytes[start]! : -1, contentType) ?? true;
@@ -75,7 +81,7 @@ export class RowFields {
     return leaf === undefined || leaf.holds === holds.nothing ? Number.NaN : leaf.number;
   }
 
-  /** Returns the same result as `Path.reach` for the path at this index. The result is valid until the next call. */
+  /** Locates the value of the path at this index in the row that was read last. The result is valid until the next call. */
   reach(index: number): Reached {
     const leaf = this.#leaves[index];
     if (leaf === undefined || leaf.holds !== holds.json) return this.#reachFromField(index);
@@ -86,7 +92,7 @@ export class RowFields {
     return reached;
   }
 
-  /** Lets go of the last row's bytes, which may be a large part of a store. */
+  /** Drops the references to the last row's buffer, which may be a large part of a store, so that it can be garbage collected. */
   release(): void {
     this.#root.release();
     releaseView();

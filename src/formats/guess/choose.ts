@@ -32,7 +32,7 @@ const formatOf = (kind: Kind): FormatName => (isEncodingName(kind) || isFileForm
 
 /** A format with fields wins if at least this share of the values fits it, because it still shows the other values as text or bytes. */
 const fieldsShareMin = 0.25;
-/** One of these formats wins if it reads most of a sample. */
+/** The binary formats. The guess chooses one of them if it can read more than half of a sample. */
 const binaryFormats: readonly FormatName[] = ['int', 'long', ...encodingNames];
 const alsoRead: Partial<Record<FormatName, FormatName[]>> = { gzip: ['json', 'string'], 'padded-json': ['json'] };
 const problemsMax = 3;
@@ -68,7 +68,7 @@ function countKinds(part: Part, findings: readonly Finding[]): (readonly [Kind, 
   return [...counts].sort((a, b) => b[1] - a[1]);
 }
 
-/** Whether a seeming framing is so rare among other binary data that the bytes probably match it by chance. */
+/** Whether a sample probably only looks like it begins with a schema id. That is assumed if other binary samples are at least ten times as frequent. */
 function isChance({ kind, isNamedInHeader }: Finding, findings: readonly Finding[]): boolean {
   const countOf = (wanted: Kind): number => findings.filter((each) => each.kind === wanted).length;
   return kind === 'unknown schema' && !isNamedInHeader && 10 * countOf(kind) <= countOf('binary');

@@ -23,8 +23,8 @@ function isWindow(json: string): boolean {
 }
 
 /**
- * The encoding that reads the most samples wins, and the earlier one wins a tie. Ties happen because a MessagePack map may also be a CBOR array,
- * and a session's key ends like a time window's key.
+ * The encodings to try. The one that reads the most samples wins, and the earlier one wins a tie. Ties happen because a MessagePack map may also be
+ * a CBOR array, and a session's key ends like a time window's key.
  */
 const candidates: readonly Candidate[] = [
   { kind: 'padded-json', parts: anyPart, isLikely: (json) => /^[[{]/.test(json) },

@@ -72,7 +72,10 @@ function doubtOf({ topic, part }: TypeSource, best: FileType, rivals: readonly F
   return `The ${part}s fit ${best.name}, perhaps by chance: it is not named like the topic. ${alsoFit}If the fields look wrong, choose another format, or add the right schema to --schema-path.`;
 }
 
-/** Returns the types that fit most samples. The first is the one whose name is most like the topic's, or else has the fewest unused fields. */
+/**
+ * Returns the types that fit the largest number of samples, the best first. They are ranked by the words shared with the topic's name, then by the
+ * fewest unused fields.
+ */
 async function bestTypes(
   { topic, part }: TypeSource,
   files: SchemaFiles,

@@ -46,7 +46,7 @@ export function documentOf(json: string | Buffer, isTyped = false): Document {
 
 const passing = Buffer.alloc(256);
 
-/** Works like `documentOf`, but the result is valid only until the next call. That saves allocating a buffer for each short text. */
+/** Wraps a JSON text in a `Document` that is valid only until the next call. Short ASCII texts share one buffer, which saves an allocation. */
 export function passingDocumentOf(json: string): Document {
   const end = json.length;
   if (end >= passing.length) return documentOf(json);
@@ -110,7 +110,7 @@ export function nextItem(bytes: Buffer, start: number, end: number): number {
   return itemAfter(bytes, skipValue(bytes, start, end), end);
 }
 
-/** Works like `nextItem`, for a caller that already knows where the value ends. */
+/** Returns the position of the item, or of the member's name, that follows the value ending at `valueEnd`. Returns `missing` if none follows. */
 export function itemAfter(bytes: Buffer, valueEnd: number, end: number): number {
   const after = skipSpace(bytes, valueEnd, end);
   const at = bytes[after] === comma ? skipSpace(bytes, after + 1, end) : end;

@@ -15,7 +15,7 @@ const opens = (code: number): boolean => (code | 0x20) === 0x7b;
 const closes = (code: number): boolean => (code | 0x20) === 0x7d;
 const separates = (code: number): boolean => code <= 0x20 || code === 0x2c || code === 0x3a;
 
-/** Reads values one after the other, so that a walk into nested ones passes each character once. */
+/** A cursor that reads JSON values in order. It visits each character only once, even when the caller descends into nested values. */
 export class JsonReader {
   readonly #json: string;
   #at = 0;

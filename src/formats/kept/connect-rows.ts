@@ -41,7 +41,10 @@ interface Column {
 /** The columns in the order of the schema, which is the order in which the converter writes them. */
 type Columns = readonly Column[];
 
-/** The columns of a row in an event's `after`, and of a row that is the whole payload. Where they are undefined, the table's format decodes the row. */
+/**
+ * The columns of one schema: `after` for the row in a change event, `whole` for a payload that is the row. Undefined means that the fast path does
+ * not apply.
+ */
 interface Plan {
   readonly after: Columns | undefined;
   readonly whole: Columns | undefined;

@@ -11,7 +11,10 @@ const jsonName = 'io.debezium.data.Json';
 /** A column's JSON lies at most this deep: within the row, and within an array of JSON values. */
 const levelsAbove = 2;
 
-/** Returns the names of the columns that hold JSON, or an array of JSON. See `columnSchemas`. */
+/**
+ * Returns the names of the columns that hold JSON, or an array of JSON. `others` are the referenced schemas. With `hasEvents`, a change event
+ * yields its row's columns.
+ */
 export function jsonColumnsOf(schema: unknown, others: readonly unknown[], hasEvents: boolean): ReadonlySet<string> {
   const columns = [...columnSchemas(schema, others, hasEvents)];
   return new Set(columns.filter(([, type]) => holdsJson(type)).map(([name]) => name));

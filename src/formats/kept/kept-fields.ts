@@ -8,13 +8,16 @@ export type { Keep };
 
 export const keptFieldsMax = 200;
 
-/** Increase this with every change to what a record leaves in memory. Snapshots and peers with another number are not used. */
+/** The version of the rules that turn a record into a stored row. Increase it whenever they change. Snapshots and peers with another version are not used. */
 const rulesVersion = 1;
-/** Increase this with a change to how a path cuts a field. Snapshots with another number are not used, but peers are. */
+/**
+ * The version of the rules for nested paths in `keepFields`, such as `a.b`. Increase it whenever they change. Snapshots with another version are
+ * not used, but peers are.
+ */
 const pathsVersion = 3;
 const keepsRows = 'KEEP=rows';
 
-/** Returns the text for `Keeper.settings`. */
+/** Returns a readable summary of the settings that decide what a table with `keep: rows` stores. */
 export function keptSettings(valueFormat: string, { fields }: Keep): string {
   const some = fields === undefined ? '' : `, KEEP_FIELDS=${JSON.stringify(fields.toSorted())}`;
   return `${keepsRows} (of ${valueFormat}, rules ${rulesVersion})${some}`;
@@ -45,7 +48,7 @@ export class KeptFields {
     return fields.some((field) => field.startsWith(`${name}.`)) ? 'part' : undefined;
   }
 
-  /** Returns the row's JSON with only the kept fields. See `Projection.of`. */
+  /** Returns the row's JSON with only the kept fields. `isTyped` says that the JSON was decoded with a schema. */
   cut(json: string, isTyped: boolean): string {
     return this.#projection?.of(json, isTyped) ?? json;
   }

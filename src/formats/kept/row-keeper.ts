@@ -54,7 +54,7 @@ export class RowKeeper implements Keeper {
     return usual === undefined || isUnusual ? this.decode(bytes, contentType) : usual;
   }
 
-  /** Works like `rowOf`, but skips the fast path. It uses only the table's format, which can read every record. */
+  /** Returns the row to store for a record, or the record's kind if it is not a row. This slow path uses the table's format, and so handles every record. */
   decode(bytes: Buffer, contentType: string | undefined): KeptRow | Exclude<RecordKind, 'row'> {
     const kind = this.#deletions?.kindOf(bytes, contentType) ?? 'row';
     if (kind !== 'row') return kind;

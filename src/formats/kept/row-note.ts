@@ -49,7 +49,7 @@ export function ruleOfTime(form: TimeForm): Rule {
   return timeRules[timeForms.indexOf(form)] as Rule;
 }
 
-/** Gives the same result as `timeTextJson` without parsing. The time must be in ISO 8601 and UTC, with a year of four digits. */
+/** Converts a time to the form that queries compare, without parsing it. The time must be in ISO 8601 and UTC, with a year of four digits. */
 function markedTime(json: string, form: TimeForm): string {
   const mark = String.fromCharCode(timeForms.indexOf(form) + 1);
   if (form === 'date') return `"${mark}${json.slice(1)}`;

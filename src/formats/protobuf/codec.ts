@@ -54,7 +54,7 @@ const floatMax = 3.4028234663852886e38;
 const wrapperName = /^\.google\.protobuf\.(Float|Double|U?Int(32|64))Value$/;
 /** Matches the messages that hold arbitrary JSON. Their numbers are doubles. */
 const structName = /^\.google\.protobuf\.(Struct|Value|ListValue)$/;
-/** Stands in for -0, which ProtoJSON would take for 0. Its JSON is half of a surrogate pair, which no real text of a message has. */
+/** A placeholder for -0, which ProtoJSON would treat as 0. It serializes as half of a surrogate pair, which no real string in a message contains. */
 const negativeZero = { toNumber: () => 1, toJSON: () => '\ud800' } as unknown as number;
 const negativeZeroJson = JSON.stringify(negativeZero);
 
@@ -245,7 +245,7 @@ function withDoubles(json: string): string {
   return replaceTokens(json, (token) => (isUnsafeInteger(token) ? `${token}.0` : token));
 }
 
-/** Sets the floats that ProtoJSON has left out of the message because it takes -0 for their default. */
+/** Restores the float fields whose value is -0. ProtoJSON mistakes -0 for the default value, and leaves such fields out of the message. */
 function keepNegativeZeros(type: Protobuf.Type, value: unknown, message: Fields | undefined): void {
   if (message === undefined || value === null) return;
   const isWrapper = wrapperName.test(type.fullName);

@@ -41,7 +41,10 @@ export class Step {
   jsonLength = 0;
   isRepeated = false;
   isMap = false;
-  /** The bit that marks this field, or its `oneof`, as seen. A message that sets a bit twice is declined, since the later value would change the earlier. */
+  /**
+   * The bit that marks this field, or its `oneof`, as seen. A message with such a field twice is declined, since the second value would replace or
+   * extend the first.
+   */
   bit = 0;
   /** The field's tag if it is an unwanted text or varint without a limited range, and otherwise -1. `readMessage` skips such fields inline. */
   skippedTag = -1;

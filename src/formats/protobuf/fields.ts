@@ -30,7 +30,7 @@ const unknownSteps = ['int64', 'sfixed64', 'bytes', '', '', 'sfixed32', '', ''].
 const rowBytesMax = 2 * valuesMax;
 /** No byte of a row becomes more JSON than this, apart from `Step.jsonLength`. */
 const jsonPerByteMax = 24;
-/** The remaining budget of JSON length for the current row. Beyond it, the plain decoder might refuse the row. */
+/** How much more JSON the current row may produce. A row over the limit is declined, because the plain decoder might refuse it. */
 const left = { jsonLength: 0 };
 
 /** Returns a reader for messages of a type, without the indexes that name it. */

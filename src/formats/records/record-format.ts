@@ -248,7 +248,10 @@ class RecordFormat implements Format {
   }
 }
 
-/** Returns a reader for the fields that `RecordFormat.#row` makes. The value and the key are read only if a path leads into them. */
+/**
+ * Returns a field reader for the rows of a table of records, or undefined if it cannot fill the wanted fields. It decodes the value and the key
+ * only if needed.
+ */
 function recordReader(root: Field, keys: TableFormat, values: TableFormat): FieldReader | undefined {
   if (root.children === undefined) return undefined;
   const own = root.child('$record');
@@ -280,7 +283,10 @@ function recordReader(root: Field, keys: TableFormat, values: TableFormat): Fiel
   };
 }
 
-/** Returns a reader for a record's value, which declines objects for which `hasFields` is false. `members` are the wanted fields of the value. */
+/**
+ * Returns a reader for the wanted fields (`members`) of a record's value. It declines a value with its own member `$record`, which could pose as
+ * another record.
+ */
 function valueReader(root: Field, members: readonly Field[], values: TableFormat): FieldReader {
   const impostor = new Field('$record');
   const value = root.alias([...members, impostor]);

@@ -67,7 +67,10 @@ export function checkReferences(count: number, elapsedMs: number): void {
   }
 }
 
-/** Gets a schema, and falls back to its id without the subject. Producers that name subjects after their records use ids that the topic's subject lacks. */
+/**
+ * Requests a schema. If the subject lacks the id, it retries without the subject. That finds the schemas of producers that name subjects after
+ * record types instead of topics.
+ */
 async function getSchema(servers: RegistryServers, path: string): Promise<Response> {
   const response = await servers.get(path);
   const barePath = withoutQuery(path);

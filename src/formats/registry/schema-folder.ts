@@ -8,7 +8,7 @@ import { withoutQuery } from './paths.ts';
 
 /** The version of the files' format. Files of version 1 have no version marker, and identify a schema by its id alone. */
 const version = 2;
-/** The file for this path exists once the registry has shown that an id alone may name the wrong schema. */
+/** The path of a marker file. The file is written once the registry has shown that an id without its subject may name the wrong schema. */
 const ambiguityPath = 'contexts';
 
 /** Schemas on disk, one JSON file for each path, for when the registry does not return them. */

@@ -18,7 +18,7 @@ interface Server {
   readonly url: string;
   /** The URL without a password. */
   readonly name: string;
-  /** Set by `Retry-After`. The time is that of the monotonic clock. */
+  /** Set by a `Retry-After` header. Until `untilMs` on the monotonic clock, requests to this server fail with `error` without being sent. */
   pause?: { readonly untilMs: number; readonly error: Error };
 }
 

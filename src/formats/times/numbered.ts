@@ -72,7 +72,10 @@ export class NumberedTime {
     return text && `"${text}"`;
   }
 
-  /** A faster `jsonOf` for the view `shown`, which avoids bigints. Returns undefined for an unusual time; call `jsonOf` then. */
+  /**
+   * Returns the JSON that responses show for a time, without slow bigints. Returns undefined for a clock time, or a time before 1970 or too large;
+   * call `jsonOf` then.
+   */
   usualJsonOf(value: number): string | undefined {
     if (!Number.isSafeInteger(value) || value < 0 || isClock(this.form)) return undefined;
     const perSecond = this.#perSecond;

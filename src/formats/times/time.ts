@@ -2,7 +2,10 @@ import type { KeyManner, View } from '../codec.ts';
 
 // Parses times as people and programs write them, and converts them to the form that keys and queries compare. See docs/adr/0030-times.md.
 
-/** `local` has no zone, and counts as UTC. A clock is a time of day, or MySQL's `TIME`, which may be negative or longer than a day. */
+/**
+ * The kinds of time. `local` is a date and time without a zone, and counts as UTC. A clock is a time of day, or MySQL's `TIME`, which may be
+ * negative or longer than a day.
+ */
 export type TimeForm = 'date' | 'local' | 'zoned' | 'clock' | 'zonedClock';
 
 export interface Time {
@@ -146,7 +149,10 @@ export function timeTextJson(json: string, view: View): string {
   return comparableTimeJson({ form, nanos: time.nanos }, view as Exclude<View, 'shown'>);
 }
 
-/** Returns the JSON to store for a key's time that is text with a zone. With `loose`, RFC 3339 stays unchanged. Other times get Debezium's spelling. */
+/**
+ * Normalizes a time in a key, for a field that stores times as text with a zone. The result has Debezium's spelling. With `loose`, an RFC 3339 time
+ * stays unchanged. Without `manner`, every value does.
+ */
 export function zonedKeyJson(json: string, manner: KeyManner | undefined): string {
   if (manner === undefined || (manner === 'loose' && /^"[\d-]+T[\d:]{8}(\.\d+)?(Z|[+-]\d\d:\d\d)"$/.test(json)))
     return json;
@@ -155,7 +161,10 @@ export function zonedKeyJson(json: string, manner: KeyManner | undefined): strin
   return text?.endsWith('Z') ? `"${text.replace(/000Z$/, 'Z')}"` : json;
 }
 
-/** Works like `zonedKeyJson`, but also handles Debezium's `IsoDate`. `name` is the name of the logical type. */
+/**
+ * Normalizes a time in a key to the text that Debezium writes for the logical type `name`. An `IsoDate` becomes a date such as `2024-01-31Z`. Other
+ * types become a time with a zone.
+ */
 export function debeziumKeyJson(name: unknown, json: string, manner: KeyManner | undefined): string {
   if (manner === undefined || name !== 'io.debezium.time.IsoDate') return zonedKeyJson(json, manner);
   const time = timeIn(json);

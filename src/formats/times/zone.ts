@@ -57,7 +57,10 @@ export class Zone {
     return changes;
   }
 
-  /** Converts a local time, which the clocks may skip or show twice, to a moment: the one from which they never again show a time before `localMs`. */
+  /**
+   * Converts a local time to a moment in UTC. If a clock change skips or repeats that time, the result is the moment from which the clocks never
+   * again show an earlier time.
+   */
   momentOf(localMs: number): number {
     const [changeMs] = this.changesIn(localMs - dayMs, localMs + dayMs);
     if (changeMs === undefined) return localMs - this.offsetAt(localMs);
