@@ -21,7 +21,7 @@ import { Topics } from './topics/topics.ts';
 import { TransactionCoordinator, type TransactionTargets } from './txn/coordinator.ts';
 import { ProducerIds } from './txn/producer-ids.ts';
 
-/** The bytes that a request may have in addition to its largest message. */
+/** The request size limit is at least the largest allowed message plus this many bytes. */
 const requestOverheadBytes = 64 * 1024;
 
 export interface BrokerParts {
@@ -76,7 +76,7 @@ export class Broker {
         clock,
         logger,
       });
-      // Closing a log ends its compaction, and only then are its files free.
+      // The undo steps run in reverse order. The logs close first, which stops a running compaction, and then this step waits for it.
       undo.push(() => maintenance.ended());
       undo.push(() => topics.close());
       const { groups, transactions, targets } = coordinators(topics, options, { clock, logger });

@@ -18,7 +18,7 @@ const touchEveryMs = 5_000;
 const untouchedStaleMs = 30_000;
 /** Removing a dead owner's lock takes less than this, unless the remover was killed. */
 const lockRemovalMaxMs = 5_000;
-/** The possible error in the age of a process: systems report it in whole seconds, and FAT stores file times in steps of two seconds. */
+/** The tolerance for comparing a process's age with a file's time. Systems report the age in whole seconds, and FAT rounds times to two seconds. */
 const ageErrorMs = 5_000;
 const retryMs = 50;
 /** All attempts together must take longer than `lockRemovalMaxMs`. */
@@ -102,7 +102,7 @@ export class FolderLock {
   }
 }
 
-/** Returns a token to be shared by a series of brokers, of which only one runs at a time. */
+/** Returns a new lock token. Brokers that run one after another may share a token, so that each can take over the previous broker's lock. */
 export const newLockToken = (): string => randomBytes(8).toString('hex');
 
 /** Links or copies a file. Returns false if `to` exists or `from` does not. */
@@ -143,7 +143,7 @@ async function isAlive(
   }
   const started = await startTicksOf(owner.pid);
   if (owner.started !== '' && started !== '') return owner.started === started;
-  // An owner that is suspended does not touch its lock either. But a process that began after the last touch cannot be the owner.
+  // An old lock may belong to a suspended owner. So the lock counts as stale only if the process with this id started after the last touch.
   const sinceTouchMs = await untouchedMs();
   return sinceTouchMs < untouchedStaleMs || sinceTouchMs < (await ageMsOf(owner.pid)) + ageErrorMs;
 }
@@ -158,7 +158,7 @@ async function isBeingCreated(path: string): Promise<boolean> {
 async function removeDeadLock(path: string, dead: Owner | undefined): Promise<boolean> {
   const claimPath = `${path}.${dead?.token ?? 'unreadable'}.dead`;
   if (!(await tryLink(path, claimPath))) {
-    // The other broker may have been killed meanwhile.
+    // Another broker has claimed the removal. If its claim is old, that broker was killed, so delete the claim.
     const { ctimeMs } = await stat(claimPath).catch(() => ({ ctimeMs: Number.POSITIVE_INFINITY }));
     if (Date.now() - ctimeMs > lockRemovalMaxMs) await rm(claimPath, { force: true });
     return false;

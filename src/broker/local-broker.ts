@@ -70,7 +70,7 @@ export class LocalBroker implements Service {
     return nodeLogin(this.#options.folder);
   }
 
-  /** See `HostedBroker.damageOf`. */
+  /** Returns a message that names the partition's damaged file and how to repair it, or undefined if this node's own broker has found no damage. */
   damageOf(topic: string, partition: number): string | undefined {
     return this.#options.hosted.damageOf(topic, partition);
   }

@@ -24,10 +24,10 @@ export interface BrokerOptions {
   readonly acceptsDataLoss?: boolean;
   /** The file with names, tokens and rights (ACCESS_FILE). Without it, every client may do everything. */
   readonly accessFile: string | undefined;
-  /** The issuers of JWTs at the start. */
+  /** The identity providers whose JWTs the broker accepts when it starts. The list can be changed later. */
   readonly issuers?: readonly IssuerSettings[] | undefined;
   readonly connectionsMax: number;
-  /** If this is undefined, the limit is `requestBytesPreset`, or more if a topic allows larger messages. */
+  /** The size limit of a request. If undefined, the limit is `requestBytesPreset`, or more if a topic allows larger messages. */
   readonly requestBytesMax: number | undefined;
   /** The number of partitions of a topic that is created without a partition count. */
   readonly defaultPartitions: number;

@@ -9,8 +9,8 @@ import type { PartitionLog } from './storage/partition-log.ts';
 /** Where a coordinator keeps its state: an internal topic with one partition. */
 export interface StateLog {
   /**
-   * Appends the records as one batch before it returns. Resolves when they are as durable as the flush policy demands. With a producer
-   * the batch belongs to its transaction, which a marker ends. Rejects with a `KafkaError` KAFKA_STORAGE_ERROR.
+   * Appends the records synchronously as one batch. Resolves when they are as durable as the flush policy demands. If `producer` is given, the
+   * batch belongs to that producer's open transaction. Rejects with a `KafkaError` KAFKA_STORAGE_ERROR.
    */
   append(records: readonly NewRecord[], producer?: ProducerIdentity): Promise<void>;
   /** Visits all records and markers in order. */

@@ -143,7 +143,7 @@ export class GroupCoordinator {
     await this.#log.settled();
   }
 
-  /** Resolves when the generation is complete. */
+  /** Handles JoinGroup. If the join causes a rebalance, resolves when the group has formed its next generation. */
   async join(groupId: string, request: JoinRequest): Promise<JoinReply> {
     this.#assertActive();
     const { memberId, groupInstanceId, clientId, protocolType, protocols, sessionTimeoutMs } = request;
@@ -166,7 +166,7 @@ export class GroupCoordinator {
     });
   }
 
-  /** Resolves when the leader has assigned partitions. */
+  /** Handles SyncGroup. Resolves with the member's assignment once the leader has assigned the partitions, or with an error code. */
   async sync(groupId: string, request: SyncRequest): Promise<SyncReply> {
     this.#assertActive();
     if (groupId === '') return syncFailure('INVALID_GROUP_ID');
@@ -190,7 +190,7 @@ export class GroupCoordinator {
     return error;
   }
 
-  /** Returns the outcome for each member. */
+  /** Removes members from the group. Returns an error code or NONE for each member. */
   leave(groupId: string, leavers: readonly MemberIdentity[]): KafkaErrorName[] {
     this.#assertActive();
     if (groupId === '') throw new KafkaError('INVALID_GROUP_ID', 'The group id is empty.');
@@ -273,7 +273,7 @@ export class GroupCoordinator {
     return this.#log.appendRemovals([...records, ...this.#remove(entry)]);
   }
 
-  /** Returns the outcome for each partition. Throws a `KafkaError` if the group does not allow any removal. */
+  /** Deletes committed offsets, and returns an error code or NONE for each partition. Throws a `KafkaError` if the whole request fails. */
   async deleteOffsets(groupId: string, partitions: readonly TopicPartition[]): Promise<KafkaErrorName[]> {
     this.#assertActive();
     const entry = this.#groups.get(groupId);
@@ -320,7 +320,7 @@ export class GroupCoordinator {
     return entry;
   }
 
-  /** Returns the records that log the removal. */
+  /** Removes the group from memory. Returns the tombstone to append to the log, or no record if the group never had a generation. */
   #remove(entry: Entry): KeyAndValue[] {
     entry.cancelTimer();
     if (this.#groups.get(entry.id) === entry) this.#groups.delete(entry.id);
@@ -370,7 +370,7 @@ export class GroupCoordinator {
   #checkOffset({ topic, partition, offset, metadata }: OffsetToCommit): KafkaErrorName {
     if (!this.#hasPartition(topic, partition)) return 'UNKNOWN_TOPIC_OR_PARTITION';
     if ((metadata?.length ?? 0) > this.#settings.offsetMetadataCharactersMax) return 'OFFSET_METADATA_TOO_LARGE';
-    // Larger numbers are not exact.
+    // JavaScript cannot represent larger offsets exactly.
     return Math.abs(offset) > Number.MAX_SAFE_INTEGER ? 'INVALID_COMMIT_OFFSET_SIZE' : 'NONE';
   }
 
@@ -411,7 +411,7 @@ export class GroupCoordinator {
     return error;
   }
 
-  /** Returns the records that log the removal. */
+  /** Removes the offsets from memory, and returns the tombstones to append to the log. */
   #removeOffsets(groupId: string, partitions: readonly TopicPartition[]): KeyAndValue[] {
     const records: KeyAndValue[] = [];
     for (const { topic, partition } of partitions) {

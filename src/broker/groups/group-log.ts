@@ -54,7 +54,7 @@ export class GroupLog {
   /** Logs the removal of offsets or groups. If this fails, a restart may restore them. */
   async appendRemovals(records: readonly KeyAndValue[]): Promise<KafkaErrorName> {
     const appended: Promise<KafkaErrorName>[] = [];
-    // Starts all appends at once, so that a later commit follows them in the log.
+    // Start all appends before the first `await`. Otherwise a later commit could precede its offset's tombstone in the log, and be lost.
     for (let start = 0; start < records.length; start += removalBatchRecords) {
       appended.push(this.append(records.slice(start, start + removalBatchRecords)));
     }

@@ -46,7 +46,7 @@ export interface JoinReply {
   readonly protocolName: string | null;
   readonly leader: string;
   readonly skipAssignment: boolean;
-  /** Only the leader gets the members. */
+  /** The group's members. The list is empty unless the reply goes to the leader. */
   readonly members: readonly JoinedMember[];
 }
 
@@ -75,7 +75,7 @@ export interface SyncReply {
 }
 
 export interface MemberIdentity {
-  /** An empty id stands for the member that has `groupInstanceId`. */
+  /** The member id. In a request to leave, an empty id selects the member by its `groupInstanceId`. */
   readonly memberId: string;
   readonly groupInstanceId: string | null;
 }

@@ -72,7 +72,7 @@ const groupValue = message(
 
 /** The version of the values that the broker writes. As in Kafka, it is the last one without tagged fields, which old brokers can read (KIP-915). */
 const writtenVersion = 3;
-/** The only version with an expiry time. */
+/** The only version of an offset's value that has a field for the expiry time. */
 const expiringVersion = 1;
 
 export interface KeyAndValue {
@@ -80,7 +80,7 @@ export interface KeyAndValue {
   readonly value: Buffer | null;
 }
 
-/** The longest name in a record. Lengths are int16, and a member id is longer than the client's name from which it is made. */
+/** The size limit of a name in a record. It is below the int16 limit of lengths, because a member id is the client's name plus a suffix. */
 const nameBytesMax = 32_000;
 
 export function fitsRecords(...names: ReadonlyArray<string | null>): boolean {

@@ -42,7 +42,7 @@ type JoinWaiter = (reply: JoinReply) => void;
 
 interface JoinTimer {
   readonly atMs: number;
-  /** The current delay, and how much longer the group may wait after it. It is set only if the group was empty before. */
+  /** The current step of the initial rebalance delay, and how much longer the group may wait after that step. Set only if the group was empty. */
   readonly initial: { readonly delayMs: number; readonly remainingMs: number } | undefined;
 }
 
@@ -216,7 +216,7 @@ export class Group {
     return this.#state === 'PreparingRebalance' ? 'REBALANCE_IN_PROGRESS' : 'NONE';
   }
 
-  /** Returns the outcome for each member. */
+  /** Removes members from the group and starts a rebalance. Returns an error code or NONE for each member. */
   leave(leavers: readonly MemberIdentity[], nowMs: number): KafkaErrorName[] {
     const outcomes = leavers.map((leaver) => this.#leaveOne(leaver));
     if (outcomes.includes('NONE')) this.#rebalanceAfterLeave(nowMs);
@@ -224,8 +224,8 @@ export class Group {
   }
 
   /**
-   * Whether the offsets may be committed. A negative generation without a member means a client that assigns partitions
-   * itself, or an old transactional producer.
+   * Returns NONE if the client may commit offsets, or else an error code. A negative generation without a member id comes from a client that
+   * assigns partitions itself, or from an old transactional producer.
    */
   checkCommit(
     { memberId, groupInstanceId }: MemberIdentity,
@@ -518,7 +518,7 @@ export class Group {
     this.#rebalanceAfterLeave(nowMs);
   }
 
-  /** Tells a waiting member that it is unknown, so that it joins again. */
+  /** Removes a member. If it has a waiting request, that request fails with UNKNOWN_MEMBER_ID, which makes the client join again. */
   #dismissMember(member: Member): void {
     failWaits(member, 'UNKNOWN_MEMBER_ID', '');
     this.#members.remove(member);

@@ -10,7 +10,7 @@ import {
 
 export interface Member {
   readonly id: string;
-  /** The name of a static member, which survives its member id (KIP-345). */
+  /** The name of a static member, or null for a dynamic one. The name stays the same across restarts, while the member id changes (KIP-345). */
   readonly groupInstanceId: string | null;
   readonly clientId: string;
   readonly clientHost: string;
@@ -71,7 +71,7 @@ export class Members {
     return this.#byId.has(memberId) ? 'NONE' : 'UNKNOWN_MEMBER_ID';
   }
 
-  /** Whether all members wait in a join. */
+  /** Whether every member has sent a join request and is waiting for the reply. */
   get haveJoined(): boolean {
     for (const { join } of this) if (join === undefined) return false;
     return true;
@@ -100,7 +100,7 @@ export class Members {
     if (this.#leaderId === old.id) this.#leaderId = next.id;
   }
 
-  /** Makes a member that waits in a join the leader. Returns false if there is none. */
+  /** Ensures that the leader is a member with a waiting join request, and picks a new leader if necessary. Returns false if no member has one. */
   electJoinedLeader(): boolean {
     if (this.#leaderId === undefined) return false;
     if (this.#byId.get(this.#leaderId)!.join !== undefined) return true;
@@ -110,7 +110,7 @@ export class Members {
     return true;
   }
 
-  /** Whether all members support one of these protocols. */
+  /** Whether at least one of these protocols is supported by every member. */
   support(names: readonly string[]): boolean {
     const common = this.#commonProtocols();
     return this.size === 0 || names.some((name) => common.has(name));
@@ -151,14 +151,14 @@ export class Members {
   }
 }
 
-/** Replies to the member's join, if it waits in one. */
+/** Replies to the member's waiting join request, if there is one. */
 export function completeJoin(member: Member, reply: JoinReply): void {
   const { join } = member;
   member.join = undefined;
   join?.(reply);
 }
 
-/** Replies to the member's sync. Returns false if it does not wait in one. */
+/** Replies to the member's waiting sync request. Returns false if there is none. */
 export function completeSync(member: Member, reply: SyncReply): boolean {
   const { sync } = member;
   member.sync = undefined;

@@ -10,10 +10,9 @@ interface Candidate {
 }
 
 /**
- * Whether an offset has been unused for longer than offsets are kept (KIP-211). In a group without members, the time
- * since the last one left counts, so that groups that rarely commit keep their offsets while they work. In a stable
- * group of consumers, topics without a subscriber expire by the time of the commit, and so do offsets of groups that
- * never had members.
+ * Whether a committed offset has outlived its retention (KIP-211). In an empty group, the age counts from when the last member left, so that
+ * an active group that rarely commits keeps its offsets. The age counts from the commit if the group never had members, or if it is a stable
+ * group of consumers in which nobody subscribes to the topic. An expiry time that the client has set replaces the retention.
  */
 export function isExpired(
   { group, topic, committed, emptySinceMs }: Candidate,

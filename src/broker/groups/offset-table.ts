@@ -13,7 +13,7 @@ export interface CommittedOffset {
   readonly expiresAtMs: number | undefined;
 }
 
-/** A commit with its position in the order of the log. The later of two commits wins, even if the earlier one became visible after it. */
+/** A commit and its sequence number in the log. The commit with the higher number wins, even if the other one's transaction ends later. */
 interface Entry {
   readonly committed: CommittedOffset;
   readonly position: number;
@@ -36,11 +36,11 @@ interface Pending {
 export class OffsetTable {
   readonly #byGroup = new Map<string, PartitionMap<Entry>>();
   readonly #pending = new Map<number, Pending>();
-  /** Producers whose open transaction has offsets of the group. */
+  /** For each group id, the ids of the producers whose open transaction has offsets of that group. */
   readonly #producersOf = new Map<string, Set<number>>();
   #position = 0;
 
-  /** Returns a function that undoes the commit if it cannot be logged. */
+  /** Stores a committed offset. Returns an undo function, to be called if the commit cannot be written to the log. */
   commit(groupId: string, topic: string, partition: number, committed: CommittedOffset): () => void {
     const offsets = this.#offsetsOf(groupId);
     const before = offsets.get(topic, partition);
@@ -53,7 +53,7 @@ export class OffsetTable {
     };
   }
 
-  /** Returns a function that undoes the commit. */
+  /** Stores an offset that stays invisible until the producer's transaction commits. Returns a function that undoes the change. */
   commitPending(
     producer: ProducerIdentity,
     groupId: string,

@@ -17,7 +17,7 @@ export interface QuotaStore {
 }
 
 /**
- * The longest delay for a client over its quota. Kafka has no such limit, so there a wrong quota can silence clients for days after it is
+ * The longest delay for a client over its quota. Without this limit, as in Kafka, a wrong quota could block clients for days after it is
  * corrected. The delay must be shorter than the timeout of idle connections.
  */
 const throttleMaxMs = 5 * 60_000;
@@ -90,7 +90,7 @@ export class ClientQuotas {
     if (applied !== undefined) this.#windows[key].get(applied.sharedBy)?.add(-bytes, this.#clock.monotonicMs());
   }
 
-  /** Forgets idle clients, since client ids may be different every time. */
+  /** Deletes the rate windows of idle clients. Otherwise the maps would grow forever if clients keep using new client ids. */
   #sweep(nowMs: number): void {
     if (nowMs - this.#sweptAtMs < windowLifetimeMs) return;
     this.#sweptAtMs = nowMs;

@@ -34,7 +34,7 @@ export class RateWindow {
     return sum / (this.spanMs(nowMs) / 1_000);
   }
 
-  /** Returns the time over which the rate is measured. It is at least the length of a full window without its last sample, which may have just begun. */
+  /** Returns the duration over which the rate is averaged. It is at least 10 seconds: the whole window without its newest sample. */
   spanMs(nowMs: number): number {
     this.#dropOld(nowMs);
     const elapsedMs = nowMs - (this.#samples[0]?.startMs ?? nowMs);

@@ -83,7 +83,7 @@ export class BrokerAccess implements Service {
       if (entry?.login !== undefined) return { name: entry.name, key: token.key, token };
       if (entry?.name === name) return { name, key: token.key };
       const refusal = token.jwt !== undefined && this.logins?.issuers.length ? this.logins.refusalOf(token) : undefined;
-      // Clients give up after a failed login, but try again after a lost connection.
+      // If the refusal may be temporary, close the connection. Clients retry after a lost connection, but give up after a failed login.
       if (refusal !== undefined && refusal.code !== 'login_required') throw new WireError(refusal.detail);
       reason = refusal?.detail ?? reason;
     }

@@ -5,14 +5,14 @@ import type { Needs } from './rights.ts';
 
 export type ResourceKind = 'topic' | 'group' | 'transaction' | 'cluster';
 
-/** Groups and transactions have no rights of their own: the topics that they use decide. */
+/** Looks up the topics that a group or transaction uses. A client's rights to these topics decide whether it may use the group or transaction. */
 export interface TopicsInUse {
   byGroup(groupId: string): Iterable<string>;
   byTransaction(transactionalId: string): Iterable<string>;
 }
 
 export interface ClientAccessOptions {
-  /** Returns the current entry: a request may wait for minutes, and rights may change meanwhile. */
+  /** Returns the client's current access entry. It is looked up for each check, because rights may change while a request waits. */
   readonly entry: () => Entry;
   readonly needs: Needs;
   readonly topicsInUse: TopicsInUse;
@@ -54,7 +54,7 @@ export class ClientAccess {
     }
   }
 
-  /** Returns the error for the client, or NONE. */
+  /** Returns NONE if the client may use the resource, or else the authorization error. Logs the first refusal of the request. */
   refusal(kind: ResourceKind, name = ''): KafkaErrorName {
     if (this.may(kind, name)) return 'NONE';
     if (!this.#hasRefused) this.#options.audit(kind, name);

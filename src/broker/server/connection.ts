@@ -59,7 +59,7 @@ const smallAnswerBytes = 1_024;
 /** Slows down password guessing. Same as Kafka's `connection.failed.authentication.delay.ms`. */
 const failedLoginDelayMs = 100;
 
-/** A larger request may have so many parts that decoding it, and encoding its response, is spread over several turns of the event loop. */
+/** The size limit for decoding a request and encoding its response in one turn of the event loop. Larger requests may take several turns. */
 const oneTurnBytesMax = 64 * 1024;
 const fetchKey = 1;
 const apiVersionsKey = 18;
@@ -68,8 +68,8 @@ const saslAuthenticateKey = 36;
 const openToAll: readonly number[] = [apiVersionsKey, saslHandshakeKey, saslAuthenticateKey];
 
 /**
- * One client. As in Kafka, requests are handled one at a time and answered in order. So a request that waits, such as a
- * fetch or a group join, delays those behind it; clients use a separate connection for these.
+ * The connection of one client. As in Kafka, requests are handled one at a time and answered in order. So a request that waits, such as a
+ * fetch or a group join, delays the following ones. Clients use a separate connection for such requests.
  */
 export class Connection implements RequestHolder {
   readonly #options: ConnectionOptions;

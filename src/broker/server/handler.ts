@@ -17,7 +17,7 @@ export interface RequestContext {
 
 export interface ConnectionState {
   readonly listener: Listener;
-  /** Set after SaslHandshake: a SASL message follows, with or without a Kafka header (handshake version 0). */
+  /** The SASL message that must come next: `login` has a Kafka header, and `raw login`, which follows SaslHandshake version 0, has none. */
   expects: 'login' | 'raw login' | undefined;
   /** The client's login, or undefined if the client has not logged in or needs no login. */
   login: Login | undefined;

@@ -10,9 +10,9 @@ type Value = Record<string, unknown>;
 /** A structure in one version of its message. */
 interface Layout {
   readonly isFlexible: boolean;
-  /** The fields that have a fixed place. Only an array of structures has an `element`. */
+  /** The untagged fields of this version, in wire order. For an array of structures, `element` is the layout of one structure. */
   readonly placed: readonly { name: string; preset: unknown; codec: Codec; element: Layout | undefined }[];
-  /** The tagged fields, and the defaults of the fields that the version lacks. */
+  /** The codec for all other fields. It handles the tagged fields, and supplies defaults for the fields that this version lacks. */
   readonly rest: Codec;
 }
 

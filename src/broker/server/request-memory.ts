@@ -4,7 +4,7 @@ import type { Clock } from '../../runtime/clock.ts';
 export interface RequestHolder {
   /** Whether an earlier request is being handled, so that the next ones have to wait anyway. */
   readonly isBusy: boolean;
-  /** Makes the connection call `hold` again, and read on if it may. */
+  /** Makes the connection call `hold` again, and then pause or resume its socket according to the result. */
   steer(): void;
   close(): void;
 }
@@ -19,9 +19,9 @@ interface Holding {
 
 const heldBytesMax = 8 * 1024 * 1024;
 /**
- * When all connections together hold more bytes than this, the one that holds the most is closed. The limit is higher than `heldBytesMax`
- * because each of thousands of connections may hold a small part of a request. The largest holding does not count, since a request may be
- * as large as a topic allows.
+ * The hard limit for the buffered request bytes of all connections. Above it, the connection with the most bytes is closed. That connection's
+ * own bytes do not count, since one request may be as large as a topic allows. The limit is higher than `heldBytesMax` because each of
+ * thousands of connections may buffer a small part of a request.
  */
 const heldBytesLimit = 64 * 1024 * 1024;
 const nothing = { heldBytes: 0, missingBytes: 0, arrivedBytes: 0 };
@@ -38,7 +38,7 @@ export class RequestMemory {
   readonly #holdings = new Map<RequestHolder, Holding>();
   readonly #waiting = new Set<RequestHolder>();
   #heldBytes = 0;
-  /** For each connection that was reading at the last check and has not been paused since, the bytes that it had received then. */
+  /** The received bytes of each connection at the last check, used to detect slow senders. A connection is removed when it has to wait for memory. */
   #checked = new Map<RequestHolder, number>();
   #cancelCheck: (() => void) | undefined;
 
@@ -46,7 +46,7 @@ export class RequestMemory {
     this.#clock = clock;
   }
 
-  /** Returns whether the connection may read on. If not, `steer` is called later. */
+  /** Records how many bytes a connection buffers, and returns whether it may keep reading. If not, its `steer` is called when it may resume. */
   hold(holder: RequestHolder, holding: Holding): boolean {
     const { heldBytes } = holding;
     this.#heldBytes += heldBytes - (this.#holdings.get(holder)?.heldBytes ?? 0);

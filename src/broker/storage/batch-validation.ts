@@ -27,7 +27,7 @@ export interface RecordError {
   readonly message: string;
 }
 
-/** The batch is refused because of these records (KIP-467). */
+/** The error for a batch with invalid records. It lists these records for the client (KIP-467). */
 export class RejectedRecords extends KafkaError {
   readonly records: readonly RecordError[];
 
@@ -62,9 +62,9 @@ export function checkOwnBatch(batch: Buffer, config: LogConfig): BatchHeader {
 }
 
 /**
- * Checks compressed records if the topic has rules for each one: it is compacted, or limits past timestamps. In other topics, consumers
- * are the first to notice unreadable records. Returns undefined if there is nothing to check. Rejects with a `KafkaError` INVALID_RECORD,
- * INVALID_TIMESTAMP or CORRUPT_MESSAGE.
+ * Decompresses a batch and validates its records, if the topic is compacted or limits how old timestamps may be. Other topics skip this check,
+ * so their consumers are the first to notice unreadable records. Returns undefined if there is nothing to check. Rejects with a `KafkaError`
+ * INVALID_RECORD, INVALID_TIMESTAMP or CORRUPT_MESSAGE.
  */
 export function checkCompressedRecords(batch: Buffer, config: LogConfig, nowMs: number): Promise<void> | undefined {
   const limitsPast = timestampLimits(config, nowMs).earliestMs > -Infinity;

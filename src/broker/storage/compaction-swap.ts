@@ -7,9 +7,9 @@ import { readHandles } from './read-handles.ts';
 import type { Segment } from './segment.ts';
 
 /**
- * Replaces segments with the output of their compaction, atomically for readers. After a crash the log has either the old segments or the
- * new ones: the output is valid when none of its files is `.cleaned`, so its first file is renamed last, and `finishSwap` can do the
- * rest. Returns the files to delete.
+ * Replaces segments with the output of their compaction, atomically for readers. Returns the files to delete. After a crash, the log has
+ * either the old segments or the new ones. The output counts as complete once none of its files ends in `.cleaned`, so its first file is
+ * renamed last. From then on, `finishSwap` can complete the swap.
  */
 export function swapSegments(cleaned: readonly Segment[], old: readonly Segment[]): string[] {
   for (const segment of cleaned.toReversed()) segment.rename(swapSuffix);

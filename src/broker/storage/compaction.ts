@@ -186,7 +186,7 @@ async function unpacked(buffer: Buffer, at: number, header: BatchHeader): Promis
   }
 }
 
-/** Calls `rewritten`, but returns undefined if the timestamps cannot be written. Compaction then keeps the batch unchanged. */
+/** Rebuilds a batch with only the kept records. Returns undefined if its timestamps cannot be encoded; compaction then keeps the batch unchanged. */
 function tryRewrite(...batch: Parameters<typeof rewritten>): Buffer | undefined {
   try {
     return rewritten(...batch);
@@ -212,7 +212,7 @@ async function scanSegment(segment: Segment, visit: (batch: ScannedBatch) => unk
   }
 }
 
-/** Rewrites all segments up to the end of the map. */
+/** One pass of compaction. It rewrites the segments up to the offset where the map of keys ends, without their outdated records. */
 class CleaningPass {
   readonly #job: CompactionJob;
   readonly #map: OffsetMap;
@@ -261,7 +261,7 @@ class CleaningPass {
     return { bytesBefore, bytesAfter: segments.reduce((sum, { bytes }) => sum + bytes, 0) };
   }
 
-  /** Returns false if the log is closing. */
+  /** Writes the compacted batches of the old segments to `output`. Returns false if the log is closing, so that the output must be discarded. */
   async #write(old: readonly Segment[], output: CompactionOutput): Promise<boolean> {
     const { isStopping } = this.#job;
     for (const segment of old) {

@@ -21,8 +21,8 @@ export interface DiskRetentionOptions {
 }
 
 /**
- * Deletes the oldest segments of topics with `cleanup.policy` delete until the file system is below `usedPercentMax`,
- * whatever has filled it. Active segments and compacted topics are kept.
+ * Deletes the oldest segments until the file system is below `usedPercentMax`, even if other programs have filled it. Only topics whose
+ * `cleanup.policy` includes `delete` are affected. Active segments are kept.
  */
 export async function freeDisk({ folder, logs, usedPercentMax, logger }: DiskRetentionOptions): Promise<void> {
   const { bsize, blocks, bfree, bavail } = await statfs(folder);

@@ -7,9 +7,8 @@ interface Waiter {
 }
 
 /**
- * Forces a log to the disk, once for all callers that wait. After a failure it never tries again: the system may have
- * dropped what it could not write, and would then report success. An error when opening a file, such as too many open
- * files, is different: nothing is lost, so only the current callers fail.
+ * Forces a log to the disk, with one flush for all waiting callers. A failed flush is never retried, because the system may have discarded the
+ * unwritten data and would then report success. A failure to open a file loses no data, so it fails only the current callers.
  */
 export class GroupFlush {
   /** Forces the log to the disk and returns the offset up to which the log is durable. */

@@ -30,7 +30,7 @@ export class LogDurability {
   readonly #flush: GroupFlush;
   /** Offsets of the snapshot files. */
   #snapshots: readonly number[];
-  /** Counts the creations, renames and removals of files. `#syncedNameChanges` counts those that have been forced to the disk. */
+  /** Counts the creations, renames and removals of files. If it differs from `#syncedNameChanges`, the folder must be forced to the disk. */
   #nameChanges = 1;
   #syncedNameChanges = 0;
   #checkpoints: Promise<void> = Promise.resolve();

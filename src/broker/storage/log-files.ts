@@ -153,7 +153,7 @@ export class LogFiles implements ReadableLog, ChangingLog {
 
   replace(old: readonly Segment[], swap: () => Swapped): void {
     this.storing(() => {
-      // A new file may have the name and size of an old one, so the old ones must leave the manifest first.
+      // Remove the old segments from the manifest first. Otherwise recovery could mistake a new file for an old one with the same name and size.
       this.durability.saveNow(old);
       const { segments, left } = this.#swapOrFail(swap);
       this.#setSegments(this.segments.toSpliced(this.segments.indexOf(old[0]!), old.length, ...segments));

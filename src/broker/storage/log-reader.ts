@@ -51,7 +51,7 @@ const hintsMax = 64;
 const indexesMax = 4;
 const stepBytes = 4096;
 const lastOffsetDeltaAt = 23;
-/** If a read is faster than this, the next read may be synchronous: the system has the file in memory, or the disk is just as fast. */
+/** A read that is faster than this probably came from the page cache, so the next read may be synchronous. */
 const memoryReadMsMax = 1;
 const nothing: ReadResult = { records: Buffer.alloc(0), abortedTransactions: [] };
 
@@ -67,7 +67,7 @@ interface ReadLimits {
 interface Batches {
   readonly records: Buffer;
   readonly nextOffset: number;
-  /** The segments at the time of reading. They are kept because a compaction may remove aborted records together with their index entries. */
+  /** The log's segments at the time of the read. Their lists of aborted transactions match `records`, even if a compaction has run since. */
   readonly segments: readonly Segment[];
 }
 
@@ -333,7 +333,7 @@ interface BatchBounds {
   readonly offsetAt: (at: number) => number;
 }
 
-/** Returns the length and end offset of the whole batches in `records` before the first damaged one, or undefined if the first batch is damaged. */
+/** Returns the length and end offset of the leading batches that are complete, undamaged and within `bounds`, or undefined if the first is damaged. */
 function soundBatches(records: Buffer, bounds: BatchBounds): { bytes: number; nextOffset: number } | undefined {
   const { firstOffset, endOffset, limit, maxBytes, offsetAt } = bounds;
   let bytes = 0;
@@ -403,7 +403,7 @@ async function firstRecordAtOrAfter(
       },
     );
   } catch (error) {
-    // Clients' compressed batches are not checked when appended, so this one may be damaged.
+    // Compressed records are not always validated on append, so this batch may be unreadable.
     if (error instanceof CodecError || error instanceof WireError) return first;
     throw error;
   }

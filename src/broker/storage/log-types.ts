@@ -24,7 +24,7 @@ export type FlushPolicy = 'none' | 'acks-all' | { readonly intervalMs: number };
 
 export interface AppendOptions {
   readonly leaderEpoch: number;
-  /** Batches of a coordinator are the broker's own: they have no sequences, and are not checked. */
+  /** Who wrote the batch. A coordinator's batch has no sequence numbers and its records are not validated, but its size and CRC are checked. */
   readonly origin: 'client' | 'coordinator';
 }
 

@@ -39,7 +39,7 @@ export async function readManifest(path: string): Promise<Manifest | undefined> 
   return parsed.formatVersion === formatVersion ? parsed : undefined;
 }
 
-/** Replaces the manifest once the new one is on the disk. Starts over if the content of `textOf` changes meanwhile. */
+/** Writes a new manifest, forces it to the disk, and renames it over the old one. Starts over if `textOf` returns a different text by then. */
 export async function replaceManifest(path: string, textOf: () => string): Promise<void> {
   for (;;) {
     const text = textOf();

@@ -16,7 +16,7 @@ export class OffsetMap {
   #offsets = new Float64Array(firstSlots / 2);
   /** The end of each key in the arena, where the next one starts. */
   #ends = new Uint32Array(firstSlots / 2);
-  /** The hash of each key. It saves most comparisons of keys, and all of them when the slots grow. */
+  /** The hash of each key. It avoids most key comparisons in a look-up, and rehashing when the table grows. */
   #hashes = new Int32Array(firstSlots / 2);
   #arena = Buffer.allocUnsafe(firstArenaBytes);
 

@@ -255,7 +255,7 @@ export class PartitionLog {
   /** Deletes the oldest segment unless it is active. Rejects with a `KafkaError` KAFKA_STORAGE_ERROR. */
   dropOldestSegment(): Promise<DeletedSegments> {
     return this.#inTurn(async () => {
-      // After closing, the folder may belong to another log.
+      // A closed log must not delete files, because its folder may belong to a new log by now.
       this.#requireWritable();
       return this.#files.drop(Math.min(1, this.#files.segments.length - 1));
     });

@@ -90,7 +90,7 @@ export class WriteHandles {
   }
 }
 
-/** Limits how many tasks run at once that each keep a file open while they wait for the disk. Further tasks wait for their turn. */
+/** A semaphore for disk tasks that each keep a file open. It limits how many run at once, and queues the others. */
 export class FileTurns {
   #free: number;
   readonly #waiting = new Set<() => void>();

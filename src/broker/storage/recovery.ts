@@ -167,7 +167,7 @@ class Recovery {
     return first;
   }
 
-  /** Writes an empty batch if the log's last batch is lost, because readers reach the end of a log only through a batch that ends there. */
+  /** If the log's last batch is lost, writes an empty batch at the last offset. Otherwise readers could never advance to the end of the log. */
   async #closeLastGap(): Promise<void> {
     const endOffset = this.#segments.at(-1)!.nextOffset;
     const filled = this.#segments.findLast(({ bytes }) => bytes > 0);
@@ -187,7 +187,7 @@ class Recovery {
     logger.error(`${what}; going on without its records`);
   }
 
-  /** Returns the first segments, as far as they match the manifest. */
+  /** Returns the leading segments whose files match the manifest. Stops at the first segment that does not match. */
   async #trusted(manifest: Manifest | undefined, bases: readonly number[]): Promise<Segment[]> {
     const { folder, indexIntervalBytes } = this.#options;
     const known = new Map(manifest?.segments.map((facts) => [facts.baseOffset, facts]));
@@ -205,8 +205,8 @@ class Recovery {
   }
 
   /**
-   * Uses trusted segments up to the last snapshot of the producers. The rest is scanned, because the producers' state
-   * comes from the snapshot and the batches after it.
+   * Loads the latest usable snapshot of the producers, and adopts the trusted segments before it. Later segments must be scanned, because their
+   * batches change the producers' state.
    */
   async #takeState(
     trusted: readonly Segment[],

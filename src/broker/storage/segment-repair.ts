@@ -69,7 +69,10 @@ function soundBatches(bytes: Buffer, facts: SegmentFacts): SoundBatch[] {
   return kept;
 }
 
-/** Adds the batch if it is in order. Of two batches that are out of order, the first counts as damaged only if there is a gap before it. */
+/**
+ * Adds the batch to `kept` if its offsets follow the previous batch. Otherwise one of the two has a damaged base offset. The new batch
+ * replaces the previous one if there is a gap before that one and the new batch follows all earlier batches. If not, the new batch is dropped.
+ */
 function keepInOrder(kept: SoundBatch[], batch: SoundBatch, firstOffset: number): void {
   const last = kept.at(-1);
   const beforeLast = kept.at(-2)?.nextOffset ?? firstOffset;
@@ -78,7 +81,10 @@ function keepInOrder(kept: SoundBatch[], batch: SoundBatch, firstOffset: number)
     kept.splice(-1, 1, batch);
 }
 
-/** Finds the batch after a damaged one, whose length may be wrong and whose values may look like batches. */
+/**
+ * Returns the position of the first valid batch after a damaged one, or the end of the file. The damaged batch's length field may be wrong,
+ * and its values may look like batches, so neither the length nor the first match can be trusted alone.
+ */
 function nextBatchAt(bytes: Buffer, damagedAt: number): number {
   const announcedEnd = damagedAt + (announcedBytes(bytes, damagedAt) ?? 0);
   const isPlausible =

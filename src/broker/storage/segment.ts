@@ -193,7 +193,7 @@ export class Segment implements SegmentFacts {
     this.#checksums = undefined;
   }
 
-  /** Sets the append times of a segment made from others. */
+  /** Sets the times of the first and last append. Compaction uses this to carry over the times of the segments that it replaces. */
   noteTimes(firstAppendMs: number, lastAppendMs: number): void {
     this.firstAppendMs = firstAppendMs;
     this.lastAppendMs = lastAppendMs;

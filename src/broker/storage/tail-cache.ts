@@ -34,7 +34,7 @@ export class TailMemory {
     this.#tails.set(tail, bytes);
   }
 
-  /** Sets the size of a tail. May clear any tail, including this one. */
+  /** Records the size of a cache. If the total exceeds the limit, clears the least recently read caches, which may include this one. */
   hold(tail: TailCache, bytes: number): void {
     this.#bytes += bytes - (this.#tails.get(tail) ?? 0);
     this.#tails.set(tail, bytes);

@@ -31,7 +31,7 @@ export interface TopicMetadata {
   readonly configs: Readonly<Record<string, string>>;
 }
 
-/** Version 2 added quotas. Brokers that do not know them refuse the file instead of dropping them. */
+/** The version of the file format. Version 2 added quotas, so that an older broker refuses the file instead of silently dropping the quotas. */
 const format = 2;
 const formatWithoutQuotas = 1;
 const fileName = 'metadata.json';

@@ -29,7 +29,7 @@ export function writeTopicId(folder: string, id: string): void {
   replaceFile(join(folder, topicIdFile), text, { isSynced: true });
 }
 
-/** Returns the topic id that a partition's folder has, or undefined if the folder does not exist. */
+/** Reads the topic id in a partition's folder. Returns `unreadable` if the id is missing or invalid, and undefined if the folder does not exist. */
 export async function topicIdIn(folder: string): Promise<string | 'unreadable' | undefined> {
   try {
     const text = await readFile(join(folder, topicIdFile), 'utf8');
@@ -47,9 +47,7 @@ export async function topicIdIn(folder: string): Promise<string | 'unreadable' |
   }
 }
 
-/**
- * Removes what a crash left of topics that were being deleted: folders of these topic ids, and those already renamed.
- */
+/** Finishes topic deletions that a crash interrupted. Removes the folders of these topic ids, and all folders already renamed for deletion. */
 export async function removeDeletedFolders(folder: string, deletedIds: readonly string[]): Promise<void> {
   if (deletedIds.length > 0) {
     for (const name of await partitionFolders(folder)) {

@@ -6,7 +6,7 @@ type Kind = 'boolean' | 'int' | 'long' | 'double' | 'string' | 'list';
 interface TopicConfig {
   readonly kind: Kind;
   readonly default: string;
-  /** The broker setting that has the default in Kafka. */
+  /** The name of the broker setting from which Kafka takes this setting's default, if there is one. */
   readonly brokerName: string | undefined;
   readonly about: string;
   /** Returns a description of the valid values if `value` is invalid, or else undefined. */
@@ -111,7 +111,7 @@ export const topicConfigs = {
 } as const satisfies Record<string, TopicConfig>;
 
 export type TopicConfigName = keyof typeof topicConfigs;
-/** Settings that differ from the defaults. */
+/** The settings that were set explicitly for a topic. All others have their defaults. */
 export type TopicOverrides = Readonly<Partial<Record<TopicConfigName, string>>>;
 
 const table: Readonly<Record<string, TopicConfig>> = topicConfigs;

@@ -213,7 +213,7 @@ export class Topics {
           );
         });
       }
-      // The next change saves the shorter list. A start before then only looks for files that no longer exist.
+      // Remove the id only in memory; the next change saves the list. If the broker restarts first, it just finds no files left to delete.
       if (isGone) {
         const deletedIds = this.#metadata.deletedIds.filter((each) => each !== id);
         this.#metadata = { ...this.#metadata, deletedIds };
@@ -380,8 +380,8 @@ export class Topics {
     const folder = this.#folderOf(name, partition);
     const { flush, acceptsDataLoss = false, clock, logger } = this.#options;
     const owner = await topicIdIn(folder);
-    // The folder may be left over from a topic that was being created or deleted. If its id cannot be read, its name
-    // decides.
+    // An existing folder may be left over from a topic that was being created or deleted. If the folder's topic id is unreadable, an existing topic with
+    // that name keeps the folder.
     const known = owner === undefined || owner === id ? undefined : this.#byId.get(owner);
     if (which === 'new' && known !== undefined) throw sameFolder(known);
     const isOfAnother = owner !== undefined && (which === 'new' || (owner !== id && owner !== 'unreadable'));

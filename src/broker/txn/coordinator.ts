@@ -118,8 +118,8 @@ export class TransactionCoordinator implements Service {
   }
 
   /**
-   * Resolves when the decision is in the log and the markers have been tried once. Kafka replies before the markers. Here the markers are
-   * local, and waiting for them saves the client's next transaction from CONCURRENT_TRANSACTIONS.
+   * Commits or aborts a transaction. Resolves when the decision is in the log and each marker has been attempted once. Kafka replies before it
+   * writes the markers. This broker waits for them, so that the client's next transaction does not get CONCURRENT_TRANSACTIONS.
    */
   async end(id: string, producer: ProducerIdentity, commit: boolean): Promise<KafkaErrorName> {
     return this.#decide(id, (transaction, nowMs) => transaction.end(producer, commit, nowMs));
@@ -139,13 +139,13 @@ export class TransactionCoordinator implements Service {
     return error === 'TRANSACTION_ABORTABLE' && !knowsAbortable ? 'INVALID_TXN_STATE' : error;
   }
 
-  /** Returns undefined if the transactional id is unknown. Throws a `KafkaError` while the log is being read. */
+  /** Returns the state of a transactional id, or undefined if the id is unknown. Throws a `KafkaError` unless the coordinator is running. */
   describe(id: string): TransactionState | undefined {
     this.#assertActive();
     return this.#transactions.get(id)?.state;
   }
 
-  /** Throws a `KafkaError` while the log is being read. */
+  /** Returns all transactional ids with their states. Throws a `KafkaError` unless the coordinator is running. */
   list(): ReadonlyArray<readonly [id: string, state: TransactionState]> {
     this.#assertActive();
     return Array.from(this.#transactions, ([id, { state }]) => [id, state] as const);
@@ -249,7 +249,7 @@ export class TransactionCoordinator implements Service {
     });
   }
 
-  /** Returns the partitions that still need a marker. */
+  /** Writes the marker to each partition. Returns the partitions for which the write must be retried. */
   async #writeMarkers(marker: Marker, partitions: readonly TopicPartition[]): Promise<TopicPartition[]> {
     const { targets, logger } = this.#options;
     const tried = partitions.map(async (target) => {

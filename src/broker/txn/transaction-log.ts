@@ -8,7 +8,7 @@ import {
   transactionStatuses,
 } from './transaction-state.ts';
 
-/** Records have no API key. */
+/** A placeholder for the API key that `message` requires. These schemas describe records, which belong to no API. */
 const noApiKey = -1;
 
 /** TransactionLogKey in Kafka. */

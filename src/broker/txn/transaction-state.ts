@@ -23,8 +23,8 @@ export type PartitionSet = ReadonlyMap<string, ReadonlySet<number>>;
 export interface TransactionState extends ProducerIdentity {
   readonly status: TransactionStatus;
   /**
-   * The producer before the last InitProducerId, to recognize a repeated request (KIP-360). Kafka's format does not save it, so a restart
-   * fences such a request. The id is -1 if there was no such producer or it is unknown.
+   * The producer id before the last InitProducerId, or -1 if there was none or it is unknown. It serves to recognize a retry of that request
+   * (KIP-360). Kafka's log format does not store it, so after a restart such a retry gets PRODUCER_FENCED.
    */
   readonly previousProducerId: number;
   readonly lastProducerEpoch: number;

@@ -47,7 +47,7 @@ const noEpoch = -1;
 const noProducerId = -1;
 const epochMax = 0x7fff;
 
-/** The last epoch for producers. The one above it is reserved for fencing. */
+/** The highest epoch that a producer can get. `epochMax` is reserved, so that this producer can still be fenced by raising the epoch. */
 const epochHandedOutMax = epochMax - 1;
 
 const endedStatuses: readonly TransactionStatus[] = ['Empty', 'CompleteCommit', 'CompleteAbort'];
@@ -70,7 +70,7 @@ export class Transaction {
     this.#state = state;
   }
 
-  /** An unused transactional id. It has no epoch until the first one is in the log. */
+  /** Creates the state of a new transactional id. Its epoch is -1 until the first epoch is in the log. */
   static create(producerId: number, timeoutMs: number, nowMs: number): Transaction {
     return new Transaction({
       status: 'Empty',
@@ -129,8 +129,8 @@ export class Transaction {
   #handOut({ timeoutMs, expected, newProducerId }: InitRequest, nowMs: number): Outcome {
     const { producerId, producerEpoch, lastProducerEpoch } = this.#state;
     const isItself = expected === undefined || this.isNew || expected.producerEpoch === producerEpoch;
-    // The producer repeats a request whose response was lost. It gets the same response: if another producer had started in between, the last epoch would
-    // be -1.
+    // Detect a retry after a lost response, which gets the same response again. If another producer had started in between, `lastProducerEpoch` would be -1
+    // and would not match.
     const isRepeated = !isItself && expected.producerEpoch === lastProducerEpoch;
     if (!isItself && !isRepeated) return answer('PRODUCER_FENCED');
     const isExhausted = producerEpoch >= epochHandedOutMax;
@@ -218,8 +218,8 @@ export class Transaction {
   }
 
   /**
-   * Whether the producer may write to a partition (KIP-890). Records outside the transaction would never get a marker,
-   * and would block readers forever.
+   * Returns NONE if the partition is part of the producer's open transaction, or else an error code (KIP-890). Records outside the transaction
+   * would never get a marker, and would block readers forever.
    */
   verify(producer: ProducerIdentity, partition: TopicPartition): KafkaErrorName {
     const error = this.#producerError(producer);

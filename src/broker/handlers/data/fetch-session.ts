@@ -73,7 +73,7 @@ export class FetchSessions {
   }
 }
 
-/** The partitions that one client reads. The session listens to their logs, so a fetch spends nothing on idle ones. */
+/** A fetch session, which remembers the partitions that one client reads. It listens for appends, so that a fetch can skip idle partitions. */
 export class FetchSession {
   readonly id = randomInt(1, int32Max);
   readonly version: number;
@@ -144,7 +144,7 @@ export class FetchSession {
       const finish = (): void => {
         this.#onAppend = undefined;
         cancel();
-        // The rest of a Produce request is appended first, so that one answer has all of it.
+        // Resolve in the next turn, after the rest of the Produce request is appended, so that one response has all its records.
         setImmediate(resolve);
       };
       const cancel = clock.after(timeoutMs, finish);

@@ -135,7 +135,7 @@ export function fetch({ topics, clock, faults }: Parts) {
       responses.push({ topic: wantedTopic.topic, topicId: wantedTopic.topicId, partitions });
     }
     room.keep(recordBytes);
-    // Waiting would not help: the answer has no room for more.
+    // If the memory limit has reduced this response, send it at once instead of waiting for more records.
     isUrgent ||= room.isShort && recordBytes > 0;
     return {
       response: { responses, expectedBytes: (count + 1) * partitionBytes, release },

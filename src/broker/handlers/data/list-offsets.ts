@@ -10,7 +10,7 @@ import { checkLeaderEpoch, eachPartition, partitionOf } from './partition-of.ts'
 const latest = -1;
 const earliest = -2;
 const maxTimestamp = -3;
-/** There is no tiered storage: everything is local. */
+/** Asks for the first offset on the local disk. The broker has no tiered storage, so the result is the same as for `earliest`. */
 const earliestLocal = -4;
 const latestTiered = -5;
 

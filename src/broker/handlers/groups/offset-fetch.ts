@@ -32,7 +32,7 @@ export const offsetFetch = (groups: GroupCoordinator) => {
         }),
       };
     },
-    // Each version writes only the fields it has.
+    // This response has the fields of all versions. The encoder writes only those of the request's version.
     failure: (errorCode, _message, { topics, groups: asked }) => ({
       errorCode,
       topics: (topics ?? []).map(({ name, partitionIndexes }) => ({

@@ -10,7 +10,7 @@ type FetchResponse = MessageInput<typeof fetchApi.response>;
 
 /** Kafka's name for a client that has not logged in. */
 const anonymous = 'ANONYMOUS';
-/** The approximate sizes that Kafka counts for the parts of a response besides records, which are mostly fields of a fixed size. */
+/** The approximate sizes of the parts of a fetch response other than records. As in Kafka, these bytes count toward the quota too. */
 const responseBytes = 18;
 const topicBytes = 18;
 const partitionBytes = 42;
@@ -42,9 +42,9 @@ export function produceWithinQuota(produce: Handler, quotas: ClientQuotas, clock
 }
 
 /**
- * Fetch with quotas. A response over the quota is not sent: the client gets an empty one that says how long to wait, and is not charged
- * (KIP-219). A single response is kept within what the quota allows after an idle period, or a client with a small quota would never get
- * records.
+ * Wraps the Fetch handler to enforce quotas. If a response exceeds the quota, the client gets an empty response with a delay instead, and is
+ * not charged (KIP-219). Each fetch is limited to the burst size, which is what the quota allows after an idle period. Otherwise every
+ * response could exceed a small quota, and the client would never get records.
  */
 export function fetchWithinQuota(fetch: Handler, quotas: ClientQuotas): Handler {
   return {

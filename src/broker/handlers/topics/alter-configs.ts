@@ -44,7 +44,7 @@ const ignoredBrokerSettings = [
   'sasl.kerberos.min.time.before.relogin',
 ];
 
-/** AlterConfigs (key 33) replaces all settings that a topic has of its own. */
+/** AlterConfigs (key 33) replaces all settings of a topic. Settings that the request omits return to their defaults. */
 export const alterConfigs = (parts: Parts): Handler =>
   altering(alterConfigsApi as unknown as typeof incrementalAlterConfigsApi, parts, (_before, changes) =>
     overridesOf(changes),
@@ -104,7 +104,7 @@ function changedBy(before: TopicOverrides, changes: readonly Change[]): TopicOve
     throw new KafkaError('INVALID_REQUEST', 'Error due to duplicate config keys');
   }
   for (const change of changes) {
-    // As in Kafka, a setting that does not exist can be deleted: programs delete all that they know of.
+    // As in Kafka, deleting an unknown setting is no error, because some programs delete every setting that they know.
     if (change.configOperation === operations.delete) {
       delete overrides[change.name as TopicConfigName];
       continue;

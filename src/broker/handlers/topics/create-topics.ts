@@ -60,7 +60,7 @@ export function createTopics({ topics, faults, defaultPartitions }: Parts) {
   });
 }
 
-/** Throws a `KafkaError` for what a single broker does not support. */
+/** Converts a topic in the request into a `NewTopic`. Throws a `KafkaError` if the topic is invalid or needs more than one broker. */
 function newTopicOf(
   { name, numPartitions, replicationFactor, assignments, configs }: Wanted,
   preset: number,

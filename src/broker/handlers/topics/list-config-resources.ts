@@ -4,7 +4,7 @@ import { handler } from '../../server/handler.ts';
 import { brokerId, type Topics } from '../../topics/topics.ts';
 import { resourceTypes } from './config-entries.ts';
 
-/** Version 0 lists client metrics only. */
+/** The first version in which a request can name resource types. Version 0 lists only client metrics. */
 const typesFrom = 1;
 
 /** ListConfigResources (key 74). There are no groups or client metrics with settings. */

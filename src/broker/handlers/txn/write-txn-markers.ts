@@ -8,8 +8,8 @@ import { coordinatorEpoch, type TransactionTargets } from '../../txn/coordinator
 type Marker = MessageValue<typeof writeTxnMarkersApi.request>['markers'][number];
 
 /**
- * WriteTxnMarkers, version 1. Kafka's coordinator uses it to end transactions on other brokers; here, only
- * administrators do, for a hanging transaction (KIP-664). The state of the transactional id does not change.
+ * Handles WriteTxnMarkers, version 1. In Kafka, the coordinator sends this request to end transactions on other brokers. Here only
+ * administrators send it, to end a hanging transaction (KIP-664). The state of the transactional id does not change.
  */
 export function writeTxnMarkers({ targets, faults }: { targets: TransactionTargets; faults: Faults }): Handler {
   const write = async (marker: Marker, topic: string, partition: number): Promise<object> => {
