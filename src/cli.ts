@@ -39,8 +39,8 @@ try {
     // If the command has failed, this error may be the cause, which has been reported already.
     if (code === 0) throw error;
   });
-  // After a success the process ends by itself, since a node keeps running after its command has returned. After a failure, a
-  // connection that does not answer may keep it alive.
+  // After a success, the process is not ended here, because a node keeps running after its command has returned. After a failure, the exit is forced,
+  // because a connection that hangs could keep the process alive.
   if (code !== 0) process.exit(code);
 } catch (error) {
   // A fault of the environment is reported in one line. A bug in the program is reported with its stack.

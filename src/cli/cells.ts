@@ -19,8 +19,8 @@ export interface EntryColumns {
 const nested = '$included';
 
 /**
- * Returns a column for each path in `fields`. If `fields` is empty, the first `most` fields that the values have get a column each. Up to `most`
- * columns of included rows follow.
+ * Chooses the columns for entries: one for each path in `fields`. If `fields` is empty, each field of the values gets a column, up to `most` fields.
+ * The fields of included rows get up to `most` further columns.
  */
 export function entryColumns(entries: readonly string[], fields: readonly string[], most: number): EntryColumns {
   const own = valueColumns(entries, fields, most);
@@ -114,7 +114,10 @@ export function memberCells(json: string, names: readonly string[]): Cells {
   return names.map((name) => members.get(name));
 }
 
-/** Returns the JSON at a path. A path through an array gives an array of what the items have there. A member's name may contain dots, as in a filter. */
+/**
+ * Returns the JSON at a path. If the path crosses an array, the rest of the path is applied to each item, and the result is an array. A member's name
+ * may contain dots, as in a filter.
+ */
 function valueAt(json: string | undefined, path: readonly string[], showsEmpty = true): string | undefined {
   if (json === undefined || path.length === 0) return json;
   if (json.startsWith('{')) {

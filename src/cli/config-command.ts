@@ -104,7 +104,10 @@ export const configCommand = command({
   },
 });
 
-/** Returns a warning if no index leads to the rows that a claim selects. Other fields of the view's filter may come first in the index. */
+/**
+ * Returns a warning if the view filters rows by a claim, but no index of the table begins with a field that is compared with a claim. An index also
+ * counts if only other fields of the view's filter come before that field.
+ */
 function indexWarning({ name, indexes }: TableSettings, view: NamedView): string | undefined {
   const { claimed, tested } = view;
   const leadsToClaim = (fields: readonly string[]): boolean =>
@@ -139,7 +142,7 @@ function sourceText(source: string | undefined): string {
 
 function valueText(option: Option, source: string | undefined, variables: NodeJS.ProcessEnv): string {
   if (source === undefined) return option.default ?? option.defaultNote ?? '';
-  // Values from a client.properties are hidden too, because a line there may have run into the next one, which may have a secret.
+  // Values from a client.properties are hidden too. A line there may be joined with the next line by mistake, so any value may contain a secret.
   if (option.secret || option.hidden || source === options.kafkaConfigFile.env) return hidden;
   const text = variables[option.env!]!;
   return mayHaveSecret(text) ? hidden : text;

@@ -9,7 +9,7 @@ import { commandHelp, overview } from './help.ts';
 const helpWords = ['--help', '-h'];
 const versionWords = ['--version', '-v'];
 
-/** Returns the arguments with `start` in front if they name no command. */
+/** Inserts the default command `start` if the arguments are empty or begin with a flag other than --help or --version. */
 export function withDefault(argv: readonly string[]): readonly string[] {
   const [first] = argv;
   const isBare = first === undefined || (first.startsWith('-') && ![...helpWords, ...versionWords].includes(first));

@@ -27,7 +27,10 @@ const clocksDifferMsMax = 1_000;
 /** A node is reported once it has used this share of its memory. At 90%, it refuses new values. */
 const memoryPercentMax = 80;
 const fullPercent = 90;
-/** Another partitioner counts as a better fit only if it leads by more than this, because some keys fit any partitioner by chance. */
+/**
+ * Another partitioner counts as a better fit only if its share of matching keys is higher by more than this many percentage points. Some keys match
+ * any partitioner by chance.
+ */
 const leadPercentMin = 5;
 const mebibyte = 1024 * 1024;
 
@@ -107,7 +110,10 @@ export function notesOf({ facts: all, topics }: Examination): string[] {
   });
 }
 
-/** Returns whether all nodes allow retention for the topic. If a node's tables differ in a setting, it reports `TABLE:VALUE` in the order of its topics. */
+/**
+ * Returns whether all nodes allow retention for the topic. If a setting differs between a node's tables, the node reports a list of `TABLE:VALUE`, in
+ * the order of its topics.
+ */
 function allowRetention(topic: string, nodes: Facts): boolean {
   const allows = ([, facts]: Facts[number]): boolean => {
     const setting = facts.settings.ALLOW_RETENTION ?? '';

@@ -87,8 +87,8 @@ async function* entryPages(flags: DumpFlags, note: (line: string) => void): Asyn
 }
 
 /**
- * Returns the next page of the scan. It sends the first page's position, which a node refuses if the table's topic has changed, so a dump never mixes
- * two topics.
+ * Returns the next page of the scan. The request includes the position of the first page. A node refuses that position if the table's topic has
+ * changed, so a dump never mixes two topics.
  */
 async function scanPage(flags: DumpFlags, after: Buffer | undefined, position: string): Promise<string> {
   const query = { after, where: flags.where, limit: pageEntries, consistency: position === '' ? undefined : 'session' };
@@ -117,7 +117,7 @@ function dumpEntry(entry: ReadonlyMap<string, string>, isStoredAsText: boolean):
   return { key, json: object ?? compact(json), isText: object !== undefined };
 }
 
-/** Returns the text if it is JSON that `load` would write in exactly this way, and undefined otherwise. */
+/** Returns the text if it is valid, compact JSON, which `load` would write back unchanged. Returns undefined otherwise. */
 function compactObject(text: string): string | undefined {
   try {
     JSON.parse(text);

@@ -16,7 +16,7 @@ import { type CliContext, command } from './command.ts';
 import { loginFault } from './login-fault.ts';
 import { percentEncoded } from './node-request.ts';
 
-/** The first query on a field of a large topic takes some seconds, and a person would rather wait than ask again. */
+/** The read timeout is long because the first query on a field of a large topic takes seconds, and a user would rather wait than retry. */
 const readTimeoutMs = 30_000;
 /** The console's default port differs from a node's, so that `bitacora start` can run beside `bitacora explore`. */
 const defaultPort = 8092;
@@ -29,7 +29,7 @@ const viewAddress: OptionType<string> = {
     /^#?(\/(?:keys|changes|sql)\/.+)$/s.exec(text)?.[1]?.replace(/[^!-~]+/g, (other) => percentEncoded(other)),
 };
 
-/** These options say how to read topics without a node, and mean the same as for a node. */
+/** The options of the commands that read topics without a node: `explore`, `mcp` and `sql`. */
 export const readerOptions = {
   ...kafkaOptions,
   kafkaClientId: { ...kafkaOptions.kafkaClientId, defaultNote: 'bitacora-explore' },
@@ -109,7 +109,7 @@ export function noteLogger(level: Parameters<typeof jsonLogger>[0], note: CliCon
   return jsonLogger(level, (json) => note(`bitacora: ${JSON.parse(json).msg}`));
 }
 
-/** Returns the settings and connections for reading topics. `explain` throws an error again, with advice if the login has caused it. */
+/** Returns the settings and connections for reading topics. The returned function `explain` rethrows an error, and adds advice if the login caused it. */
 export function readerSetUp(values: ValuesOf<typeof readerOptions>, { environment, note }: CliContext, logger: Logger) {
   const { brokerPort } = readOptions({ brokerPort: options.brokerPort }, [], environment).values;
   const kafkaClientId = values.kafkaClientId ?? 'bitacora-explore';
@@ -125,7 +125,10 @@ export function readerSetUp(values: ValuesOf<typeof readerOptions>, { environmen
   return { config, connection, registry, logger, explain };
 }
 
-/** Reads the options again, with the argument `kafka` as --broker-list or --kafka-config-file. The context's environment has the other flags already. */
+/**
+ * Parses the options again, and treats the argument `kafka` as the value of --broker-list or --kafka-config-file. The other flags need not be passed,
+ * because the context's environment already has them as variables.
+ */
 export function readWith<O extends Options>(
   known: O,
   kafka: string | undefined,

@@ -141,7 +141,10 @@ export function fingerprint({ partition, timestampMs = -1, key, value, headers }
   return bits;
 }
 
-/** Writes a field into `fields`, and returns where it ends. The length comes first, so that no bytes can be mistaken for those of the next field. */
+/**
+ * Writes a length and then the bytes into `fields`, and returns the end offset. The length keeps adjacent fields apart, so that "ab", "c" and "a",
+ * "bc" get different hashes.
+ */
 function putField(bytes: Buffer | null, start: number): number {
   const end = start + 4 + (bytes?.length ?? 0);
   if (end > fields.length) {

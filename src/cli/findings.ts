@@ -23,7 +23,7 @@ export interface Findings {
   readonly isLoginRefused?: boolean;
   /** Advice for a refused login, as a part of a sentence. It is absent if the brokers give no reason. */
   readonly loginAdvice?: string;
-  /** The list is empty if the controllers do not respond, and undefined if this user may not ask for them. */
+  /** The state of Kafka's controllers. The list is empty if they do not respond, and undefined if this user may not ask for them. */
   readonly controllers: readonly ControllerState[] | undefined;
   readonly nodes: readonly NodeState[];
 }

@@ -11,7 +11,7 @@ import { progressTo } from './output.ts';
 import type { LoggedRecord } from './record-json.ts';
 import { anyText } from './value-types.ts';
 
-/** An import holds back at most this many bytes of records while it is not yet certain that the topic has no records from elsewhere. */
+/** While an import checks that the topic's existing records come from this export, it buffers new records. It fails if they exceed this many bytes. */
 const heldBytesMax = 256 * 1024 * 1024;
 /** The file is read in chunks of this size. With larger chunks, more records live long enough for the garbage collector to copy them. */
 const chunkBytes = 128 * 1024;
@@ -93,9 +93,9 @@ interface Present {
 }
 
 /**
- * The topic that an import writes to. No other producer may write to it, so the n-th record of a partition in the export gets offset n. An import that
- * is started again therefore knows from the end of each partition which records to skip. The partition's last record must equal the export's record at
- * that offset. Otherwise, the topic has records from elsewhere.
+ * The topic that an import writes to. No other producer may write to it, so the n-th record of a partition in the export gets offset n. If a
+ * partition already ends at offset 100, a restarted import therefore skips the export's first 100 records for it. The last skipped record must equal
+ * the partition's last record. Otherwise, the topic has records from elsewhere, and the import fails. With --append, none of this applies.
  */
 class ImportTarget {
   readonly #options: ImportOptions;

@@ -47,7 +47,7 @@ export function explainInclude<E>(flags: { readonly node: string }, error: E): E
   return isOlder ? olderNode(flags, 'includes', error) : error;
 }
 
-/** Returns the names of the included lists that were cut in these entries. A nested list's name omits the array index of its parent row. */
+/** Returns the names of the included lists that were truncated in these entries. Names have no array index: `lines.3.parts` becomes `lines.parts`. */
 export function cutLists(entries: readonly string[]): string[] {
   const paths = entries.flatMap((entry) => JSON.parse(memberOf(entry, 'cut') || '[]') as string[]);
   return [...new Set(paths.map((path) => path.replace(/\.\d+\./, '.')))];

@@ -135,7 +135,7 @@ async function preview(file: RowFile, output: Output): Promise<void> {
   }
 }
 
-/** Checks the rows against the target. `stale` comes with the ids of all stored keys, and is left with the ids of the keys to delete. */
+/** Checks the rows against the target, and removes their key ids from `stale`. Pass the ids of all stored keys, so that the keys to delete remain. */
 async function check(
   file: RowFile,
   target: LoadTarget,

@@ -4,7 +4,10 @@ import type { KafkaConnection } from '../kafka/options.ts';
 import { systemClock } from '../runtime/clock.ts';
 import { FatalError } from '../runtime/errors.ts';
 
-/** Asks the brokers what they demand, if TLS or the login may have caused the error. */
+/**
+ * Diagnoses a failed connection by probing which TLS and login settings the brokers require. Returns undefined if the error cannot come from those
+ * settings, or if the probe finds nothing.
+ */
 export async function diagnosisOf(error: unknown, connection: KafkaConnection): Promise<Diagnosis | undefined> {
   return [...layers(error)].some(mayBeCausedByLogin) ? diagnose(connection, systemClock) : undefined;
 }

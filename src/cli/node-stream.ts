@@ -27,7 +27,10 @@ export class NodeStream {
     this.#events = events;
   }
 
-  /** Yields the lines that are JSON objects, until `stop` aborts. It calls `request` for each connection, and throws a `NodeError` that is not temporary. */
+  /**
+   * Yields the lines that are JSON objects, until `stop` aborts. It calls `request` for each connection. It throws any error of the first attempt,
+   * and later only a `NodeError` that is not temporary.
+   */
   async *lines(request: () => NodeRequest): AsyncGenerator<string, void> {
     const stop = this.#stop;
     const backoff = new Backoff(retryFirstMs, retryCapMs);

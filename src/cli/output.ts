@@ -66,7 +66,7 @@ export class Output {
   /** Resolves once everything has left the process. */
   async flush(): Promise<void> {
     this.#check();
-    // A stream that was never written to is left alone. Even an empty write can fail, and that must not end a server that only logs.
+    // Nothing is flushed if nothing was written, because even an empty write can fail, and that must not end a server that only logs.
     if (this.closed.aborted || !this.#hasWritten) return;
     await new Promise<void>((resolve) => {
       this.closed.addEventListener('abort', () => resolve(), { once: true });
@@ -80,7 +80,7 @@ export class Output {
   }
 }
 
-/** Returns a function that writes a line to stderr, at most every two seconds and only if it is a terminal. */
+/** Returns a function that passes progress lines to `note`. It passes at most one line every two seconds, and none unless stderr is a terminal. */
 export function progressTo(note: (line: string) => void): (line: string) => void {
   let notedAtMs = Date.now();
   return (line) => {

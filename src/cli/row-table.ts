@@ -7,7 +7,10 @@ import { escaped } from './escapes.ts';
 
 /** The most fields that get a column. A limit is needed because values that are maps may have different field names in each row. */
 export const columnsMax = 100;
-/** A terminal gets wider cells cut to this width. Other output gets them whole, but a cell of more than twice this width does not widen its column. */
+/**
+ * On a terminal, cells other than numbers are truncated to this width. Other output has whole cells, but a cell of more than twice this width does
+ * not widen its column.
+ */
 const cellWidthMax = 40;
 const missing = '-';
 const ascii = /^[ -~]*$/;
@@ -70,8 +73,8 @@ export function keyOf(entry: string): string {
 }
 
 /**
- * Returns the text of a cell. A string keeps its quotes if it would otherwise look blank, missing, or like one of the `others` (non-strings) in its
- * column.
+ * Returns the text of a cell. A string is printed without quotes unless that is ambiguous: if it is blank, is a dash, or equals one of `others`, the
+ * non-strings in its column. For example, the string "1" keeps its quotes if the column also has the number 1.
  */
 function cellOf(json: string | undefined, others: ReadonlySet<string | undefined>): string {
   if (json === undefined) return missing;

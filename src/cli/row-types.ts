@@ -10,12 +10,12 @@ export interface RowSchema {
   readonly items?: RowSchema;
 }
 
-/** A nested object with more names than this in all rows is taken for a map. */
+/** A nested object is typed as a map if it has more than this many different member names across all rows. */
 const namesMax = 100;
 const depthMax = 32;
 const jsonTypes = ['string', 'number', 'boolean', 'array', 'object', 'null'];
 
-/** The JSON types in which formats show a declared type, if that is not always a string. An empty list stands for any type. */
+/** Maps a type that a schema declares to the JSON types that its values can have. A type that is not listed is a string. An empty list means any type. */
 const shownAs: Readonly<Record<string, readonly string[]>> = {
   ...{ boolean: ['boolean'], int: ['number'], number: ['number'], nested: ['array', 'object'], jsonText: [], any: [] },
   ...{ long: ['number', 'string'], double: ['number', 'string'], decimal: ['number', 'string'] },

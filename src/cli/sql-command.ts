@@ -65,7 +65,7 @@ function statementsIn(script: string): Piece[] {
   return rest === undefined ? whole : [...whole, rest];
 }
 
-/** Returns whether the command reads Kafka itself, and does not ask a node. Throws if it would ask a node, but has a flag for reading Kafka. */
+/** Returns true if the command reads Kafka directly, and false if it asks a node. Throws if it would ask a node but has a flag that only applies to Kafka. */
 function choosesKafka(sources: ReadonlyMap<string, string>, flags: Readonly<Record<string, unknown>>): boolean {
   const isFlag = (name: string): boolean => sources.get(name)?.startsWith('--') === true;
   const brokers = ['brokerList', 'kafkaConfigFile'];

@@ -20,7 +20,10 @@ export function parseSkipped(skipped: unknown): NodeSkipped | undefined {
   };
 }
 
-/** Skipped records are a problem if they leave a table empty. Otherwise they get a note, since nobody can take them out of the topic. */
+/**
+ * Reports the records that nodes have skipped. They are a problem if they leave a table empty. Otherwise they only get a note, since nobody can
+ * remove them from the topic.
+ */
 export function skippedIn(nodes: readonly NodeState[]): { readonly problems: Problem[]; readonly notes: string[] } {
   const all = nodes.flatMap(({ id, served = [] }) => served.map((table) => ({ id, ...table })));
   const problems: Problem[] = [];

@@ -62,8 +62,9 @@ function addressOf(text: string): string {
 }
 
 /**
- * Lists each node once, under its own id. A user may name a node by any address that leads to it, such as another name, a forwarded port or a load
- * balancer. The node keeps the user's address as its id only if another process responds at the node's own id, since NODENAME is then wrong.
+ * Lists each node once, under the id that the node reports. A user may name a node by any address that leads to it, such as an alias, a forwarded
+ * port or a load balancer. If a different process responds at the reported id, the node's NODENAME is wrong, so the node stays listed under the
+ * user's address.
  */
 export function byOwnIds(asked: readonly NodeState[]): NodeState[] {
   const nodes = new Map(asked.map((node) => [node.id, node]));
@@ -105,7 +106,7 @@ async function announced(brokers: Brokers, topics: readonly string[]): Promise<R
   return heard;
 }
 
-/** Asks a node over HTTP, with TLS if it needs that. Returns what is wrong if it does not respond. */
+/** Calls `ask` with a plain HTTP connection to the node, and retries with TLS if that fails. If the node does not respond, returns the reason as a string. */
 export async function fromNode<T extends object>(id: string, ask: (http: PeerHttp) => Promise<T>): Promise<T | string> {
   for (const tls of [false, true]) {
     const http = new PeerHttp(urlOf(id, tls), patienceMs, systemClock);

@@ -50,7 +50,7 @@ export type OffsetTarget =
   | { readonly kind: 'offset'; readonly offset: number }
   | { readonly kind: 'time'; readonly timestampMs: number };
 
-/** ISO 8601: a date, or a date and time. Without a time zone it is local time, as in ECMAScript. */
+/** Matches an ISO 8601 date, with an optional time. As in ECMAScript, a time without a zone is local time, but a date alone is UTC. */
 const isoTime = /^\d{4}-\d\d-\d\d(T\d\d:\d\d(:\d\d(\.\d{1,9})?)?(Z|[+-]\d\d:\d\d)?)?$/;
 
 /** A plain number is an offset. `@` marks milliseconds since 1970. */

@@ -25,7 +25,10 @@ export async function withBrokers<T>(
   }
 }
 
-/** Rejects with a `FatalError` if the settings for TLS or the login do not fit Kafka. Commands that wait for Kafka call it so as not to wait in vain. */
+/**
+ * Rejects with a `FatalError` if the TLS or login settings do not match what Kafka requires. Commands that wait for Kafka call it first, because they
+ * would otherwise keep retrying a login that cannot succeed.
+ */
 export function checkLogin(connection: KafkaConnection, doing: string): Promise<void> {
   return withBrokers(connection, doing, async (brokers) => {
     await brokers.nodeIds().catch(async (error: unknown) => {

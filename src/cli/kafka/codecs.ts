@@ -13,7 +13,7 @@ export const compressionTypes = {
   zstd: CompressionTypes.ZSTD,
 } as const;
 
-/** A fetch returns at most 50 MiB, so a batch that unpacks to more than this is not what a producer wrote. */
+/** The size limit of a decompressed batch. A fetch returns at most 50 MiB, so a batch that expands beyond this limit is treated as invalid. */
 const decompressedBytesMax = 128 * 1024 * 1024;
 
 /** Adds the codecs that kafkajs lacks. It has only gzip, and unpacks that without a limit. */

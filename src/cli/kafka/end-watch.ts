@@ -13,7 +13,7 @@ export interface WatchedPartition {
   readonly end: number;
 }
 
-/** The position at which `examine` last found a partition, and the state of the checks while the partition stays there. */
+/** Tracks a partition whose position is not advancing: the position that `examine` last saw, and the state of the checks for a record after it. */
 interface Halt {
   readonly position: number;
   /** The time at which to check whether a record follows the position, by the monotonic clock. */
@@ -23,7 +23,7 @@ interface Halt {
 }
 
 const giveUpAfterMs = 30_000;
-/** A partition in which a record follows is checked again after this time, because Kafka may delete the record before the consumer reads it. */
+/** If a check finds an unread record, the partition is checked again after this time, because Kafka may delete the record before the consumer reads it. */
 const lookAgainMs = 10_000;
 
 export function keyOf(topic: string, partition: number): string {
@@ -32,8 +32,8 @@ export function keyOf(topic: string, partition: number): string {
 
 /**
  * Detects when a kafkajs consumer has reached the end of its partitions. Positions come from the records that the consumer delivers, and from its
- * instrumentation events if a batch has no readable records. The consumer reports nothing in front of batches that compaction has emptied, or while
- * tiered storage withholds records. So if a position does not move, bitacora's own Kafka client checks whether a record follows it.
+ * instrumentation events if a batch has no readable records. The consumer reports nothing if compaction has emptied the next batches, or while tiered
+ * storage withholds records. So if a position stops advancing, bitacora's own Kafka client checks whether any record is left to read.
  */
 export class EndWatch {
   readonly #partitions: ReadonlyMap<string, WatchedPartition>;

@@ -239,8 +239,8 @@ class Reading {
   }
 
   /**
-   * Moves the watched positions to the group's committed offsets, because kafkajs continues from there without telling. Another member may have moved
-   * an offset, or Kafka may have deleted it.
+   * Advances the watched positions to the group's committed offsets, because kafkajs resumes from those offsets without reporting it. Another member
+   * may have moved an offset, or Kafka may have deleted it.
    */
   async #followGroup(admin: Admin): Promise<void> {
     const committed = await committedOffsets(admin, this.groupId).catch(() => undefined);

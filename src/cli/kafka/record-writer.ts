@@ -46,7 +46,7 @@ export class RecordWriter {
   /** The writer of each partition, indexed by partition. */
   readonly #writers: readonly PartitionWriter[];
   readonly #batchBytesMax: number;
-  /** The batches that wait, by partition. No list is empty. */
+  /** The batches that have not been sent yet, by partition. A partition without batches has no entry. */
   readonly #queue = new Map<number, Batch[]>();
   #queueBytes = 0;
   #written = 0;
@@ -175,7 +175,7 @@ export class RecordWriter {
   }
 }
 
-/** Sends the batch until Kafka has it, as long as a retry may help and cannot write it twice. */
+/** Sends a batch, and retries it after temporary errors. It gives up after `retries` retries, or if a retry could write the batch twice. */
 async function append(writer: PartitionWriter, records: readonly EncodableRecord[]): Promise<void> {
   let mayBeWritten = false;
   for (let failures = 0; ; ) {

@@ -81,7 +81,7 @@ export async function createTopic(connection: KafkaConnection, wanted: NewTopic,
   return isCreated;
 }
 
-/** Creates the topic unless it exists. Use it for settings that the user has not chosen, because it leaves out those that Kafka refuses, if it can. */
+/** Creates the topic unless it exists. Where possible, it omits settings that Kafka refuses, so use it only for settings that the user has not chosen. */
 export async function ensureTopic(connection: KafkaConnection, wanted: NewTopic, note: Note): Promise<void> {
   const { topic } = wanted;
   const creation = await withAdmin(connection, `create topic "${topic}"`, (admin) =>

@@ -29,9 +29,9 @@ interface ScanJson {
 
 const bodyBytesMax = 1024 * 1024;
 const headers = { 'content-type': 'application/json' };
-/** The prefix of the id of a key that the node shows in base64. It is half of a surrogate pair, which no valid text has. */
+/** Marks the id of a binary key, which the node shows in base64. This prefix is half of a surrogate pair, so no valid text key can begin with it. */
 const bytesMark = '\ud800';
-/** With the format `auto`, the node's answer to this text tells whether the table has a schema. */
+/** A test key and value that is not JSON. With the format `auto`, the node's response to it reveals whether the table has a schema. */
 const probe = 'not JSON';
 
 /** Writes through a node, which converts keys and values to the formats of the table. */
@@ -141,7 +141,7 @@ export class NodeTarget implements LoadTarget {
     }
     this.hasJsonKeys = key === 'json';
     if (key === 'connect' && this.hasKeyFormat) {
-      // The leading space survives only if the keys are strings, which the node shows without quotes.
+      // This tests whether the keys are JSON. The node returns ' 1' unchanged only if the keys are plain strings.
       this.hasJsonKeys = await this.#askKeyIds([' 1']).then(([id]) => id !== ' 1', isRefused);
     }
     if (!['string', 'bytes', 'json'].includes(value)) {

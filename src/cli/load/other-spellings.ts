@@ -7,10 +7,13 @@ const cure =
   'Set KEY_FORMAT and SCHEMA_REGISTRY_URL as the nodes have them, or KEY_FORMAT=string if keys are plain text. Nothing was written';
 
 /**
- * Returns the keys of the rows that have to be written again after the deletions. `load --topic` cannot ask the nodes for their KEY_FORMAT. If the
- * nodes take a deleted key for another spelling of a key in the file, the tombstone hides the row that was just written. Throws if writing the row
- * again would not help: when the nodes may have binary keys and so cannot read the file's keys, or when the tombstone would be dated later than the
- * row. `stale` has the bytes of the keys to delete, one character for each byte.
+ * Returns the keys of the rows that have to be written again after the deletions. `load --topic` cannot ask the nodes for their KEY_FORMAT, so a
+ * deleted key may be another spelling of a key in the file, such as `1.0` and `1`. The tombstone would then hide the row that was just written.
+ *
+ * Throws if writing the row again would not help. That is the case if the nodes may use binary keys and so cannot read the file's keys, or if the
+ * tombstone would get a later timestamp than the row.
+ *
+ * `stale` has the keys to delete, with one character for each byte.
  */
 export async function keysWithOtherSpellings(
   file: RowFile,
@@ -25,7 +28,8 @@ export async function keysWithOtherSpellings(
       `--sync would delete keys that are numbers in binary or name a schema, and so may be those of the file. ${cure}`,
     );
   }
-  // Every key passes through `valueOf` once before its result is kept, because the results are final only when all keys have been seen.
+  // This first pass shows every key to `valueOf`. The values are collected in a second pass, because they are final only once all keys have been
+  // seen.
   const known = keys.filter((key) => typeof values.valueOf(key) === 'string');
   const staleValues = new Set(known.map((key) => values.valueOf(key, false)));
   const aheadByValue = new Map(known.filter(isDatedAhead).map((key) => [values.valueOf(key, false), key]));

@@ -5,7 +5,10 @@ import { NodeError } from '../node-request.ts';
 /** A request is retried for this long, which is enough for a node or a broker to restart. */
 const patienceMs = 60_000;
 
-/** A request may succeed when it is repeated after these errors. The error of a swap is not listed, because the remaining rows would go to another topic. */
+/**
+ * The codes of temporary errors, after which a request is retried. The error of a swap is not listed, because the remaining rows would go to another
+ * topic.
+ */
 export const passingCodes: ReadonlySet<string> = new Set([
   'log_unavailable',
   'write_outcome_unknown',

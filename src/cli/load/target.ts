@@ -21,7 +21,7 @@ export interface KeyDoubt {
   readonly isDatedAhead: (key: Buffer) => boolean;
 }
 
-/** Where `bitacora load` writes: a table of a node, or a topic. The *id* of a key is the same for all texts that mean this key. */
+/** The destination of `bitacora load`: a node's table, or a topic. A key's *id* is its canonical text, which the target uses to compare keys. */
 export interface LoadTarget {
   /** The target's name in messages, such as `table "products"`. */
   readonly name: string;
@@ -32,7 +32,7 @@ export interface LoadTarget {
   readonly hasJsonKeys: boolean;
   /** Whether values may be refused for another reason than their size. */
   readonly hasValueFormat: boolean;
-  /** Set if the nodes may treat keys as equal that this target tells apart. The ids are then the bytes of the keys. */
+  /** Present if two keys that differ for this target may be the same key for the nodes. The ids are then the bytes of the keys. */
   readonly keyDoubt?: KeyDoubt | undefined;
   /** Returns the ids of all keys that have a value. The caller may remove from the set the ids that `check` has returned. */
   storedKeys(): Promise<Set<string>>;

@@ -44,7 +44,8 @@ export class ResultScreen implements LiveView {
 
   constructor(output: Output) {
     this.#output = output;
-    // A resize clears the screen, because the terminal may have wrapped the old lines, so their start is unknown. The next write reports any fault.
+    // A resize clears the screen, because the terminal may have rewrapped the old lines, so it is unknown where they start. A write error is ignored
+    // here, because the next write reports it.
     this.close = output.onResize(() => void this.#draw(this.#fitted(), clearScreen).catch(() => {}));
   }
 

@@ -16,7 +16,7 @@ export interface Question {
   readonly columns: readonly string[];
   /** The limit of all pages together. */
   readonly limit: number;
-  /** Returns the JSON of the query for the page that follows `found` items. The members of `more` are added to it. */
+  /** Returns the JSON query for the next page, given that `found` items have arrived so far. The members of `more` are added to the query. */
   body(found: number, more: object): string;
   /** Returns the JSON to print for an entry or a group. */
   shown(item: string): string;

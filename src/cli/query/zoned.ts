@@ -25,8 +25,8 @@ export function zoneOf(name: string): Zone {
 }
 
 /**
- * Returns the filter with each time that lacks an offset read in --zone and converted to UTC. It asks the node which fields hold times, and throws a
- * `UsageError` if such a time is compared with another field.
+ * Converts the filter's times that have no UTC offset from --zone to UTC. It asks the node which fields hold times. Throws a `UsageError` if such a
+ * time is compared with a field that holds neither times nor dates.
  */
 export async function filterInZone(flags: QueryFlags, where: string): Promise<string> {
   if (flags.zone === undefined || !withoutOffset.test(where)) return where;

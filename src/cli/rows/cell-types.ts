@@ -57,8 +57,9 @@ export interface Example {
 }
 
 /**
- * The rules for which cells are numbers. `exact` is for keys and dumps, whose types must never change: a number must survive a double unchanged.
- * `ordinary` accepts any fraction. With `declared`, the user has said that the column has numbers, so only the decimal mark has to be found.
+ * Selects which cells count as numbers. `exact` accepts only numbers that a double holds unchanged. It is for keys and dumps, whose types must never
+ * change. `ordinary` also accepts fractions that a double rounds. `declared` is for a column that the user has declared as numbers, so only the
+ * decimal mark has to be detected.
  */
 export type NumberRules = 'exact' | 'ordinary' | 'declared';
 
@@ -111,17 +112,17 @@ export class ColumnEvidence {
     return isMostly || this.#beginsWithNumber || this.hasAmount;
   }
 
-  /** Whether the first cell that is no number is an amount. */
+  /** Whether the first non-numeric cell is a formatted amount, such as `$12.50` or `15 %`. */
   get hasAmount(): boolean {
     return this.word !== undefined && this.word.cell.length < 40 && likeAmount.test(this.word.cell);
   }
 
-  /** Whether the column would be text by the exact rules. */
+  /** Whether the column has cells that only the `ordinary` rules accept, such as NA or .5. By the `exact` rules, it would be text. */
   get needsTolerance(): boolean {
     return this.rules === 'ordinary' && (this.#hasInexact || this.markers.size > 0);
   }
 
-  /** Whether a cell such as 3,05 or 1.234,5 shows that the commas are not those of lists. */
+  /** Whether a cell such as 3,05 or 1.234,5 shows that the column's commas are not list separators. */
   get rulesOutLists(): boolean {
     return this.#hasUnlikeList;
   }

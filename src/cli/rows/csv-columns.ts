@@ -38,13 +38,13 @@ interface FileFacts {
   readonly options: RowOptions;
   readonly delimiter: string;
   readonly marks: Marks;
-  /** The decimal marks in only those columns that have numbers by the `exact` rules too. */
+  /** The decimal marks found in the columns that are numeric even by the `exact` rules. */
   readonly exactMarks: Marks;
   /** The markers that are null in some column, or that the user has named. */
   readonly nulls: readonly string[];
 }
 
-/** The decision whether a column has numbers, which it has if `decimal` is set. `note` tells the user of any doubt about the decision. */
+/** Says whether a column is numeric: it is if `decimal` is set. `note` tells the user of any doubt about this decision. */
 interface NumberVerdict {
   readonly decimal?: Decimal;
   readonly note?: string;
@@ -57,7 +57,7 @@ export function markersOf(declared: ColumnType | undefined, { nullValues }: RowO
   return declared === undefined || declared === 'number' ? usualMarkers : noMarkers;
 }
 
-/** Settles the type of each column, and says where the user may have expected another. Throws if numbers are ambiguous. */
+/** Decides the type of each column, and adds a note where the user may have expected another type. Throws if numbers are ambiguous. */
 export function typedColumns(
   columns: readonly SurveyedColumn[],
   delimiter: string,
@@ -143,7 +143,8 @@ function numberVerdict(name: string, evidence: ColumnEvidence, file: FileFacts):
   if (own !== undefined || doubt === undefined) return fitting(own ?? 'point');
 
   const isSemicolons = file.delimiter === ';';
-  // A column that earlier releases load as text must not make the decimal mark of other columns ambiguous, since those may be keys.
+  // `exactMarks` is tried first. It ignores the columns that earlier releases load as text, so that those cannot change how this column is read. That
+  // matters because this column may be a key.
   for (const { hasPoints, hasCommas } of evidence.needsTolerance ? [file.marks] : [file.exactMarks, file.marks]) {
     if (hasCommas && !hasPoints && isSemicolons) return { decimal: 'comma' };
     if (!hasCommas && (hasPoints || (!isSemicolons && isJsonNumber(doubt.cell)))) return fitting('point');
@@ -167,7 +168,7 @@ function textNote({ name, isKey, evidence }: SurveyedColumn, file: FileFacts): s
   return `${isText(name, word)} If that stands for no value, add ${flags}.`;
 }
 
-/** Says what the cells of a column may lose as numbers. */
+/** Returns a note if reading a column as numbers may lose information, as when the version 1.10 becomes 1.1. */
 function lossNote(
   { name, evidence }: SurveyedColumn,
   decimal: Decimal | undefined,
@@ -205,7 +206,7 @@ function markerNote({ name, evidence }: SurveyedColumn, type: ColumnType, file: 
   return `In the column ${shown(name)}, ${placed(marker)} stays text. ${cure}`;
 }
 
-/** Returns the --null-value flags to advise for `markers`. The flag replaces the usual markers, so the advice repeats those that are in use. */
+/** Returns the --null-value flags to suggest for `markers`. That flag turns off the default null markers, so the result also lists those already in use. */
 function nullFlags(file: FileFacts, markers: readonly string[]): string {
   return [...new Set([...file.nulls, ...markers])].map((marker) => typedFlag('null-value', marker)).join(' ');
 }

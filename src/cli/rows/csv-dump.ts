@@ -45,7 +45,7 @@ class DumpColumn {
     }
   }
 
-  /** Settles the type, once all rows have been added, and returns the cell of the header. */
+  /** Decides the column's type and returns its header cell. Call it after all rows have been added. */
   settle(rowCount: number): string {
     const isOptional = this.#count < rowCount;
     const [only = 'text', another] = this.#types;

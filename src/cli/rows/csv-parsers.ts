@@ -5,7 +5,7 @@ export type QuoteStyle = (typeof quoteStyles)[number];
 export interface Parsed {
   /** The complete records before the first fault. */
   readonly records: string[][];
-  /** The place in the text after the last record. It means nothing if there is a fault. */
+  /** The index in the text after the last record. It is meaningless if `hasFault` is true. */
   readonly end: number;
   /** Whether the next record is faulty, because it has text after a closing quote. */
   readonly hasFault: boolean;
@@ -87,7 +87,7 @@ function parseCells(
   return { records, end, hasFault: false };
 }
 
-/** Returns the index after any spaces, a quoted text on one line, and the spaces that follow it. Returns `start` if no such quoted text is there. */
+/** Skips a quoted text with the spaces around it, and returns the index after them. Returns `start` if there is no quoted text, or if it spans lines. */
 function passSpacedQuotes(text: string, start: number): number {
   let opening = start;
   while (text[opening] === ' ') opening += 1;

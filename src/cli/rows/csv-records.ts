@@ -26,13 +26,16 @@ export interface Header {
   readonly quotes: QuoteStyle;
   /** Whether each delimiter is followed by a space that is not part of the cell. */
   readonly isSpaced?: boolean;
-  /** Whether a delimiter ends a cell even between quotes that follow a space. This is needed for cells that hold only a ditto mark ("). */
+  /**
+   * Whether a quote after a space counts as an ordinary character, so that `a, ", ", b` has four cells. This is needed for cells that hold only a
+   * ditto mark (").
+   */
   readonly splitsSpacedQuotes?: boolean;
   /** The cells of the header, without the empty ones at the end. */
   readonly cells: readonly string[];
   /** The number of cells, including the empty ones at the end. */
   readonly width: number;
-  /** The place in the text where the header begins, or the rows if the file has no header. */
+  /** The index in the text at which the header begins. If the file has no header, it is the index of the first row. */
   readonly offset: number;
   readonly line: number;
 }
@@ -58,7 +61,7 @@ export function isKeyValueHeader(cells: readonly string[]): boolean {
   return cells.length === 2 && indexOfColumn(cells, 'key') === 0 && indexOfColumn(cells, 'value') === 1;
 }
 
-/** Finds the header, which is the first line that names the key columns. The delimiter is the one with which that line names them. */
+/** Finds the header, which is normally the first line that names the key columns. It also detects the delimiter, by trying each candidate on that line. */
 export async function findHeader(start: string, options: RowOptions): Promise<Header> {
   const { quotes = 'double' } = options;
   const [parse, parseSpaced] = [await parserFor(quotes), await parserFor(quotes, true)];

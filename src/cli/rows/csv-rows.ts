@@ -139,7 +139,8 @@ async function read(text: FileText, start: string, layout: Layout, options: RowO
   const jsonOf = layout.isKeyValue
     ? ({ cells, line }: CsvRecord): string => cellJson(columns[1]!, cells[1]!, line, isDump)
     : objectWriter(valueColumns, isDump);
-  // Composite keys and keys with other numbers than plain integers are collected again, because they depend on the types, which are only known now.
+  // The keys are collected again if they are composite, or numbers other than plain integers. Their text depends on the column types, which are only
+  // known now.
   if (keyOf !== undefined && (isComposite || (keyColumns[0]!.type === 'number' && !keyColumns[0]!.evidence!.isPlain))) {
     keys = new KeySet(isComposite);
     for await (const records of bodyOf(text, layout)) {

@@ -1,7 +1,7 @@
 import { guarded } from '../../formats/csv.ts';
 import type { ColumnType } from './row.ts';
 
-/* A CSV file whose first column is `_key` is a dump. Only in a dump can the header name types, and can a leading apostrophe protect text. */
+/* A CSV file whose first column is `_key` is a dump. Only a dump's header can declare types, and only in a dump is a leading apostrophe an escape. */
 
 export const keyColumn = '_key';
 /** The name of the column that has the whole value, if it is the only column beside the key. */

@@ -81,8 +81,8 @@ export class FileText {
   }
 
   /**
-   * Yields the text in blocks. Each block begins with what `unread` returns, which is the incomplete row at the end of the previous block. Blocks grow
-   * with that row, so that a reader does not parse a long row again for each piece.
+   * Yields the text in blocks. `unread` must return the incomplete row at the end of the previous block, and the next block begins with that row. The
+   * longer that row is, the more new text is added, so that the caller does not parse a long row again for each piece.
    */
   async *blocks(unread: () => string): AsyncIterable<string> {
     let fresh = '';

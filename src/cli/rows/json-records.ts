@@ -27,7 +27,7 @@ export async function* jsonLines(file: FileText): AsyncIterable<JsonRecord[]> {
   }
 }
 
-/** For each state, the characters that may come next outside the objects, and the state after each. `{` stands for a whole object. */
+/** The state machine for the text between objects. It maps a state and the next character to the new state. `{` stands for a whole object. */
 const grammar: Readonly<Record<string, Readonly<Record<string, string>>>> = {
   outside: { '[': 'beforeItem', '{': 'outside' },
   beforeItem: { '{': 'afterItem', ']': 'outside' },

@@ -51,7 +51,7 @@ export async function checkJson(read: () => AsyncIterable<JsonRecord[]>, options
 }
 
 /**
- * Returns the JSON in compact form. Space between tokens always touches a bracket, a colon or a comma, so a quick test spares most rows the slow
+ * Removes the white space between JSON tokens. Such space always touches a bracket, a colon or a comma, so a quick test lets most rows skip the slow
  * `compact`.
  */
 function compacted(json: string): string {

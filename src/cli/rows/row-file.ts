@@ -12,7 +12,7 @@ import type { RowOptions } from './row-flags.ts';
 export { type Column, type ColumnType, type Row, RowError } from './row.ts';
 export { type RowOptions, rowFlags, rowOptionsOf } from './row-flags.ts';
 
-/** Matches the start of JSON, even after a comment or a code fence. These are faults, but the JSON reader explains them better than the CSV reader. */
+/** Matches the start of JSON, even after a comment or a code fence. Such a file is invalid, but the JSON reader gives a better error than the CSV reader. */
 const likeJson = /^\s*(?:(?:\/\/|#|```).*\n)*(?:\{\s*["}]|\[\s*[{[\]"])/;
 
 /** A file whose rows have all been checked. */

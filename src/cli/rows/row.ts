@@ -14,8 +14,8 @@ export interface Row {
   /** The key as `?key=` takes it: the value of the key column, or a JSON object if there are several key columns. */
   readonly key: string;
   /**
-   * The value, as compact JSON. It is an object, unless the file has keys and values, as a dump does. Then it is any JSON, and means what
-   * `value` means in a scan: in a table of text, a string stands for its text, without quotes.
+   * The value, as compact JSON. It is usually an object. In a file of keys and values, such as a dump, it may be any JSON. A table of text stores a
+   * JSON string without its quotes, which matches `value` in a scan.
    */
   readonly json: string;
 }
@@ -56,7 +56,10 @@ export function tooLong(line: number): RowError {
   return new ShapeError(line, `the row on line ${line} has more than 16 MiB: ${advice}`);
 }
 
-/** The index of the column that a flag names, or -1. Letter case and surrounding space count only if they tell columns apart. */
+/**
+ * Returns the index of the column that a flag names, or -1. Without an exact match, it ignores letter case and surrounding space, and throws if
+ * several columns then match.
+ */
 export function indexOfColumn(names: readonly string[], wanted: string): number {
   if (names.includes(wanted)) return names.indexOf(wanted);
   const loose = (name: string): string => name.trim().normalize().toLowerCase();

@@ -8,7 +8,7 @@ import { readerOptions } from '../explore-command.ts';
 import { nodeFlags } from '../node-request.ts';
 import { anyText } from '../value-types.ts';
 
-/** These flags override the guess of how to read a topic. They ignore the environment variables, which are meant for the tables of a node. */
+/** The flags that override the guessed settings of a topic. They have no environment variables, because variables such as KEY_FORMAT are meant for a node. */
 export const wishFlags = {
   rows: {
     type: eachTopic(oneOf('keys', 'records')),

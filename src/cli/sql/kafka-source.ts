@@ -7,7 +7,7 @@ import { checkNamedTopics, type SqlFlags, wishesFor } from './flags.ts';
 import { type Source, StatementError } from './source.ts';
 
 const lookEveryMs = 250;
-/** A statement that answers within this time gets no line about its progress. */
+/** The progress line "Running for N s" is printed only after a statement has run for this long. */
 const quietMs = 2_000;
 
 /** Reads the topics that statements name, as `bitacora explore` does, and tells on stderr how it reads them. */

@@ -118,7 +118,7 @@ function unique(names: readonly string[]): string[] {
   });
 }
 
-/** Returns the line of the statement that has the position, and a line with a caret under it. */
+/** Returns two lines for an error message: the statement's line that contains `position`, and a caret that points at the position. */
 function placeLines({ text, line }: Piece, position: number): string[] {
   const characters = [...text];
   const before = characters
