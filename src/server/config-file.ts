@@ -42,7 +42,7 @@ export interface ConfigFile extends FileContent {
   valuesWith(content: FileContent): ValuesOf<typeof options>;
 }
 
-/** Reads the options as `readOptions` does. If `flags` includes CONFIG_FILE and it is set, also reads that file. */
+/** Reads the options from the command line and the environment. If `flags` includes CONFIG_FILE and it is set, also reads that file. */
 export function readWithFile<const O extends Options>(
   flags: O,
   argv: readonly string[],
@@ -54,7 +54,8 @@ export function readWithFile<const O extends Options>(
   const path = named.value as string;
   const watched = new WatchedFiles({ [env]: path });
   const text = watched.texts[0]!;
-  // Another program's file is ignored. A missing file has already stopped the start, because it may be bitacora's and may set ACCESS_FILE.
+  // Ignore a file that belongs to another program. A missing file is not ignored and has already stopped the start: it might be bitacora's own, and
+  // might set ACCESS_FILE.
   if (named.source === env && isForeignFile(text, [...fileOptions.keys(), ...sections])) {
     const read = readWithoutForeign(flags, argv, { ...environment, [env]: undefined }, undefined);
     const warning = foreignWarning(env, `${path} has none of bitacora's options`);
@@ -66,7 +67,7 @@ export function readWithFile<const O extends Options>(
   return { ...read, file: { ...content, path, watched, overridden: read.given, valuesWith } };
 }
 
-/** Like `readOptions`, but leaves out the variables that are meant for other programs. */
+/** Reads the options from the flags, the environment and the file's `content`. It ignores variables meant for other programs, and warns of each. */
 function readWithoutForeign<const O extends Options>(
   flags: O,
   argv: readonly string[],

@@ -111,7 +111,10 @@ export function watchIssuers(
   watched.watch(clock, { changed, failed });
 }
 
-/** Throws a `FatalError` if the file looks half written. A truncated YAML file is often valid, so `text` must end as the previous text did. */
+/**
+ * Throws a `FatalError` if the file looks half written. Truncated YAML often still parses, so this checks whether the new text has lost the final
+ * "..." line or ends in the middle of a line.
+ */
 function checkEnd(path: string, before: string, text: string): void {
   const endMarker = /\n\.\.\.\s*$/;
   if (endMarker.test(before) && !endMarker.test(text)) {

@@ -47,7 +47,7 @@ export type Config = Omit<
   readonly schemaRegistry: RegistryConnection | undefined;
   /** The files of BITACORA_SCHEMA_PATH as they were at the start. */
   readonly schemaFiles?: SchemaFiles | undefined;
-  /** Whether this node may start a broker: the user has not configured a Kafka. */
+  /** Whether this node may start the embedded broker. It may if the user has not configured a Kafka. */
   readonly mayHostBroker: boolean;
   readonly avroPort: number;
   /** The addresses of all nodes, if they are fixed. An empty list means that this node looks for no other nodes. */
@@ -199,7 +199,7 @@ export function sharedSettings(config: Config, tables: TableList = config.tables
   );
   const each = (setting: keyof TableSettings): string =>
     tables.map((table) => `${table.name}:${table[setting]}`).join();
-  // Nodes of older versions report one value for all tables, so this node does the same if its tables agree.
+  // Report a single value if all tables have the same one, so that it matches what nodes of older versions report.
   const common = (setting: keyof TableSettings): string =>
     tables.every((table) => table[setting] === tables[0][setting]) ? String(tables[0][setting]) : each(setting);
   return {

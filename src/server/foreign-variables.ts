@@ -71,7 +71,10 @@ export function withoutForeign(
   return { environment: without(foreign), warnings: foreign.map(({ warning }) => warning) };
 }
 
-/** Whether the text is another program's file: it has settings, and none resembles one of `names`. A bitacora file with typos is not foreign. */
+/**
+ * Whether the text is another program's configuration file. It is if it has settings and none resembles one of `names`. Near matches count, so that a
+ * bitacora file with typos is not ignored.
+ */
 export function isForeignFile(text: string, names: readonly string[]): boolean {
   const bare = (name: string): string => name.toLowerCase().replace(/[^a-z0-9]/g, '');
   const own = names.map(bare);

@@ -63,8 +63,8 @@ export interface Node {
 }
 
 /**
- * Wires servers, cluster and tables. `onFatal` is called when the node finds out later that it cannot go on. The clock also measures the work
- * of queries. Reader threads and the embedded broker's thread use the system's clock.
+ * Creates a node's servers, cluster and tables, and connects them. `onFatal` is called if the node later finds that it cannot continue. `clock` also
+ * measures the work of queries. Reader threads and the embedded broker's thread always use the system's clock.
  */
 export function createNode(
   config: Config,
@@ -229,7 +229,7 @@ function traces(config: Config, logger: Logger): Service[] {
   return [{ name: 'traces', run, stop: () => end() }];
 }
 
-/** Makes a service from one step of starting or stopping. A part of the node that has several steps can then have other services between them. */
+/** Wraps one step of starting or stopping as a service. This lets other services start or stop between two steps of the same component. */
 function step(name: string, steps: Partial<Omit<Service, 'name'>>): Service {
   return { name, run: async () => {}, stop: async () => {}, ...steps };
 }
@@ -288,7 +288,7 @@ export async function runNode(config: Config): Promise<void> {
     if (stopping || failed) process.exit(1);
     stopping = true;
     logger.info(`${signal}: finishing current requests, then stopping; a second signal stops at once`);
-    // The clock's timers do not keep the process alive, so this timer has to, until the later steps of the shutdown have run.
+    // Let this timer keep the process alive until the shutdown has finished. The clock's timers would not prevent an early exit.
     limitStopping().ref();
     node.stop().then(() => exitWhenIdle(failed ? 1 : 0), endWith);
   };

@@ -17,10 +17,10 @@ export function isOtherTopic(named: string | undefined, { name, tableName = name
   return (named ?? tableName) !== topic;
 }
 
-/** Stands for any position of another topic. No partition is that long, so the table refuses it and says where the partition ends. */
+/** Replaces a client's position that belongs to another topic. It is past the end of every partition, so the read fails and reports the real end. */
 export const foreignPosition = Number.MAX_SAFE_INTEGER;
 
-/** Stands for any version of another topic. No key has it, so the table refuses the write and says which version the key has. */
+/** Replaces a client's version that belongs to another topic. No key has this version, so the write fails and reports the key's real version. */
 export const foreignVersion: Condition = { partition: 0, offset: Number.MAX_SAFE_INTEGER };
 
 /** Rewrites the error of a write that failed because of `foreignVersion`, so that it names the real reason. Returns other errors unchanged. */

@@ -127,7 +127,10 @@ export type TableList = readonly [TableSettings, ...TableSettings[]];
 
 /** Tells a running node which tables to serve. */
 export interface TableSource {
-  /** Calls `change` with each new list. If that throws a `FatalError`, nothing has changed, and the source logs why. */
+  /**
+   * Calls `change` with each new list of tables. `change` may refuse the list with a `FatalError`. The tables then stay as they are, and the source
+   * logs why.
+   */
   watch(clock: Clock, logger: Logger, change: (tables: TableList) => void): void;
   stop(): void;
 }

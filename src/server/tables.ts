@@ -60,7 +60,7 @@ export class Tables implements ClientTables {
   /** Called after each `replace`. */
   onChange: (() => void) | undefined;
   unopened: Unopened | undefined;
-  /** Tables that are being swapped in or out. */
+  /** The tables that run beside those in `all` during a swap. Only a look-up by topic finds them. */
   #beside: readonly Table[] = [];
   #byName: ReadonlyMap<string, Table> = new Map();
   #byTopic: ReadonlyMap<string, Table> = new Map();
@@ -142,7 +142,10 @@ export class Tables implements ClientTables {
     throw new BitacoraError('table_unknown', detail);
   }
 
-  /** Returns the status of the whole node. Tables that are late (see `isLate`) or whose topic is unusable count only if there are no other tables. */
+  /**
+   * Returns the status of the whole node. Its state, readiness and lag ignore tables that are late (see `isLate`) or have an unusable topic, unless
+   * all tables are like that.
+   */
   status(): NodeStatus {
     const statuses = this.all.map((table) => ({ table, ...table.status() }));
     const usable = statuses.filter(({ table, state }) => state !== 'refused' && !this.changes.isLate(table));

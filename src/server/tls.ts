@@ -65,7 +65,7 @@ export class ServerTls implements Service {
     this.#files.stop();
   }
 
-  /** Creates a server with what it needs for TLS, and keeps its certificate up to date. */
+  /** Calls `create` with the TLS options and returns its server. The server's certificate is replaced whenever the files change. */
   serve<S extends Server>(create: (options: TlsOptions) => S): S {
     const requestCert = this.#options.clientCaFile !== undefined;
     // A client without a valid certificate is not rejected, because it can still log in with a token.
@@ -93,7 +93,7 @@ export function rememberCertificate(socket: Socket, credentials: Credentials): v
   known.set(socket, credentials);
 }
 
-/** Returns the credentials of the client's certificate, or undefined unless a trusted authority has signed one with a common name. */
+/** Returns the credentials of the client's certificate. Returns undefined if there is no certificate, it is not trusted, or it has no common name. */
 export function certificateOf(socket: Socket): Credentials | undefined {
   let credentials = known.get(socket);
   if (credentials === undefined) {

@@ -47,7 +47,7 @@ interface Failure {
 
 const timeoutMs = 30_000;
 const lookEveryMs = 50;
-/** Room in a record batch for its header and the fields of a record. */
+/** The bytes that a record batch needs besides the key and value. They are subtracted from the topic's size limit. */
 const recordOverheadBytes = 128;
 const logger = createLogger('silent', { terminal: false });
 const bytesFormats: readonly string[] = ['auto', 'bytes', 'string'];
@@ -80,7 +80,7 @@ export class TopicLoad {
   readonly #side: SideTopic;
   readonly #registry: SchemaRegistry | undefined;
   readonly #format: TableFormat;
-  /** Keeps the process alive during the load, which the clock's timers do not. */
+  /** Keeps the process alive during the load. The clock's timers would not prevent it from exiting. */
   readonly #keepAliveTimer = setInterval(() => {}, 2 ** 30);
   #description: TopicDescription | undefined;
   #table: Table | undefined;

@@ -133,8 +133,8 @@ export class Access implements Service {
   }
 
   /**
-   * Works like `enter`, but logs and counts nothing. It serves fast paths, whose failed requests are repeated on the normal path. A wrong token
-   * gets no rights, and neither does a user who has reached a limit. Call `count` if the request succeeds.
+   * Returns the tables as the client may use them, without logging or counting the request. It is for fast paths, which leave failed requests to the
+   * normal path. A wrong token gets no rights, and neither does a user who has reached a limit. Call `count` if the request succeeds.
    */
   enterQuietly(credentials: Credentials | undefined): ClientTables {
     const found = this.#entryOf(credentials);
@@ -142,7 +142,7 @@ export class Access implements Service {
     return this.#options.tables.for({ entry, latestEntry: () => entry, audit: () => {} });
   }
 
-  /** Counts one request of a client that has entered without being counted. Throws `too_many_requests`. */
+  /** Counts one request toward the user's request limit, after `enterQuietly` or `isFree` skipped that. Throws `too_many_requests`. */
   count(credentials: Credentials | undefined): void {
     this.#limits.count(this.#entryOf(credentials) ?? nobody);
   }

@@ -13,13 +13,16 @@ const aroundValueBytes = 256 * 1024;
 const callsMax = 1_024;
 const waitsMax = 10_000;
 const responseBytesMax = 4 * 1024 * 1024;
-/** Limits the incomplete messages of all connections together. */
+/** Limits the total bytes of partly received messages, across all connections. */
 const heldBytesMax = 512 * 1024 * 1024;
-/** Limits the requests in progress of all connections together. */
+/** Limits the total bytes of requests in progress, across all connections. */
 const heldCallBytesMax = 512 * 1024 * 1024;
 const handshakeTimeoutMs = 60_000;
 const messageTimeoutMs = 60_000;
-/** The timeout is as long as Kafka's connections.max.idle.ms, because clients keep their connections for long and reconnect by themselves. */
+/**
+ * An idle connection is closed after this time, the default of Kafka's connections.max.idle.ms. It is long, because clients keep their connections
+ * open, and reconnect by themselves.
+ */
 const idleTimeoutMs = 600_000;
 
 /** Serves binary clients: Avro RPC in its Netty framing, with the database's protocol and that of the original bitacora. */

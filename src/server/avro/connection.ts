@@ -22,15 +22,18 @@ export interface ConnectionLimits {
   readonly messageBytesMax: number;
   /** The most calls that one connection may have in progress. */
   readonly callsMax: number;
-  /** Limits the bytes of one connection's requests in progress. Each value adds `overheadBytesPerValue`, since even a one-byte key takes that much memory. */
+  /**
+   * Limits the bytes of one connection's requests in progress. Each decoded value counts `overheadBytesPerValue` extra bytes, because even a one-byte
+   * key takes that much memory.
+   */
   readonly callBytesMax: number;
-  /** The most calls that wait for a change. They do not count as calls in progress. */
+  /** The most long polls (calls that wait for a change) that one connection may have. They do not count toward `callsMax`. */
   readonly waitsMax: number;
   /** The node stops reading from the connection while more than this many bytes of responses wait for the client. */
   readonly responseBytesMax: number;
   /** Limits the time from the opening of the connection to the end of its handshake. */
   readonly handshakeTimeoutMs: number;
-  /** Limits the time for a message to arrive, and for a client to take some of its responses. */
+  /** Limits how long a message may take to arrive, and how long a client may leave waiting responses unread. */
   readonly messageTimeoutMs: number;
   readonly idleTimeoutMs: number;
 }
@@ -71,7 +74,10 @@ const refusingMs = 3_000;
 const overheadBytesPerValue = 512;
 /** The memory that is reserved for a call that keeps a page of changes or entries until it is sent. */
 const pageBytes = 256 * 1024;
-/** A connection yields to others after this many units of work. A failed call is 1 unit, since it costs ten times as much as a response. */
+/**
+ * A connection yields to the event loop after this many units of work. A failed call counts as 1 unit, because it costs ten times as much as a
+ * successful response.
+ */
 const turnWorkMax = 200;
 const costlyCallWork = 12;
 /** A costly call counts as one more unit of work for every this many bytes, because its filter has to be parsed. */
@@ -102,16 +108,16 @@ export class Connection {
   #openCalls = 0;
   #callBytes = 0;
   #waits = 0;
-  /** Ends waiting calls when the connection closes. Undefined for most connections, which have none. */
+  /** Aborts the long polls when the connection closes. It is created at the first long poll, because most connections never have one. */
   #waitsEnd: AbortController | undefined;
   #heldBytes = 0;
   #isPumpDue = false;
   #isTurnDue = false;
   /** Whether a call is still starting its work. Later calls wait meanwhile, because they would overtake it. */
   #isStarting = false;
-  /** The call that waits for its token to be verified. Its bytes count as an incomplete message, because anybody may send such a call. */
+  /** The call whose token is being verified. Its bytes count toward the limit on incomplete messages, because the sender has not logged in yet. */
   #unverified: [serial: number, handshake: Buffer | undefined, walk: Walk] | undefined;
-  /** The work since this connection last waited for a turn. */
+  /** The units of work done since this connection last yielded to the event loop. */
   #work = 0;
   #unknownProtocols = 0;
   /** The reason for closing. Once it is set, the connection takes no more calls, and closes after the last response. */
@@ -125,9 +131,9 @@ export class Connection {
   #frameBeganMs: number | undefined;
   /** How many bytes of responses the client had taken at the last check. */
   #takenBytes = 0;
-  /** Since when responses have been waiting without any being taken. */
+  /** The time since which the client has read none of its waiting responses. */
   #stuckMs: number | undefined;
-  /** When the client took the last response. */
+  /** The time at which the last response was flushed to the socket. `lingerMs` counts from then. */
   #lingeringSinceMs: number | undefined;
 
   constructor(options: ConnectionOptions) {
@@ -204,7 +210,7 @@ export class Connection {
     this.#pump();
   }
 
-  /** Sends finished responses and takes new calls, as long as there is room. */
+  /** Sends the responses of finished calls and starts new calls, until a limit is reached or no complete request is left. */
   #pump(): void {
     const { socket } = this.#options;
     if (socket.destroyed || this.#isLingering) return;

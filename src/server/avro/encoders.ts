@@ -13,7 +13,10 @@ import {
 // These encoders write the types of `schemas/database.avdl` exactly as avsc does, but take values straight from the store. avsc would need an
 // object with a Buffer for each value, which takes a fifth of the time of a read (`npm run bench -- avro`).
 
-/** Besides its keys, values and texts, a `Reading`, `Entry` or `Failure` has at most six 10-byte numbers, three 5-byte lengths and four flags. */
+/**
+ * The most bytes that a `Reading`, `Entry` or `Failure` needs besides its keys, values and texts: six 10-byte numbers, three 5-byte lengths and four
+ * flags.
+ */
 const overheadBytesMax = 80;
 const positionBytesMax = 20;
 /** The most UTF-8 bytes that one character of a JavaScript string can take. */
@@ -24,7 +27,7 @@ const exactMax = 2 ** 52;
 const firstBranch = 0;
 const secondBranch = 2;
 
-/** Adds the topic that `namedTopic` returns to a result. */
+/** A result together with its table's topic. `topic` is undefined if the topic has the same name as the table. */
 export type WithTopic<T> = T & { readonly topic?: string | undefined };
 
 /** Encodes the Avro type `Reading`. */
@@ -87,7 +90,7 @@ export class LazyPage {
     return this.scan.range.keysOnly ?? false;
   }
 
-  /** Returns the same page each time. Throws what `Scan.page` throws. */
+  /** Reads the page at the first call, and returns the cached page afterwards. Throws if the scan cannot read the page. */
   read(): ScanPage {
     this.#page ??= this.#read();
     return this.#page;

@@ -217,7 +217,7 @@ function isForeign({ topic }: PositionData | ConditionData, table: TableApi): bo
   return topic !== null && isOtherTopic(topic === '' ? undefined : topic, table);
 }
 
-/** Runs a read. If it fails for a position of another topic, the error says so. */
+/** Runs a read with the consistency that the parameters ask for. If a position of another topic makes it fail, the error is rewritten to say so. */
 function inSession<T>(
   parameters: ReadParameters,
   table: TableApi,
@@ -228,7 +228,7 @@ function inSession<T>(
   return result.catch((error: unknown) => Promise.reject(explainPosition(error, table)));
 }
 
-/** If the write fails for a version of another topic, the error says so. */
+/** Returns the result of `write`. If a version of another topic makes the write fail, the error is rewritten to say so. */
 function explained<T>(write: Promise<T>, onlyIf: Condition | undefined, table: TableApi): Promise<T> {
   if (onlyIf !== foreignVersion) return write;
   return write.catch((error: unknown) => Promise.reject(explainVersion(error, table)));

@@ -18,16 +18,16 @@ import type { TableApi } from '../../table/api/table-api.ts';
 export interface Handler {
   /** The right that a client needs if there is an ACCESS_FILE. */
   readonly needs: Right;
-  /** Even a short call may take milliseconds, so a connection starts only a few in one turn. */
+  /** Whether even a small request may take milliseconds. A connection starts only a few such calls in one turn of the event loop. */
   readonly isCostly?: boolean;
   readonly mayWait?: boolean;
-  /** The call keeps a page of entries, or a mark for each key, which counts as memory of its request. */
+  /** Whether the call holds a page of entries, or a mark for each key, in memory. The connection then adds `pageBytes` to the size of the request. */
   readonly keepsPage?: boolean;
-  /** Whether the message may name a view. That is possible only if the response has values as JSON alone. */
+  /** Whether the message may name a view instead of a table. Only messages that return values as JSON, and never as stored bytes, can allow that. */
   readonly takesViews?: boolean;
   /**
-   * Takes the parameters, and the table that they name, as the client may use it. Returns the response or a promise of it. Throws or
-   * rejects with an error.
+   * Runs one call. `table` is the table that the parameters name, with the client's rights. Returns the response or a promise of it, and throws or
+   * rejects on failure.
    */
   // biome-ignore lint/suspicious/noExplicitAny: the parameters have been checked against the message's schema.
   run(parameters: any, table: TableApi): unknown;
@@ -132,7 +132,7 @@ export class Methods {
   }
 }
 
-/** How many clients' protocols are remembered, so that each client sends its protocol once. */
+/** The most client protocols to cache. A client whose protocol is cached only needs to send its hash. */
 const rememberedMax = 256;
 /** Limits the total size of the remembered protocols' texts. A compiled protocol takes memory in proportion to its text. */
 const rememberedTextBytesMax = 4 * 1024 * 1024;
@@ -213,7 +213,7 @@ export class Handshakes {
     return methods;
   }
 
-  /** Returns the node's protocol with the same name as the client's. If the client has renamed it, returns the one that has all of the client's messages. */
+  /** Chooses the node's protocol for a client: the one with the same name, or else one that has all of the client's messages, or else the first. */
   #servedTo(client: Protocol): ServedProtocol {
     const names = [...client.messages.keys()];
     return (

@@ -45,7 +45,7 @@ export async function queryPage(
     expiresAtMs: stored.expiresAtMs ?? null,
     contentType: shownType(stored.contentType) ?? null,
     included: included?.json ?? null,
-    // The names of the cut lists are joined into one string, because as arrays they could push a page over the client's `valuesMax`.
+    // `cut` names the included lists that were truncated. It is one string, because an array for each entry could exceed the client's `valuesMax`.
     cut: included?.cut.join() || null,
   }));
   const tables = (page.included?.tables ?? []).map((each) => ({

@@ -20,7 +20,10 @@ export interface ExplorerOptions extends PartsOptions {
 export interface Explorer {
   /** The console's address, with the token. */
   readonly link: string;
-  /** A link without the token that redirects to `link` once. It is passed to the browser, whose arguments other users of the machine can see. */
+  /**
+   * A single-use link that redirects to `link`. The browser is started with this link, because other users of the machine can see the browser's
+   * arguments, and must not learn the token.
+   */
   readonly linkForOnce: string;
   /** The address for clients of PostgreSQL, with the token. It is undefined without a SQL port. */
   readonly sqlUrl: string | undefined;

@@ -7,7 +7,7 @@ import type { Opening, Wishes } from './topics.ts';
 
 export type { Opening, Wishes };
 
-/** Answers as /rpc/sql of `explore` does, but inside this process. It opens no port. */
+/** Runs SQL on Kafka's topics inside this process, without opening a port. Results have the same JSON as those of /rpc/sql. */
 export interface LocalSql {
   /** Lists the topics that Kafka had at the start. */
   readonly topicNames: readonly string[];

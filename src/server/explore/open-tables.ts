@@ -23,7 +23,10 @@ interface Open<About> {
 
 /** The most tables that may be open. Each has its own connections to the brokers, and asks them for its ends every two seconds. */
 export const tablesMax = 32;
-/** Above this share of memory, tables are closed. At that point, tables of records have not begun to shrink, and columns still have room. */
+/**
+ * Tables are closed once memory use exceeds this share of the limit. The share is low enough that tables of records have not begun to drop records,
+ * and columns still have room.
+ */
 const tablesShare = 0.7;
 
 const readOnly = new BitacoraError(

@@ -22,7 +22,7 @@ export interface PartsOptions extends Pick<TopicsOptions, 'wishesFor'> {
   readonly logger: Logger;
 }
 
-/** By default, `explore` takes this share of a node's memory, because it shares its machine with a browser and the user's other programs. */
+/** By default, `explore` gets this fraction of the memory that a node would get, because it shares its machine with a browser and other programs. */
 const shareOfNode = 1 / 3;
 
 /** Creates all parts of `explore` except its servers. They change nothing in Kafka, because their client is read-only. */

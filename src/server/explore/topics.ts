@@ -12,7 +12,7 @@ import type { OpenTables } from './open-tables.ts';
 
 /** The settings that a user has chosen. The others are guessed. */
 export interface Wishes extends Partial<Pick<TableSettings, 'keyFormat' | 'valueFormat' | 'rows' | 'types'>> {
-  /** How far back a table of records reaches. For a table of keys it is an error, unless `isOnlyForRecords` says to ignore it. */
+  /** How far back a table of records reaches. Setting it for a table of keys is an error, unless `isOnlyForRecords` is true. It is then ignored. */
   readonly since?: { readonly text: string; readonly ms: number; readonly isOnlyForRecords?: boolean };
 }
 

@@ -28,9 +28,9 @@ export interface GuessedSettings {
   readonly keyFormat: FormatName;
   readonly valueFormat: FormatName;
   readonly rows: 'keys' | 'records';
-  /** Set for a table of keys from whose topic Kafka deletes old records. */
+  /** True if the rows are keys and Kafka deletes old records from the topic. */
   readonly allowRetention?: true;
-  /** The types of fields. They are absent if none were guessed. */
+  /** The types of fields, as the user gave them or else as guessed. They are absent if none were given or guessed. */
   readonly types?: TypeList;
 }
 

@@ -49,7 +49,10 @@ function prepare(record: SampledRecord, format: TableFormat): Promise<unknown> |
   ]);
 }
 
-/** Returns the record's entry in a table of keys. Returns undefined if the record is not a row, or if a newer record has put its key in `seen`. */
+/**
+ * Returns the JSON of the record's entry in a table of keys, and adds its key to `seen`. Returns undefined if the record is not a row, such as a
+ * tombstone, or if `seen` already has the key from a newer record.
+ */
 function keyEntry({ key, value, headers }: SampledRecord, format: TableFormat, seen: Set<string>): string | undefined {
   if (key === null || key.length === 0) return undefined;
   const keyMembers = format.key.members(key.toString('latin1'));

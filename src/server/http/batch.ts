@@ -17,7 +17,7 @@ import { writtenJson } from './write.ts';
 
 /** The most keys that are converted to JSON in one turn of the event loop. */
 const stepKeys = 128;
-/** The most bytes of values in one response. */
+/** A response holds up to this many bytes of values, or one value that is larger. */
 export const batchValueBytesMax = 4 * 1024 * 1024;
 
 const notFound = new BitacoraError('key_not_found', 'No value is stored under this key.');

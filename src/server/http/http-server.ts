@@ -182,7 +182,8 @@ export class HttpServer implements Service {
         : tls.serve((more) => createTlsServer({ ...serverOptions, ...more }));
     // A client may finish sending and still wait for its responses. Without this option, which has no public name, node:http drops them.
     Object.assign(this.#server, { httpAllowHalfOpen: true });
-    // node:http ignores headers beyond this count, even conditions and lengths. One more than allowed lets `#handle` notice and refuse.
+    // node:http silently drops headers beyond this count, even If-Match or Content-Length. Allow one extra, so that `#handle` can detect too many and
+    // refuse the request.
     this.#server.maxHeadersCount = headersMax + 1;
     limitConnections(this.#server);
     this.#listenToServer();
@@ -213,7 +214,7 @@ export class HttpServer implements Service {
     this.#requests.include(durations);
   }
 
-  /** From now on, the node reports that it is about to stop. It still takes requests. */
+  /** Makes the health pages report that the node is shutting down. The server still accepts requests. */
   retire(): void {
     this.#retiring = true;
   }
@@ -223,9 +224,9 @@ export class HttpServer implements Service {
     this.#retiring = true;
     this.#draining = true;
     this.#api.watchers.end();
-    // `close` of node:http ends idle connections at once, including those whose client has not read its response yet.
+    // Use `close` of node:net. That of node:http would end idle connections at once, even if their client has not read its response yet.
     NetServer.prototype.close.call(this.#server);
-    // node:http does not count a connection as idle before its first request.
+    // Close connections that have sent nothing. `closeIdleConnections` would miss them, because node:http does not count them as idle.
     for (const socket of this.#sockets) if (socket.bytesRead === 0) socket.destroy();
     const { clock } = this.#options;
     const deadlineMs = clock.monotonicMs() + drainWithinMs;
@@ -299,7 +300,8 @@ export class HttpServer implements Service {
         this.#requests.count(answered.route, answered, answered, clock.monotonicMs() - startedMs);
         return;
       }
-      // `#returnToReaderThread` has switched the idle timeout off. Without it, a client that sends only a line end would stay connected forever.
+      // Restore the idle timeout, which `#returnToReaderThread` switched off. Otherwise a client that sends only a line break would stay connected
+      // forever.
       if (isTunnel && border.isReached) socket.setTimeout(keepAliveTimeoutMs);
       border.pass(bytes, (piece) => parse.call(socket, piece));
       this.#returnToReaderThread(socket);
@@ -454,7 +456,7 @@ export class HttpServer implements Service {
     );
   }
 
-  /** Whether a normally public page needs a login. Health pages name topics, and `explore` has no orchestrators or peers that must read them. */
+  /** Whether a normally public page needs a login. In `explore`, the health pages do: they reveal topic names, and no orchestrator or peer needs them. */
   #isPrivate(path: string): boolean {
     return this.#options.explore !== undefined && path.startsWith('/health/');
   }

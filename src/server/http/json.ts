@@ -84,7 +84,7 @@ export function hintsMember(hints: readonly Hint[] = []): string {
   return hints.length === 0 ? '' : `,"hints":${JSON.stringify(hints)}`;
 }
 
-/** Gets the schemas that `jsonEntry` needs for these entries, if the node has to ask for any. */
+/** Fetches any missing schemas that `jsonEntry` needs for these entries. Returns undefined if there is nothing to wait for. */
 export function prepareEntries(
   { key: keys, value: values }: TableFormat,
   entries: readonly (readonly [key: Buffer, stored: StoredValue | undefined])[],
@@ -100,7 +100,10 @@ export function prepareEntries(
   return pending.length === 0 ? undefined : Promise.all(pending);
 }
 
-/** Whether the limits of scans and batches count inflated JSON. Clients of other formats rely on limits that count stored bytes. */
+/**
+ * Whether keys or values have the format gzip. The size limits of scans and batches then count the decompressed JSON. For other formats they count
+ * stored bytes, and clients rely on that.
+ */
 export function inflates({ names }: TableFormat): boolean {
   return names.key === 'gzip' || names.value === 'gzip';
 }
@@ -126,7 +129,7 @@ export class LongList {
     return this.#length;
   }
 
-  /** Adds the texts of the items until `length` has reached `lengthMax`, and gives other requests turns. Returns how many it has added. */
+  /** Appends the texts of the items until `length` reaches `lengthMax`. It yields to the event loop now and then. Returns the number of items added. */
   async add<Item>(
     items: readonly Item[],
     textOf: (item: Item, i: number) => string,

@@ -22,7 +22,7 @@ const socketOptions = {
   maxPayload: loginBytesMax + queryBodyLimit.bytesMax,
   maxFragments: 1_024,
   maxBufferedChunks: 1_024,
-  // A client that sends many frames at once must leave turns for others.
+  // Emit one message per turn of the event loop, so that a client that sends many frames at once cannot block others.
   allowSynchronousEvents: false,
   autoPong: false,
   // A client that does not confirm the end must not delay the node's shutdown.
@@ -148,7 +148,7 @@ export class LiveSocket {
   }
 }
 
-/** Frames a text message of less than 64 KiB, which ws would do anew for each client. See section 5.2 of RFC 6455. */
+/** Builds the WebSocket frame of a text message under 64 KiB (RFC 6455, 5.2). Clients can share this frame, whereas ws would build one for each. */
 export function frameOf(...parts: Buffer[]): Chunk {
   const length = parts.reduce((sum, part) => sum + part.length, 0);
   const header = Buffer.from(length < 126 ? [lastTextFrame, length] : [lastTextFrame, 126, length >> 8, length & 0xff]);

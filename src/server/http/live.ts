@@ -25,7 +25,7 @@ const nameLengthMax = 200;
 const heartbeatEveryMs = 10_000;
 /** A result up to this size is copied into one line with the query's name. A longer result is sent in parts, so that all names share its bytes. */
 const copiedBytesMax = 16 * 1024;
-/** A stream adds no further result to a write that has this many bytes. */
+/** A stream stops adding results to one socket write once this many bytes are buffered. */
 const gatheredBytesMax = 64 * 1024;
 const example = '{"queries":{"cheap":{"where":{"price":5}}}}';
 
@@ -50,7 +50,7 @@ interface Feed {
   isDue: boolean;
 }
 
-/** An outcome is encoded once, however many clients get it. */
+/** The encoded bytes of a live query's result or error. All clients that get this outcome share them. */
 interface Encoded {
   /** The JSON member `result` or `error`. */
   readonly member: Chunk;
@@ -85,7 +85,7 @@ class ResultStream {
   readonly #socket: LiveSocket | undefined;
   readonly #format: typeof lines;
   readonly #feeds: Feed[] = [];
-  /** A flush begins with the feed at this index, so that one which changes all the time cannot crowd out the others. */
+  /** The index of the feed that the next flush begins with. It rotates, so that a feed that changes constantly cannot starve the others. */
   #nextFeed = 0;
   /** Whether the stream has begun and not yet ended. Checking the abort signal for each result would be slow. */
   #isOpen = false;
@@ -147,7 +147,10 @@ class ResultStream {
     for (const { subscription } of this.#feeds) subscription?.close();
   }
 
-  /** Checks every query and schedules the next heartbeat. The check ends a stream without changes when its client loses its rights. */
+  /**
+   * Checks every query and schedules the next heartbeat. This periodic check ends the stream of a client that has lost its rights, even if no result
+   * changes.
+   */
   #beat(): void {
     for (const feed of this.#feeds) feed.isDue = true;
     this.#flush();
@@ -168,7 +171,7 @@ class ResultStream {
     this.#flush();
   }
 
-  /** Sends the news of all feeds in one write, because a system call costs far more than its bytes. */
+  /** Sends the new results of all feeds in one socket write, because each system call costs far more than copying the bytes. */
   #flush(): void {
     if (!this.#mayWrite) return;
     const { response } = this.#call;
@@ -220,7 +223,7 @@ function encode(table: TableApi, outcome: LiveOutcome): Encoded {
 
 function memberOf(table: TableApi, { page, error }: LiveOutcome): string {
   if (page === undefined) return `"error":${problemOf(error.code, error.detail).body.trimEnd()}`;
-  // Stored JSON may have line breaks between its parts.
+  // Replace line breaks, because stored JSON may have them between its tokens, and a result must fit on one line.
   return `"result":${responseOf(table, page)
     .body.trimEnd()
     .replace(/[\r\n]+/g, ' ')}`;

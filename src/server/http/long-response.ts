@@ -25,7 +25,10 @@ export class LongResponse extends LongList {
     else api.responses.send(request, response, 200, this.#fields, this.end(closing));
   }
 
-  /** Resolves when the client has taken the pieces, so that a slow client holds no more memory than a fast one. */
+  /**
+   * Sends the pieces once the response exceeds `wholeBytesMax`. It waits for the socket to drain, so that a slow client holds no more memory than a
+   * fast one.
+   */
   protected override async passOn(pieces: Buffer[]): Promise<void> {
     const { api, request, response } = this.#call;
     this.#bytes += pieces.at(-1)!.length;

@@ -17,7 +17,7 @@ function optional(properties: Readonly<Record<string, object>>): Record<string, 
   return Object.fromEntries(Object.entries(properties).map(([name, schema]) => [name.replace(/\??$/, '?'), schema]));
 }
 
-/** Returns the schema of an object that has more members than programs should rely on. */
+/** Returns the schema of an object that may have further, undocumented members. Programs should not rely on those. */
 function open(properties: Readonly<Record<string, object>>): object {
   return { ...object(properties), additionalProperties: true };
 }
@@ -103,7 +103,10 @@ const writtenMembers = {
   'applied?': { type: 'boolean', description: 'Present, and false, if reads from this node do not see the write yet.' },
   'reason?': { type: 'string', description: 'Why reads do not see the write for some time.' },
 };
-/** Describes one result of a batch. It is no `anyOf`, because Java's clients would read a failure as an empty success. */
+/**
+ * Returns the schema of one result of a batch: a success or a failure. It avoids `anyOf`, because Java's clients would read a failure as an empty
+ * success.
+ */
 const resultOrProblem = (members: Readonly<Record<string, object>>): object => ({
   ...object(optional({ ...members, ...problem })),
   required: ['key'],
@@ -275,7 +278,7 @@ export const schemas = {
   }),
   SlowQueries: object({ slowMs: integer, queries: listOf(slowQuery) }),
   IdentityProviders: open({ resource: string, 'authorization_servers?': listOf(string) }),
-  // Go's generator takes names that end in Response for itself.
+  // This is not named McpResponse, because Go's client generator reserves names that end in Response.
   McpAnswer: open({
     jsonrpc: string,
     'id?': {},

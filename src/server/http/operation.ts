@@ -50,10 +50,10 @@ export interface ApiContext {
   isShuttingDown(): boolean;
 }
 
-/** One request, checked as far as its operation describes it. */
+/** A request as its handler gets it, with its query parameters parsed and its body read. */
 export interface Call<Values = unknown> {
   readonly api: ApiContext;
-  /** The table that the request is for, as the client may use it. Only an operation with the parameter `table` can count on one. */
+  /** The request's table, with the client's rights. Despite its type, it may be undefined unless the operation takes `table` and lacks `findsTables`. */
   readonly table: TableApi;
   readonly tables: ClientTables;
   readonly values: Values;

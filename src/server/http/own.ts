@@ -5,7 +5,7 @@ import type { BodyLimit } from './body.ts';
 import { parseObject } from './json.ts';
 import type { Call } from './operation.ts';
 
-/** Room for the writes that another node sends at once, which are in base64. */
+/** The base size limit for a body of writes that another node forwards. The writes are in base64. */
 const groupsBytes = 2 * 1024 * 1024;
 const bodyValuesMax = 100_000;
 

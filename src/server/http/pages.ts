@@ -260,14 +260,14 @@ async function showTables({ tables, mode }: ApiContext, response: ServerResponse
       readOnly: table.writes.isReadOnly || undefined,
       ...{ state, ready, reason, keys },
       ...own.queries.timeFields,
-      // These members reveal facts about all rows, including those that the client may not read.
+      // Omit these members for a client with partial rights, because they reveal facts about rows that it may not read.
       ...(!isPartial && { splitKeys, memoryBytes, skipped }),
       ...{ lagMs: Math.round(lagMs), logAnswers, progress, ownership: ownershipOf(table) },
       hiddenOffsets: status.hiddenOffsets,
       startedFrom: isPartial ? undefined : startedFrom,
       retention: retention && { ...retention, effect: retentionEffect(retention) },
       indexes: isPartial ? indexes?.map(({ fields, state }) => ({ fields, state })) : indexes,
-      // The fields of the columns reveal what other clients query.
+      // Omit the columns for a client with partial rights, because their fields reveal what other clients query.
       columns: isPartial || !columns?.length ? undefined : columns,
       rights: own.rights.summary,
       swap: tables.changes.swapOf(table.name),
@@ -287,7 +287,7 @@ async function showTables({ tables, mode }: ApiContext, response: ServerResponse
   sendJson(response, `{${head}"tables":[${described}]}`);
 }
 
-/** Describes a view like a read-only table. No member depends on other rows or on hidden fields. */
+/** Returns a view's entry in `/tables`, which looks like that of a read-only table. It reveals nothing about rows or fields that the view hides. */
 async function viewJson(own: TableApi, table: Table): Promise<string> {
   const { view, format, queries } = own;
   const { state, ready } = table.status();

@@ -205,7 +205,7 @@ export class Query<P extends Parameters = Parameters> {
         const equals = url.indexOf('=', at);
         const nameEnd = equals < 0 || equals > end ? end : equals;
         const given = url.slice(at, nameEnd);
-        // V8 would look up a new string in its table of names at each use as a property.
+        // Use the interned name from `#names`. With the freshly sliced string, V8 would search its string table at each property access.
         const name = this.#names[this.#names.indexOf(given === headersAlias ? 'headers' : given)];
         if (name === undefined) throw unknownParameter(given, parameters);
         if (names.includes(name)) {

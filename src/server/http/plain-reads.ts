@@ -12,7 +12,7 @@ import { plainResponse, type Representation, representationOf } from './read.ts'
 import type { ResponseWriter } from './response-writer.ts';
 import type { WebGuard } from './web-guard.ts';
 
-/** `GET /rpc?key=` for a value that may be in memory. */
+/** A parsed `GET /rpc?key=` request that may be answered from memory, without node:http. */
 export interface PlainRead {
   readonly table: string | undefined;
   readonly key: Buffer;
@@ -78,9 +78,9 @@ const answeredGet: Answered = { route: '/rpc/query', method: 'GET', statusCode: 
 const answeredPost: Answered = { route: '/rpc/query', method: 'POST', statusCode: 200 };
 
 /**
- * Responds to the most frequent requests, a read of one value in memory and a short query, without node:http, which takes more than half of the
- * processor time of such a request (`npm run bench -- http`). It recognizes only what it fully understands. Everything else is left to node:http:
- * other requests, errors, and requests that arrive in pieces.
+ * Answers the most frequent requests without node:http: reads of one value in memory, and short queries. node:http would take more than half of their
+ * processor time (`npm run bench -- http`). This class handles only requests that it fully understands. It leaves other requests, errors, and requests
+ * that arrive in pieces to node:http.
  */
 export class PlainReads {
   readonly #options: PlainReadsOptions;

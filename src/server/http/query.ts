@@ -54,8 +54,9 @@ function textsInBody(body: Buffer, givenPrefix: Buffer | undefined): QueryTexts 
 }
 
 /**
- * Drops the members that generated clients send for what a program has not set. An empty `fields` asks for values without fields, so it
- * is dropped only beside a count or a `group`. An empty `group` counts too: it shows that the client sends empty defaults.
+ * Drops the nulls and empty values that generated clients send for unset members, such as `"sort":[]`. `"fields":[]` is also a valid request for
+ * values without fields, so it is dropped only if the query has `"count":true` or a `group`. Even an empty `group` is enough, because it shows that
+ * the client sends empty defaults.
  */
 function withoutUnset(texts: ReadonlyMap<string, string>): ReadonlyMap<string, string> {
   const takesFields = !texts.has('group') && texts.get('count') !== 'true';
@@ -69,7 +70,7 @@ function withoutUnset(texts: ReadonlyMap<string, string>): ReadonlyMap<string, s
 
 export { members as queryMembers };
 
-/** Turns the members of a query's body into its texts. `givenPrefix` is the URL's parameter `prefix`. */
+/** Converts the JSON members of a query's body into the input of `parseQuery`. `givenPrefix` is the URL's parameter `prefix`. */
 export function textsOf(texts: ReadonlyMap<string, string>, givenPrefix: Buffer | undefined): QueryTexts {
   const member = (name: string): unknown => (texts.has(name) ? JSON.parse(texts.get(name)!) : undefined);
   const [limit, after, prefix, count] = ['limit', 'after', 'prefix', 'count'].map(member);
@@ -141,7 +142,7 @@ export function responseOf(
   moreMembers = '',
 ): QueryResponse {
   const topic = namedTopic(table);
-  // `join` would copy all values once more.
+  // Concatenate the entries, because `join` would copy all values once more.
   let shown = '';
   for (const { key, stored, json: valueJson, included } of entries) {
     if (shown !== '') shown += ',';

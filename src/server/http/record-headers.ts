@@ -6,7 +6,7 @@ import { base64, invalid, memberTexts, text } from './json-members.ts';
 
 // Converts the headers of a Kafka record to and from JSON. The JSON is a list, because names may repeat and their order matters.
 
-/** Room for the most headers that a write may set, with every byte escaped. */
+/** The size limit for the JSON of headers. It fits the largest headers that a write may set, even if every byte is escaped. */
 const jsonBytesMax = 32 * 1024;
 
 export function headersJson(headers: HeaderList): string {
@@ -17,7 +17,7 @@ export function headersJson(headers: HeaderList): string {
   return `[${items.join()}]`;
 }
 
-/** Reads what `headersJson` writes. Returns undefined for an empty list. */
+/** Parses a JSON list of record headers, such as `[{"name":"a","value":"b"}]`. Returns undefined for an empty list. */
 export function parseHeaders(json: Buffer, place: string): HeaderList | undefined {
   if (json.length > jsonBytesMax) throw invalid(`${place} may have up to ${jsonBytesMax} bytes of JSON.`);
   const items = listIn(json);

@@ -58,7 +58,7 @@ export class RequestBorder {
   #passPiece(bytes: Buffer, parse: (piece: Buffer) => void): void {
     const wasWhole = this.#isWhole || this.#isFresh;
     this.#isFresh = false;
-    // node:http may respond while it parses.
+    // Clear the flag before parsing, because node:http may respond during `parse`, and `isReached` must be false then.
     this.#isWhole = false;
     this.#begun = 0;
     parse(bytes);
@@ -66,7 +66,8 @@ export class RequestBorder {
     const { headers } = this.#last!;
     if (headers['transfer-encoding'] !== undefined) return;
     const bodyBytes = Number(headers['content-length'] ?? 0);
-    // Nothing but line ends can follow the last blank line without beginning a request.
+    // If a request has no body and the piece ends in a blank line, no further request has begun: any byte other than a line break would have begun
+    // one.
     const endsWithHead = bodyBytes === 0 && bytes.toString('latin1', bytes.length - blankLine.length) === blankLine;
     const isOne = wasWhole && this.#begun === 1 && bytes[0] !== blankLine.charCodeAt(0);
     this.#isWhole = endsWithHead || (isOne && bytes.indexOf(blankLine) + blankLine.length + bodyBytes === bytes.length);

@@ -30,7 +30,7 @@ export function addDuration(durations: Durations, seconds: number): void {
 export class RequestMetrics {
   readonly #counts = new Map<string, Count>();
   readonly #others: Durations[] = [];
-  /** Most responses have the labels of the previous one, which saves the look-up. */
+  /** Caches the counter of the previous response. Most responses have the same labels, so this saves a look-up in the map. */
   #last: { route: string; method: string | undefined; status: number; count: Count } | undefined;
 
   constructor(metrics: Metrics) {
@@ -51,7 +51,7 @@ export class RequestMetrics {
     });
   }
 
-  /** Also counts the plain reads that other threads respond to. */
+  /** Adds a reader thread's histogram to the metrics. Its responses count as `GET /rpc` with status 200. */
   include(durations: Durations): void {
     this.#others.push(durations);
   }
@@ -68,7 +68,10 @@ export class RequestMetrics {
     });
   }
 
-  /** `route` must be one of a fixed set. Unknown methods count as "other", so that clients cannot make the map grow. */
+  /**
+   * Counts one response and its duration. `route` must come from a fixed set, and unknown methods count as "other", so that clients cannot add labels
+   * without limit.
+   */
   count(
     route: string,
     { method }: Pick<IncomingMessage, 'method'>,

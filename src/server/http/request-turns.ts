@@ -3,7 +3,10 @@ import type { Socket } from 'node:net';
 import type { Clock } from '../../runtime/clock.ts';
 import { nextTurn, turnMs } from '../../runtime/turns.ts';
 
-/** Each waiting request is reported to node:http as this many bytes. At 16 or 64 KiB, depending on its version, node:http pauses the connection. */
+/**
+ * Each queued request is reported to node:http as this many pending bytes, to get backpressure. node:http pauses the connection at 16 or 64 KiB,
+ * depending on its version.
+ */
 const waitingBytes = 1_024;
 
 /** An undocumented method of node:http's responses. It changes the count of bytes that wait behind the current response. */
@@ -17,7 +20,7 @@ interface QueuedResponse {
  */
 export class RequestTurns {
   readonly #clock: Clock;
-  /** The connection that started the last request. `#sinceMs` says since when its requests have been starting without a break. */
+  /** The connection that started the last request. `#sinceMs` is when it began starting requests without yielding to others. */
   #socket: Socket | undefined;
   #sinceMs = 0;
   /** How many requests of a connection have not started. */

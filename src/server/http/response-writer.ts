@@ -3,8 +3,8 @@ import type { Socket } from 'node:net';
 import type { Clock } from '../../runtime/clock.ts';
 
 /**
- * Header fields as they are on the wire, each with its CRLF: `Vary: Accept\r\n`. Nothing checks them again: unprintable characters
- * of text from outside must be removed before.
+ * Header fields in wire format, each ending in CRLF, such as `Vary: Accept\r\n`. They are sent without validation, so callers must remove unprintable
+ * characters from untrusted text.
  */
 export type FieldText = string;
 
@@ -14,7 +14,7 @@ export interface ResponseWriterOptions {
   readonly keepAliveTimeoutMs: number;
 }
 
-/** This timeout is longer than that of common load balancers (60 s), so that the balancer closes an idle connection before the node does. */
+/** How long an idle connection stays open. It exceeds the 60 s of common load balancers, so that the balancer closes the connection first. */
 export const keepAliveTimeoutMs = 65_000;
 
 /**
@@ -22,7 +22,10 @@ export const keepAliveTimeoutMs = 65_000;
  * it lets a client keep a value and ask again with its ETag.
  */
 export const noCache: FieldText = 'Cache-Control: no-cache\r\n';
-/** Pages of other origins get this field. The web client then need not bypass the browser's cache, which would repeat each preflight. */
+/**
+ * Responses to cross-origin pages get this field instead of `noCache`. The web client then need not bypass the browser's cache. Bypassing it would
+ * repeat the CORS preflight for each request.
+ */
 const noStore: FieldText = 'Cache-Control: no-store\r\n';
 
 /** Longer bodies are sent through node:http, whose overhead is small compared with the cost of their bytes. */
@@ -85,7 +88,7 @@ export class ResponseWriter {
     response.writeHead(status, pairsOf(fields + cachingOf(response)));
   }
 
-  /** Sends a response with a body to a request that node:http does not know of. */
+  /** Writes a response straight to the socket, for a request that bypassed node:http. */
   sendTo(socket: Socket, status: number, fields: FieldText, body: string | Buffer): void {
     const length = Buffer.byteLength(body);
     this.#write(socket, status, `${fields}${noCache}Content-Length: ${length}\r\n`, body, length);
@@ -113,7 +116,7 @@ function cachingOf(response: ServerResponse): FieldText {
   return response.hasHeader('Access-Control-Allow-Origin') ? noStore : noCache;
 }
 
-/** The response's socket, unless node:http has to send the response. */
+/** Returns the socket if the response can be written to it directly. Returns undefined if node:http has to send the response. */
 function freeSocket(request: IncomingMessage, response: ServerResponse): Socket | undefined {
   const { socket } = response;
   if (!socket?.writable || socket.writableLength > 0) return undefined;

@@ -58,7 +58,7 @@ import { deleteKey, patchKey, putKey } from './write.ts';
 
 export type Route = Readonly<Partial<Record<'GET' | 'PUT' | 'POST' | 'PATCH' | 'DELETE', Operation>>>;
 
-/** Checks that the handler takes the parameters that the operation has. */
+/** Returns the description unchanged. It exists so that TypeScript checks the handler's parameters against those in `query`. */
 export function operation<P extends Parameters>(
   description: Omit<Operation, 'handle'> & {
     readonly query: Query<P>;

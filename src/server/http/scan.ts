@@ -8,7 +8,7 @@ import type { Call } from './operation.ts';
 import { consistencyOf } from './read.ts';
 import { ageFields, formatAllPositions, positionField, sinceMember } from './session-position.ts';
 
-/** A response gets no further page after this much JSON. Decoded values may be much larger than the stored ones. */
+/** A response gets no further page once it has this many characters of JSON. Decoded values may be much larger than the stored ones. */
 const responseLengthMax = 16 * 1024 * 1024;
 
 interface ScanValues {

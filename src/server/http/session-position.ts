@@ -5,7 +5,7 @@ import { foreignPosition, isOtherTopic, type TableNames } from '../other-topic.t
 import type { FieldText } from './response-writer.ts';
 
 const entriesMax = 4096;
-/** Many clients and proxies reject longer headers. */
+/** The maximum length of `Bitacora-Position` in a response. Many clients and proxies reject longer headers. */
 export const positionHeaderMax = 4_096;
 
 /** Returns the `@TOPIC` that ends versions and positions, or nothing without a topic. `topic` is the result of `namedTopic`. */

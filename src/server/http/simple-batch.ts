@@ -41,7 +41,7 @@ class BodyReader {
     return skipSpace(this.#body, this.#at, this.#body.length) === this.#body.length;
   }
 
-  /** Moves on if these tokens come next. */
+  /** Consumes the tokens and returns true if they come next, ignoring whitespace. Otherwise returns false and consumes nothing. */
   passes(tokens: readonly Buffer[]): boolean {
     const body = this.#body;
     let at = this.#at;

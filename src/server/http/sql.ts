@@ -129,7 +129,7 @@ async function statementOf(
   const members = memberTexts(objectInBody(body, '{"sql":"select 1"}'), ['sql', 'parameters', 'zone'], 'the body');
   const member = (name: string): string => text(JSON.parse(members.get(name) ?? 'null'), `"${name}"`).toString();
   const zone = members.has('zone') ? member('zone') : undefined;
-  // Offsets are refused, because PostgreSQL would take +02:00 for a zone west of Greenwich.
+  // Refuse offsets such as +02:00, because PostgreSQL would invert the sign and read it as west of Greenwich.
   if (zone !== undefined && !/^[A-Za-z_]+(\/[\w+-]+)*$/.test(zone)) {
     throw invalid('"zone" must be the name of a time zone, such as Europe/Madrid.');
   }

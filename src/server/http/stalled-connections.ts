@@ -7,7 +7,7 @@ const checkEveryMs = 5_000;
 
 /** Parts of node:net's sockets that have no public names. */
 interface SocketWithHandle {
-  /** Bytes that have left the stream's queue for the handle's. */
+  /** The number of bytes that the stream has passed to its native handle. Some may still be in the handle's write queue. */
   readonly _bytesDispatched?: number;
   readonly _handle?: { readonly writeQueueSize?: number } | null;
 }

@@ -26,13 +26,17 @@ export function openStream({ request, response }: Call, contentType: string, mor
     'X-Accel-Buffering': 'no',
     ...more,
   };
-  // Some clients, such as Python's requests, fill a buffer before they return a body without chunks. HTTP/1.0 has no chunks.
+  // Use chunked encoding, because otherwise some clients, such as Python's requests, hold events back until a buffer is full. HTTP/1.0 does not
+  // support chunks.
   response.useChunkedEncodingByDefault = request.httpVersion === '1.1';
   response.writeHead(200, { ...fields, Connection: 'close' });
   response.flushHeaders();
 }
 
-/** Aborts `stream` when the client leaves, or when its JWT expires, with that error as the reason. Call the returned function at the stream's end. */
+/**
+ * Aborts `stream` when the client disconnects or its JWT expires. For an expiry, the abort reason is the login error. Call the returned function when
+ * the stream ends, to remove the listeners.
+ */
 export function abortWhenClientLeaves(
   { request: { socket }, response, tables }: Call,
   stream: AbortController,

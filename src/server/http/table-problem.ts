@@ -5,7 +5,10 @@ import { hasForeignVersion, versionTag } from './conditions.ts';
 import { problemOf } from './problem.ts';
 import { formatPositions, hasForeignPosition, positionField } from './session-position.ts';
 
-/** Whether `tableProblem` may need the request's table. Most requests are spared the cost of remembering it. */
+/**
+ * Whether an error response to this request may depend on the table's topic. The server remembers a request's table only then, which saves work for
+ * most requests.
+ */
 export function mayFailByTopic({ headers }: IncomingMessage, table: TableNames): boolean {
   return namedTopic(table) !== undefined || (headers['if-match'] ?? headers['bitacora-position']) !== undefined;
 }

@@ -35,7 +35,7 @@ interface WatchValues {
   readonly fields: readonly string[] | undefined;
 }
 
-/** The events of the first `count` changes of a list. */
+/** One chunk of encoded events. It covers the first `count` changes of a list. */
 interface Events {
   readonly chunk: Chunk;
   readonly count: number;
@@ -46,7 +46,7 @@ const changesPerPage = 500;
 const chunkLengthMax = 4 * 1024 * 1024;
 /** An idle watch sends a bookmark this often, because proxies close connections that stay silent for much longer. */
 const bookmarkEveryMs = 15_000;
-/** `EventSource` reconnects after this time, or up to twice as much. */
+/** The minimum delay before `EventSource` reconnects. Each stream gets a random delay between this and twice this. */
 const retryMsMin = 2_000;
 
 /** How to write events. */
@@ -55,7 +55,10 @@ interface EventFormat {
   opening(): string;
   /** Formats one event. `json` must be the text of a JSON object. */
   write(name: string, id: string, json: string): string;
-  /** Returns the last text of a stream whose position is gone. A client that continues after `id` learns that again, and must then start over. */
+  /**
+   * Returns the text that ends a stream whose position `id` is no longer available. A client that resumes from `id` is told so again, and must start
+   * over.
+   */
   lost(id: string): string;
   /** Caches the first chunk of each page, because watchers of the same keys get the same page. */
   readonly written: WeakMap<ChangePage, Promise<Events>>;
@@ -79,7 +82,10 @@ const serverSentEvents: EventFormat = {
   written: new WeakMap(),
 };
 
-/** The `reset` event has no id, so a client that is cut off before it has the new entries gets the event again. */
+/**
+ * The `reset` event, which tells the client to discard its entries. It has no id, so a client that disconnects before the new entries arrive gets it
+ * again.
+ */
 const reset = 'event: reset\ndata: {}\n\n';
 
 /** `GET /rpc/watch`. If the stream has to end, the client reconnects to any node and continues after its last event. */
@@ -190,7 +196,7 @@ async function eventsOf(
   const events = new LongList('', '');
   const eventOf = (change: Change): string => {
     const name = change.gone === undefined ? 'put' : 'delete';
-    // Stored JSON may have line breaks between its parts.
+    // Replace line breaks, because stored JSON may have them between its tokens, and an event must fit on one line.
     const json = jsonChange(change, table, fields).replace(/[\r\n]+/g, ' ');
     return format.write(name, formatWatchPosition(change.position), json);
   };

@@ -7,7 +7,7 @@ import { isJson, topicMember } from './json.ts';
 import type { Call } from './operation.ts';
 import { formatPosition } from './session-position.ts';
 
-/** curl sends this type unless told otherwise, so it says nothing about the value and is not stored. */
+/** curl's default Content-Type. It says nothing about the value, so the node does not store it. */
 const curlDefaultType = 'application/x-www-form-urlencoded';
 const contentTypeLengthMax = 256;
 
