@@ -1,6 +1,6 @@
 import { itemsOf, membersOf, withoutSpace } from '../../formats/json/text.ts';
 
-/** The result of a tool. Whoever writes to a topic chooses the text of its rows, so none of that text may get into `words`. */
+/** The result of a tool. Text from rows must never get into `words`: any producer can write that text, and an agent could take it for instructions. */
 export interface Answer {
   /** The server's own sentences. Items that are false are left out. */
   readonly words: readonly (string | false)[];
@@ -8,7 +8,7 @@ export interface Answer {
   readonly json: string;
 }
 
-/** The size limits of results, as docs/AGENTS.md states them. A list's rows share `listBytes`, which leaves room for hints and `after`. */
+/** The size limits of results, as docs/AGENTS.md states them. The rows of a list may take `listBytes` together, which leaves room for hints and `after`. */
 export const limits = {
   rows: 20,
   rowsMax: 200,
@@ -23,7 +23,10 @@ export interface Fitting {
   readonly hasParts: boolean;
 }
 
-/** Returns the JSON as it is if it fits. Otherwise it returns an object with a part of its text, from the character `skip` on. */
+/**
+ * Cuts JSON to `bytesMax`. Returns the JSON unchanged if it fits and `skip` is 0.
+ * Otherwise returns a JSON object whose member `part` has as much of the text as fits, starting at the character `skip`.
+ */
 export function partOf(json: string, bytesMax: number, skip = 0, more?: object): string {
   if (skip === 0 && Buffer.byteLength(json) <= bytesMax) return json;
   for (let length = bytesMax; ; length = Math.floor(length * 0.9)) {
@@ -34,7 +37,7 @@ export function partOf(json: string, bytesMax: number, skip = 0, more?: object):
   }
 }
 
-/** Returns as many of the first items as fit into a result, and at least one. */
+/** Returns the leading items that fit into `bytesMax`, and at least one if there are any. An item that is too large is cut to its first part. */
 export function fitting(items: readonly string[], bytesMax: number = limits.listBytes): Fitting {
   const itemBytesMax = Math.max(limits.rowBytes, Math.floor(bytesMax / items.length) - 1);
   const shown: string[] = [];
@@ -51,8 +54,8 @@ export function fitting(items: readonly string[], bytesMax: number = limits.list
 }
 
 /**
- * Reads a page of the HTTP API, whose items are in the member `list`. If they do not fit, it reads the page again with a lower limit,
- * so that `after` leads to the first item that is left out.
+ * Reads a page of the HTTP API and turns it into a tool's result. `list` names the member that has the items.
+ * If the items do not fit, the page is read again with a lower limit, so that its `after` continues at the first omitted item.
  */
 export async function fittingPage(
   list: string,

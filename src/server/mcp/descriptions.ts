@@ -1,6 +1,6 @@
 import { limits } from './answers.ts';
 
-// Agents read these texts in place of the manual. They are the same for every client, and name nothing of its tables.
+// Agents read these texts in place of the manual. Every client gets the same texts, so they contain no names of tables or fields of this node.
 
 export const instructions =
   'bitacora serves Kafka topics as tables, and these tools only read them. Call list_tables, and describe_table before you query a table. ' +

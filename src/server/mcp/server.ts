@@ -13,7 +13,7 @@ import { type Agent, tools } from './tools.ts';
 const identity = { name: 'bitacora', version: packageVersion() };
 const annotations = { readOnlyHint: true, openWorldHint: false };
 
-/** Advice that an agent can follow itself, for errors whose details are written for operators. */
+/** Advice for agents, by error code. The details of these errors are written for operators, so an agent cannot act on them. */
 const advice: Partial<Record<ErrorCode, string>> = {
   table_unknown: 'Call list_tables for the names.',
   access_denied: 'Do not repeat the call. Tell the user which right is missing.',
@@ -23,8 +23,8 @@ const advice: Partial<Record<ErrorCode, string>> = {
 };
 
 /**
- * Parses a message, and leaves the arguments of a tool as text in their member `json`. The SDK would round their numbers, and a filter
- * would then find the wrong row. Throws a `SyntaxError`.
+ * Parses an MCP message. The arguments of a tool call stay unparsed, as `{ json: TEXT }`.
+ * Parsing would round large numbers, and a filter would then find the wrong row. Throws a `SyntaxError`.
  */
 export function messageOf(json: string): unknown {
   const message = JSON.parse(json);
@@ -36,7 +36,10 @@ export function messageOf(json: string): unknown {
   return message;
 }
 
-/** Returns a server for messages from `messageOf`. If `leaving` is given, that signal cancels calls, and the protocol's cancellations do not. */
+/**
+ * Creates an MCP server. Its messages must be parsed by `messageOf`.
+ * If the signal `leaving` is given, it cancels running calls, and MCP's own cancellation messages are ignored.
+ */
 export function mcpServer(agent: Agent, logger: Logger, leaving?: AbortSignal): Server {
   const server = new Server(identity, { capabilities: { tools: {} }, instructions });
   const names = Object.keys(descriptions) as ToolName[];
@@ -76,7 +79,7 @@ function failure(problem: string): Answer {
   return { words: [`The call has failed. ${title}.`, cure], json: JSON.stringify(rest) };
 }
 
-/** Answers one request of MCP over HTTP, and keeps nothing of it. `request` has only the headers. */
+/** Answers one MCP request over HTTP, and keeps no state between requests. The body is passed in `body`, not in `request`. */
 export function mcpResponse(
   agent: Agent,
   logger: Logger,

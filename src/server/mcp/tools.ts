@@ -37,7 +37,7 @@ export interface ToolCall extends Agent {
 }
 
 interface Tool {
-  /** Returns whether the client can use the tool. It logs no refusal. */
+  /** Returns whether the client can use the tool. This check does not log a denial of access. */
   isFor(agent: Agent): boolean;
   run(call: ToolCall): Promise<Answer>;
 }
@@ -93,7 +93,7 @@ async function listTables(call: ToolCall): Promise<Answer> {
   return fittingPage('tables', limits.rowsMax, read, '');
 }
 
-/** Makes a tool that works on the table which its argument names. */
+/** Returns a tool's `run` function. It finds the table named by the argument "table", calls `work`, and adds a warning if the table is stale or incomplete. */
 function onTable(right: Right, work: (table: TableApi, call: ToolCall) => Promise<Answer>): Tool['run'] {
   return async (call) => {
     const name = textIn(call, 'table');
@@ -109,7 +109,7 @@ function onTable(right: Right, work: (table: TableApi, call: ToolCall) => Promis
   };
 }
 
-/** Opens the topic as a table, if this server opens topics on demand. If that takes too long, the call fails but the reading goes on. */
+/** Opens the topic as a table, if this server opens topics on demand. After `openWithinMs` the call fails, but the topic keeps loading. */
 async function openTopic({ tables, signal, clock }: ToolCall, name: string): Promise<void> {
   if (tables.unopened === undefined) return;
   const waiting = new AbortController();
@@ -128,7 +128,7 @@ async function describeTable(table: TableApi, { tables, signal }: ToolCall): Pro
   const fields = await fieldsOf(page);
   const rows = await sampleOf(table, page);
   const [shownFields, shownRows] = [fitting(fields, sample.fieldsBytes).shown, fitting(rows, sample.bytes)];
-  // With SHARD, a node counts only the rows that it keeps.
+  // With SHARD, `rowCount` is left out, because a node can count only the rows of its own shard.
   const facts = JSON.stringify({
     table: name,
     ...(format.hasRecords ? { rows: 'records', completeSince: table.facts.completeSince } : { rows: 'keys' }),
@@ -154,7 +154,10 @@ async function describeTable(table: TableApi, { tables, signal }: ToolCall): Pro
   };
 }
 
-/** Returns the JSON of a few rows. Only a scan finds values that are not JSON, and it needs the right to the whole table. */
+/**
+ * Returns the JSON of a few sample rows from the query's page. If the query found only values that are not JSON, the rows come from a scan instead.
+ * That scan is made only if the client may read the whole table.
+ */
 async function sampleOf(table: TableApi, { entries, notJson }: QueryPage): Promise<string[]> {
   const { format } = table;
   const first = entries.slice(0, sample.shownRows);
@@ -165,7 +168,7 @@ async function sampleOf(table: TableApi, { entries, notJson }: QueryPage): Promi
   return scanned.map(([key, stored]) => jsonEntry(format, key, stored, {}));
 }
 
-/** Returns the JSON of each field, with the kinds of its values. */
+/** Lists the fields that occur in the page's rows. Each item is JSON, such as `{"name":"price","kinds":["number","null"]}`. */
 async function fieldsOf({ entries }: QueryPage): Promise<string[]> {
   const fields = new Map<string, Set<string>>();
   const pace = paced();

@@ -1,13 +1,13 @@
 import type { Socket } from 'node:net';
 import type { Clock } from '../../runtime/clock.ts';
 
-/** The channel collects small messages up to this size. It also reads this far ahead, so that it notices a client that leaves. */
+/** Output is buffered up to this size before it is written. Input is read ahead up to this size, so that the channel notices a client that disconnects. */
 const bufferBytes = 64 * 1024;
 
 /** A read or write that waits for the client rejects with this error when the client has left. */
 export class ChannelClosed extends Error {}
 
-/** Lets one task read and write a socket at the client's pace. */
+/** Wraps a socket in buffered, awaitable reads and writes, with backpressure. Only one async task at a time may wait on it. */
 export class Channel {
   /** The time at which the task last began to wait for the client to send or take bytes. */
   #activeMs = 0;
@@ -29,7 +29,7 @@ export class Channel {
     socket.on('data', this.#take);
     socket.on('drain', onChange).on('drain', () => this.#wake?.());
     socket.on('error', () => socket.destroy());
-    // No client of PostgreSQL waits for a response after it has closed its side.
+    // No PostgreSQL client waits for a response after it has closed its side of the connection, so the socket can be destroyed.
     socket.on('end', () => socket.destroy());
     socket.on('close', () => this.close());
   }
@@ -39,12 +39,12 @@ export class Channel {
     return this.#isClosed ? 0 : this.#inputBytes + this.#socket.writableLength;
   }
 
-  /** Returns how long the task has been waiting for the client. */
+  /** Returns how long the pending read or write has been waiting for the client, or 0 if nothing is waiting. */
   silentMs(nowMs: number): number {
     return this.#wake === undefined ? 0 : nowMs - this.#activeMs;
   }
 
-  /** Returns the next bytes, and leaves them to be read. */
+  /** Waits for the next `count` bytes, and returns them without consuming them. */
   async peek(count: number): Promise<Buffer> {
     while (this.#inputBytes < count) {
       this.#socket.resume();
@@ -82,7 +82,7 @@ export class Channel {
     while (this.#isClosed || this.#socket.writableNeedDrain) await this.#wait();
   }
 
-  /** Gives up the socket, and puts the unread bytes back into it for its next user. */
+  /** Detaches the channel from the socket. Unread bytes are pushed back into the socket, so that TLS can take over. */
   release(): void {
     this.flush();
     this.#socket.pause().off('data', this.#take);

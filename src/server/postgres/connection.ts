@@ -26,24 +26,24 @@ export interface ConnectionOptions extends SocketServerOptions {
   readonly connections: ReadonlySet<Connection>;
   /** Counts the memory that all connections take. Above `bytesMax`, the connection that holds most is closed. */
   readonly held: { bytes: number; readonly bytesMax: number };
-  /** Hands the socket to TLS, which then makes a new connection of it. It is undefined if the node has no TLS. */
+  /** Upgrades the socket to TLS. The encrypted socket then gets a new `Connection`. This callback is undefined if the node has no TLS. */
   readonly secure: ((socket: Socket, connection: Connection) => void) | undefined;
 }
 
-/** These numbers stand in a start-up message in place of the protocol's version. */
+/** The codes of special requests. A client sends one in its start-up message, in place of the protocol version. */
 const requests = { cancel: 80_877_102, tls: 80_877_103, gss: 80_877_104 };
 const version = 3 << 16;
 const authentication = { ok: 0, password: 3 };
 const tlsHandshake = 0x16;
 const loginBytesMax = 10_000;
-/** The size limit of a password message with a JWT. The message also has its length, and a zero after the password. */
+/** The size limit of a password message with a JWT. The 5 extra bytes are the length field and the zero byte after the password. */
 const jwtMessageBytesMax = jwtBytesMax + 5;
 const loginTimeoutMs = 60_000;
 /** The size limit of a message. Besides the statement, it leaves room for the formats, types and lengths of parameters. */
 const messageBytesMax = 2 * statementBytesMax;
 /** The connection closes if the client stalls for this long in the middle of sending a message or of reading responses. */
 const stallTimeoutMs = 600_000;
-/** The client gets this long to read the last message, before a reset could discard it. */
+/** After the last message, the socket stays open for this long. Closing it at once could reset the connection before the client has read that message. */
 const lingerMs = 1_000;
 
 /** The SQLSTATE for each error code. For codes that are not listed, it follows from the HTTP status. */
@@ -58,7 +58,7 @@ const states: Partial<Record<ErrorCode, string>> = {
 
 /** Serves one client of PostgreSQL: its start-up, its login, and the order of its messages. */
 export class Connection implements ServedConnection {
-  /** A request to cancel names the connection by these bytes, which stand for PostgreSQL's process id and secret key. */
+  /** The key that identifies this connection in a CancelRequest. Its 8 bytes take the place of PostgreSQL's process id and secret key. */
   readonly #key = randomBytes(8);
   readonly #options: ConnectionOptions;
   readonly #channel: Channel;
@@ -134,7 +134,7 @@ export class Connection implements ServedConnection {
     this.#end();
   }
 
-  /** Returns the parameters of the start-up message, or undefined if the client wanted something else. */
+  /** Reads the start-up message and returns its parameters. Returns undefined if the client starts TLS, sends a CancelRequest, or speaks HTTP. */
   async #startUp(): Promise<Map<string, string> | undefined> {
     const { socket, http, connections } = this.#options;
     const secure = socket instanceof TLSSocket ? undefined : this.#options.secure;
@@ -184,7 +184,10 @@ export class Connection implements ServedConnection {
     return parameters;
   }
 
-  /** Logs the client in. The user name is the name of its token or certificate. The node has only hashes of tokens, so it cannot offer SCRAM. */
+  /**
+   * Logs the client in. `name` is the user name, which must be the name of the client's token or certificate.
+   * The token is sent as a plain password. SCRAM is not possible, because the node stores only hashes of tokens.
+   */
   async #logIn(name: string): Promise<ClientTables> {
     const { access, socket } = this.#options;
     const certificate = certificateOf(socket);
@@ -194,7 +197,7 @@ export class Connection implements ServedConnection {
       this.#channel.flush();
       if ((await this.#channel.read(1)).toString() !== 'p') throw violation('Send the token as a password.');
       const password = await this.#readBeforeLogin(access.logins.issuers.length > 0 ? jwtMessageBytesMax : undefined);
-      // Clients suggest the user "postgres", so it works with any token, as "default" does on the Redis port.
+      // Many clients default to the user "postgres", so that name is accepted with any token, like "default" on the Redis port.
       this.#credentials = tokenOf(password.text(), name === 'postgres' ? undefined : name);
       await access.verify(this.#credentials);
     }
@@ -218,7 +221,7 @@ export class Connection implements ServedConnection {
   async #converse(conversation: Conversation): Promise<void> {
     const channel = this.#channel;
     const pace = paced();
-    // After an error, all messages up to the next Sync are left out.
+    // After an error in the extended query protocol, all messages up to the next Sync are skipped.
     let isSkipping = false;
     for (;;) {
       await pace();
@@ -269,7 +272,7 @@ export class Connection implements ServedConnection {
     }
   }
 
-  /** Counts Query, Parse and Bind as requests. Most statements come as a Parse and a Bind, which count as one. */
+  /** Counts Query, Parse and Bind messages toward the user's request limit. A Bind that follows a Parse is not counted, because both make one statement. */
   #count(kind: string): void {
     if (!'QPB'.includes(kind)) return;
     if (kind !== 'B' || this.#lastCounted !== 'P') this.#options.access?.count(this.#credentials);
@@ -288,7 +291,7 @@ export class Connection implements ServedConnection {
     return { state, message: error.message + (hasCode(error, 'login_required') ? advice : '') };
   }
 
-  /** Closes the connection after the responses so far, and after the error if there is one. */
+  /** Sends the buffered responses, then the error if there is one, and closes the connection. */
   #end(error?: unknown): void {
     const { socket, clock } = this.#options;
     if (this.#endedMs !== undefined || error instanceof ChannelClosed) return;

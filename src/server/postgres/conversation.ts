@@ -44,7 +44,7 @@ export class Conversation {
     this.#running?.abort(reason);
   }
 
-  /** Ends a transaction that BEGIN has not opened, and tells the client that it may send the next statement. */
+  /** Sends ReadyForQuery, which lets the client send its next statement. Before that, it commits an implicit transaction and reports changed settings. */
   ready(): void {
     const { transaction } = this.session;
     if (transaction.status === 'I') this.session.end('commit');
@@ -160,7 +160,8 @@ export class Conversation {
     const { prepared } = portal;
     this.session.checkUsable(prepared.parsed);
     const columns = (await this.session.open(portal, signal))?.columns;
-    // A table's column types can widen as rows arrive. A client that describes each portal can go on, although PostgreSQL would refuse.
+    // A table's column types can widen as rows arrive. That is an error only if the client relies on the statement's earlier description.
+    // A client that describes each portal gets the new types, although PostgreSQL would return an error.
     if (prepared.isDescribed) checkColumns(prepared, columns);
     else prepared.told = columns;
     portal.isDescribed = true;
@@ -198,7 +199,7 @@ export class Conversation {
   }
 }
 
-/** Throws if the columns differ from those that the client was told of. Of a decimal's type modifier, only the scale is compared. */
+/** Throws if the columns differ from the ones last described to the client. For a decimal column, the scale is compared but not the precision. */
 function checkColumns({ told }: Prepared, columns: readonly ResultColumn[] = []): void {
   const textFor = (list: readonly ResultColumn[]): string =>
     JSON.stringify(list.map(({ name, typeOid, typeModifier }) => [name, typeOid, typeModifier & 0xffff]));

@@ -84,7 +84,10 @@ export function message(kind: string, ...fields: readonly (string | number | Buf
   return bytes;
 }
 
-/** Some drivers prepare a statement again by themselves, if an error has this message and names PostgreSQL's routine. */
+/**
+ * PostgreSQL's message for a statement whose columns have changed.
+ * Some drivers prepare the statement again automatically if the error has this message and names the routine `RevalidateCachedQuery`.
+ */
 export const changedResult = 'cached plan must not change result type';
 
 export function report(severity: 'FATAL' | 'ERROR' | 'WARNING' | 'NOTICE', fault: SqlFault): Buffer {

@@ -6,7 +6,7 @@ import type { Sql } from './session.ts';
 
 /** Limits the messages, unsent rows, prepared statements and cursors of all connections together. */
 const heldBytesMax = 256 * 1024 * 1024;
-/** HTTP is offered so that a client that has mixed up the ports gets advice. */
+/** The protocols that TLS offers. HTTP is among them so that an HTTPS client on the wrong port gets a helpful error. */
 const ALPNProtocols = ['postgresql', 'http/1.1'];
 
 /** Serves clients of PostgreSQL. */
@@ -14,7 +14,7 @@ export class PostgresServer extends SocketServer<Connection> {
   readonly #shared: Omit<ConnectionOptions, 'socket'>;
 
   constructor(options: SocketServerOptions & { readonly sql: Sql }) {
-    // Most clients ask for TLS in plain text first, so the port itself has none.
+    // The port listens without TLS, because most clients first ask for TLS in plain text. Each connection is upgraded later.
     super('SQL server', 'BITACORA_SQL_PORT', { ...options, tls: undefined });
     const { connections } = this;
     const tls = options.tls?.serve((more) => createServer({ ...more, ALPNProtocols }, (socket) => this.admit(socket)));

@@ -3,7 +3,7 @@ import type { Cell, ResultColumn } from '../../sql/statement.ts';
 
 export interface RowSource {
   readonly columns: readonly ResultColumn[];
-  /** Returns undefined, or no rows, at the end. */
+  /** Returns the next batch of rows. At the end of the result, it returns undefined or an empty batch. */
   next(signal: AbortSignal): Promise<Cell[][] | undefined>;
   close?(): void;
 }
@@ -57,7 +57,7 @@ export function sizeOf(cells: readonly Cell[]): number {
   return cells.reduce((sum, cell) => sum + 32 + (cell?.length ?? 0), 0);
 }
 
-/** Returns the error with `offset` added to its position, so that it points into the whole text and not into one statement. */
+/** Adds `offset` to the position of a `SqlError`. The position then refers to the whole query text, not to one statement in it. */
 export function shifted(error: unknown, offset: number): unknown {
   if (!(error instanceof SqlError) || error.fault.position === undefined) return error;
   return new SqlError({ ...error.fault, position: error.fault.position + offset });

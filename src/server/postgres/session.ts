@@ -29,7 +29,7 @@ export interface Prepared {
   readonly parsed: Parsed | undefined;
   readonly bytes: number;
   parameterTypes: readonly number[];
-  /** The columns by which the client decodes the statement's rows. */
+  /** The columns that were last described to the client. The client decodes the statement's rows by these types. */
   told?: readonly ResultColumn[] | undefined;
   /** Whether the client has asked for the statement's description. It may then rely on that description in all later runs. */
   isDescribed?: boolean;
@@ -56,7 +56,7 @@ export interface Portal {
 type Fetch = Extract<Parsed, { kind: 'fetch' | 'move' }>;
 
 const statementsMax = 2_000;
-/** Limits the portals of one connection, so that it cannot use up the open statements of a SQL process. */
+/** Limits the portals of one connection. A SQL process allows only a limited number of open statements, and one client must not take them all. */
 const portalsMax = 32;
 const convertedCellsMax = 1_000;
 const textColumn = { typeOid: 25, typeSize: -1, typeModifier: -1 };
@@ -91,7 +91,7 @@ export class Session {
     return withoutParser(text) ?? this.#options.sql.split(this.#options.client, text, signal);
   }
 
-  /** Throws if the statement is refused, or if the transaction has failed and the statement is neither COMMIT nor ROLLBACK. */
+  /** Throws if the statement is of the kind `refused`. Also throws in a failed transaction, unless the statement is empty, COMMIT or a ROLLBACK. */
   checkUsable(parsed: Parsed | undefined): void {
     if (this.transaction.status === 'E' && !/^(commit|rollback|rollbackTo)$/.test(parsed?.kind ?? 'commit')) {
       throw failure('25P02', 'current transaction is aborted, commands ignored until end of transaction block');
@@ -172,7 +172,7 @@ export class Session {
     return parsed.kind === 'declare' ? undefined : columns;
   }
 
-  /** Starts the portal's statement, unless it runs already. Returns undefined, and does nothing, if the statement has no result. */
+  /** Starts the portal's statement if it has not started yet, and returns its rows. Does nothing and returns undefined if the statement has no result. */
   async open(portal: Portal, signal: AbortSignal): Promise<Rows | undefined> {
     const { prepared, parameters, binary } = portal;
     const { parsed, parameterTypes } = prepared;
@@ -190,7 +190,7 @@ export class Session {
     return portal.rows;
   }
 
-  /** Runs a statement that has no result, and returns its tag. */
+  /** Runs a statement that has no result. Returns its command tag, such as "SET" or "BEGIN". */
   async perform(parsed: Parsed, portal: Portal, signal: AbortSignal): Promise<string> {
     const { transaction } = this;
     const { sql, client } = this.#options;
@@ -273,7 +273,7 @@ export class Session {
     const { sql, client, notify } = this.#options;
     const statement = { ...more, text, settings: await this.#settings(signal) };
     const level = this.transaction.own('bitacora.consistency') as 'local' | 'linearizable';
-    // A result outlives the message that starts it, and any later message that reads it may be canceled.
+    // Several messages may read from one result, each with its own abort signal. `during` forwards the current message's signal to the statement.
     const ending = new AbortController();
     const during = <T>(current: AbortSignal, work: () => Promise<T>): Promise<T> => {
       current.throwIfAborted();
@@ -286,7 +286,7 @@ export class Session {
     const options = { consistency: () => ({ level }), signal: ending.signal };
     const { columns, notices, tables, next, close, first } = await during(signal, async () => {
       const result = await sql.run(client, statement, options);
-      // The first batch is already in the node's memory. Take it now, so that it counts toward the connection's limit.
+      // The first batch is already in the node's memory. Take it now, so that it is counted in `heldBytes`.
       return { ...result, first: await result.next() };
     });
     for (const notice of notices) notify('NOTICE', '00000', notice);
@@ -296,7 +296,10 @@ export class Session {
     return new Rows({ columns, next: (current) => during(current, next), close }, first);
   }
 
-  /** Returns the settings for a statement. PostgreSQL checks the start-up settings only now, so that a mere connection starts no SQL process. */
+  /**
+   * Returns the settings to send with a statement. The first call also has PostgreSQL validate the client's start-up settings.
+   * That check is deferred until now, so that a client that only connects does not start a SQL process.
+   */
   async #settings(signal: AbortSignal): Promise<Settings> {
     const { sql, client, settings } = this.#options;
     for (const [name, value] of this.#areSettingsChecked ? [] : Object.entries(sharedOf(settings))) {
@@ -307,7 +310,7 @@ export class Session {
     return sharedOf(this.transaction.settings);
   }
 
-  /** Moves a cursor to the first row that the command takes, and returns how many it takes. */
+  /** Moves a cursor to the first row of a FETCH or MOVE. Returns the cursor's rows, and the maximum number of rows that the command consumes. */
   async #seek({ name, direction, count }: Fetch, signal: AbortSignal): Promise<{ rows: Rows; count: number }> {
     const portal = this.portal(name);
     // Only a query is opened here: a portal whose statement is a FETCH could name itself, and recurse forever.
@@ -338,7 +341,7 @@ export class Session {
     return new Rows({ columns, next });
   }
 
-  /** Has PostgreSQL convert one column of the rows from its text form. */
+  /** Converts one column of the rows from text to binary form, in place. PostgreSQL does the conversion, in a VALUES statement. */
   async #toBinary(rows: Cell[][], index: number, typeOid: number, signal: AbortSignal): Promise<void> {
     for (let at = 0; at < rows.length; ) {
       const parameters = rows.slice(at).map((row) => row[index]!);
@@ -395,8 +398,8 @@ function failAt(offset: number): (error: unknown) => never {
 }
 
 /**
- * Parses the statements that drivers and pools send to open, test and reset a connection, so that they neither start a SQL process nor
- * keep one alive. Returns undefined for any other text.
+ * Parses the simple statements that drivers and pools send to open, test and reset a connection. Returns undefined for any other text.
+ * Handling these statements here means that they neither start a SQL process nor keep one alive.
  */
 function withoutParser(written: string): Parsed[] | undefined {
   if (written.length > 100) return undefined;

@@ -62,7 +62,7 @@ export const ownSettings: ReadonlyMap<string, OwnSetting> = new Map<string, OwnS
     {
       initial: 'UTF8',
       read(value) {
-        // With SQL_ASCII, PostgreSQL converts nothing either.
+        // SQL_ASCII can be accepted, because it means that the server converts no text, in PostgreSQL too.
         if (/^sql_ascii$/i.test(value)) return 'SQL_ASCII';
         if (/^(utf8|unicode)$/i.test(value.replace(/\W/g, ''))) return 'UTF8';
         throw unsupported(`The encoding "${value}"`, 'Set client_encoding, or PGCLIENTENCODING, to UTF8.');
@@ -75,7 +75,7 @@ export const ownSettings: ReadonlyMap<string, OwnSetting> = new Map<string, OwnS
   ['idle_in_transaction_session_timeout', duration],
   ['transaction_isolation', isolation],
   ['default_transaction_isolation', isolation],
-  // Some drivers ask for READ WRITE although they only read. Each write is refused anyway, as for a user without the right.
+  // Some drivers ask for READ WRITE although they only read, so these settings may be turned off. Writes are still refused, as if a right were missing.
   ['default_transaction_read_only', { initial: 'on', read: onOrOff }],
   ['transaction_read_only', { initial: 'on', read: onOrOff }],
 ]);
@@ -122,7 +122,10 @@ export function ownValueOf(name: string, value: string): string | undefined {
   return shown;
 }
 
-/** Returns the settings of a start-up message. No SQL process starts, so PostgreSQL has yet to check the ones that `sharedOf` selects. Throws a `SqlError`. */
+/**
+ * Returns the settings in a start-up message. Throws a `SqlError` for an invalid one.
+ * This starts no SQL process, so settings that are not in `ownSettings` are validated by PostgreSQL only later.
+ */
 export function startSettings(parameters: ReadonlyMap<string, string>): Settings {
   const named = [...parameters].filter(([name]) => !/^(user|database|options|_pq_\..*)$/.test(name));
   const values: Record<string, string> = {};
@@ -136,7 +139,7 @@ export function startSettings(parameters: ReadonlyMap<string, string>): Settings
   return values;
 }
 
-/** Reads words such as `-c name=value` and `--name=value`, in which a backslash escapes a space. */
+/** Parses the start-up parameter `options`, which has settings such as `-c name=value` and `--name=value`. A backslash escapes a space. */
 function* optionsOf(text: string): Generator<[name: string, value: string]> {
   const words = (text.match(/(?:\\.|[^\s\\])+/gs) ?? []).map((word) => word.replace(/\\(.)/gs, '$1'));
   while (words.length > 0) {

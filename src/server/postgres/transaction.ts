@@ -22,7 +22,10 @@ const markBytes = 4_096;
 export class Transaction {
   /** The transaction's state, in the protocol's letters: I is idle, T is in a transaction, and E is in a failed transaction. */
   status: 'I' | 'T' | 'E' = 'I';
-  /** A counter that rises with each savepoint and each transaction. A rollback closes the portals made at or after the step that it returns to. */
+  /**
+   * A counter that rises with each savepoint and each transaction. Each portal stores the step at which it was created.
+   * A rollback uses that number to close the portals that were created since the savepoint or the start of the transaction.
+   */
   step = 0;
   initial: Settings;
   /** The changes of settings that outlive the transaction. Changes by SET LOCAL are not among them. */

@@ -16,7 +16,7 @@ export interface Session extends CachingClient {
   readonly pending: Pending;
   /** The state of CLIENT TRACKING, or undefined if the client does not cache what it reads. */
   tracking: Tracking | undefined;
-  /** Logs in and returns the reply of `next`, or an error if the token is not valid. */
+  /** Logs the client in, then calls `next` and returns its reply. Returns an error reply if the token is not valid. */
   login(token: Buffer, name: string, next: () => Reply | Promise<Reply>): Reply | Promise<Reply>;
   /** Throws `login_required` if the client has to log in first. */
   requireLogin(): void;
@@ -39,7 +39,8 @@ export interface Call {
 }
 
 /**
- * Says which arguments are keys. As in Redis, the name is argument 0, and -1 is the last one. With `counted`, argument 2 is the number of keys that follow it.
+ * The positions of a command's keys among its arguments. As in Redis, the command's name is at position 0, and -1 means the last argument.
+ * With `counted`, as for EVAL, argument 2 is the number of keys, and the keys follow it.
  */
 export type KeyPlaces = readonly [first: number, last: number, step: number] | 'counted';
 
@@ -50,15 +51,18 @@ export interface Command {
   readonly arity: number;
   readonly needs: Need;
   readonly keys?: KeyPlaces;
-  /** Whether the reply of this write shows nothing of a value, so that the right to write is enough. */
+  /** Returns whether the command's reply reveals nothing of the stored value. If so, the client needs only the right to write, not to read. */
   readonly isWriteOnly?: (args: readonly Buffer[]) => boolean;
   /** Whether the command reads values as JSON objects. */
   readonly readsFields?: true;
-  /** Whether the command runs at once even after MULTI, as EXEC does, and is not queued. */
+  /** Whether the command runs immediately even after MULTI, instead of being queued. EXEC is such a command. */
   readonly isAtOnce?: true;
   /** Applies the command to its keys: at the owner, in a transaction or in a script. It may throw an `ErrorReply`, but only before any change. */
   readonly apply?: (keys: Keyspace, args: readonly Buffer[]) => Reply;
-  /** Runs the command by itself. Without `run`, `apply` is used. A returned `ValueView` is valid only until other code runs. */
+  /**
+   * Runs the command outside a transaction or script. Without `run`, the command's entry in `shortcuts` is used, or else `runAlone`, which calls `apply`.
+   * A returned `ValueView` points into the store, so it must be used before any other code runs.
+   */
   readonly run?: (call: Call) => Reply | ValueView | Promise<Reply>;
 }
 
@@ -82,8 +86,8 @@ export function fits({ arity }: Command, { length }: readonly Buffer[]): boolean
 }
 
 /**
- * Returns whether a command outside of a transaction counts as a request before it runs. Clients send MULTI and CLIENT CACHING together
- * with the commands that they apply to, which must not run without them. WATCH and EXEC count when they run.
+ * Returns whether a command outside a transaction counts toward the user's request limit before it runs. WATCH and EXEC count themselves later.
+ * MULTI and CLIENT never count. Clients pipeline MULTI and CLIENT CACHING with later commands, which would run incorrectly if these two were refused.
  */
 export function isCounted({ name, needs, isAtOnce }: Command): boolean {
   return needs !== 'nothing' && !isAtOnce && name !== 'client';

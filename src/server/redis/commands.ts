@@ -16,13 +16,13 @@ export interface Served {
   readonly command: Command;
   /** The command's index in `served`. */
   readonly index: number;
-  /** Whether the command reads and changes only the key in its first argument. It may then run concurrently with changes of other keys. */
+  /** Whether the command is a write that uses only the key in its first argument. Such a command may run concurrently with writes to other keys. */
   readonly changesOne: boolean;
   readonly plainWriteOf: PlainWriteOf | undefined;
   readonly run: NonNullable<Command['run']>;
 }
 
-/** No command has a name as long as this. */
+/** An upper bound on the length of a command's name. Longer names are not looked up. */
 const nameBytesMax = 32;
 
 /** All commands, as docs/REDIS.md lists them. */
@@ -57,7 +57,7 @@ export function findCommand(name: Buffer | string): Served | undefined {
   return name.length > nameBytesMax ? undefined : byName.get(nameOf(name));
 }
 
-/** Runs COMMAND. It lacks the subcommand DOCS, so redis-cli shows its own help. */
+/** Runs COMMAND. The subcommand DOCS is not supported, so redis-cli falls back to its built-in help. */
 function describeCommands({ args: [subcommand, ...args] }: Call): Reply {
   const name = subcommand === undefined ? 'info' : nameOf(subcommand);
   if (name === 'count') return served.length;

@@ -47,7 +47,7 @@ function greeting(session: Session, version: Buffer | undefined, name: string | 
   if (version !== undefined) session.version = Number(version.toString('latin1')) as Version;
   session.name = name ?? session.name;
   return new Map<string, Reply>([
-    // Some clients use a cache only if this name and version say that there is CLIENT TRACKING.
+    // The node calls itself Redis, because some clients check the name and version before they use CLIENT TRACKING.
     ['server', 'redis'],
     ['version', redisVersion],
     ['proto', session.version],

@@ -34,7 +34,7 @@ export interface ConnectionOptions {
   /** The memory that requests of all connections take. Above `bytesMax`, the connection that holds most is closed. */
   readonly held: { bytes: number; readonly bytesMax: number; readonly connections: ReadonlySet<Connection> };
   readonly shared: Shared;
-  /** The node's HTTP port, which is named to clients that have mixed up the ports. */
+  /** The node's HTTP port. An HTTP client that connects to the Redis port gets an error that names this port. */
   readonly http: { readonly port: number };
   readonly clock: Clock;
   readonly logger: Logger;
@@ -44,10 +44,10 @@ export interface ConnectionOptions {
 
 /** The connection takes no commands while more than this many bytes of replies wait for the client. */
 const waitingBytesMax = 4 * 1024 * 1024;
-/** Limits the time for a request to arrive, and for a client to take some of its replies. */
+/** The time limit for a request to arrive in full. It also limits how long a client may read nothing while replies wait for it. */
 const messageTimeoutMs = 60_000;
 const idleTimeoutMs = 600_000;
-/** After the last reply, the connection discards input for this long, so that the client can read the reply before a reset. */
+/** After the last reply, the socket stays open for this long and discards input. Closing at once could reset the connection before the reply is read. */
 const lingerMs = 1_000;
 const messagesAtOnceBytes = 64 * 1024;
 /** A connection runs at most this many commands in a row before other connections get their turn. */
@@ -85,7 +85,7 @@ export class Connection implements Session {
   /** Whether the connection waits, either for a command that must run alone or for its next turn. */
   #isBusy = false;
   readonly #changes = new SideBySide(() => this.#endChanges());
-  /** The latest commands, if they only set keys. They are written in one call, before any other command begins and before `#pump` returns. */
+  /** A batch of consecutive plain writes, such as `SET key value`. The batch is written in one call, before another command begins or `#pump` returns. */
   #sets: { readonly writes: PlainWrite[]; readonly changes: Change[]; readonly writesMax: number } | undefined;
   /** A request that has been parsed, but waits for the running changes to end or for the connection's next turn. */
   #next: readonly Buffer[] | undefined;
@@ -95,7 +95,10 @@ export class Connection implements Session {
   #activeMs: number;
   #requestBeganMs: number | undefined;
   #heldBytes = 0;
-  /** The end of this connection's turn, by `performance.now()`. Awaiting a reply does not reset it, because a promise may resolve within the same turn. */
+  /**
+   * The time at which this connection must yield to others, by `performance.now()`.
+   * Awaiting a reply does not reset it, because a promise may resolve without the event loop running anything else.
+   */
   #turnEndMs: number | undefined;
   /** Whether the client has closed its side. The commands that it has already sent still run. */
   #hasClientEnded = false;
@@ -134,9 +137,10 @@ export class Connection implements Session {
   check(nowMs: number): void {
     const isOver = (sinceMs: number | undefined, msMax: number) => sinceMs !== undefined && nowMs - sinceMs > msMax;
     const { socket, access } = this.#options;
-    // A client that has lost its login must hear of no more changes. It drops its cache when the connection closes.
+    // If the client's login is no longer valid, it must get no more invalidations. Close the connection, which also makes the client drop its cache.
     if (this.tracking !== undefined && !this.#isEnding && access?.knows(this.#credentials) === false) this.drain();
-    // The socket's own timeout treats progress on a large reply as activity. It slows each read and write, so it is on only while output waits.
+    // Use the socket's own timeout for a client that stops reading, because it counts progress on a large reply as activity.
+    // That timeout slows every read and write, so it is enabled only while output is waiting.
     const timeoutMs = socket.writableLength > 0 ? messageTimeoutMs : 0;
     if ((socket.timeout ?? 0) !== timeoutMs) socket.setTimeout(timeoutMs);
     if (isOver(this.#endedMs, lingerMs) && socket.writableLength === 0) socket.destroy();
@@ -226,7 +230,7 @@ export class Connection implements Session {
     this.#pump();
   }
 
-  /** Takes commands as long as there is room for their replies. */
+  /** Parses and runs the received commands. Stops when the input is used up, a command must wait, too many replies are unsent, or the turn is over. */
   #pump(): void {
     const { socket } = this.#options;
     if (this.#isBusy || this.#endedMs !== undefined || socket.destroyed) return;
@@ -282,7 +286,7 @@ export class Connection implements Session {
       this.#refuse(error);
     }
     if (this.#sets !== undefined) void this.#writeSets();
-    // Replies through a tunnel are sent at once, because the tunnel reports below how many bytes it has sent.
+    // Replies through a tunnel must be sent at once, because `settled` below reports how many bytes have been sent.
     if (this.tracking === undefined && this.#tunnel === undefined && !this.#isEnding) this.#replies.sendSoon();
     else this.notify();
     this.#hold(this.#reader.heldBytes + this.#changes.bytes + this.pending.bytes);
@@ -295,7 +299,7 @@ export class Connection implements Session {
     }
   }
 
-  /** Returns whether the connection has used up its turn. The turn begins with the first call, so at least one command runs. */
+  /** Returns whether the connection has used up its time slice. The slice begins at the first call of this method, so at least one command runs. */
   #isTurnOver(): boolean {
     const nowMs = performance.now();
     this.#turnEndMs ??= nowMs + commandsAtOnceMsMax;
@@ -311,7 +315,10 @@ export class Connection implements Session {
     });
   }
 
-  /** Whether a change of this key may join the running changes. It may not while invalidations wait: they follow the replies, and could wait forever. */
+  /**
+   * Returns whether a write to this key may run concurrently with the running writes. It may not while invalidations are waiting.
+   * Invalidations are sent only after all replies, so a steady stream of writes would delay them forever.
+   */
   #fits(key: number): boolean {
     return !this.tracking?.hasMessages && this.#changes.fits(key);
   }
@@ -410,7 +417,7 @@ export class Connection implements Session {
     try {
       if (counts) this.countRequest();
       const table = this.#tableFor(command.needs);
-      // CLIENT CACHING before MULTI counts for the whole transaction.
+      // Skip MULTI and similar commands, so that a CLIENT CACHING before MULTI applies to the whole transaction.
       if (!command.isAtOnce) tracking?.begins(keysReadBy({ command, args }));
       const call = { args, table, session: this, shared: this.#options.shared };
       return isTracing() ? tracedCall(`redis ${command.name}`, () => run(call)) : run(call);
@@ -427,9 +434,9 @@ export class Connection implements Session {
   }
 
   #failureOf({ command }: Served, args: readonly Buffer[], error: unknown): ErrorReply {
-    // CLIENT CACHING was meant for the refused command, and must not count for the next one.
+    // Clear the choice of CLIENT CACHING. It was meant for the refused command, and must not apply to the next one.
     if (hasCode(error, 'too_many_requests')) this.tracking?.begins([]);
-    // A client must not hear of keys that it may not read.
+    // Stop tracking the keys, so that the client gets no invalidations for keys that it may not read.
     if (error instanceof BitacoraError && error.code === 'access_denied') {
       this.tracking?.forget(keysReadBy({ command, args }));
     }
@@ -450,8 +457,8 @@ export class Connection implements Session {
   }
 
   /**
-   * Sends the replies, and then the invalidations for the client's cache. Invalidations wait for the reply of a running command, because the
-   * client may cache that reply. A client that does not read gets no more invalidations until it does.
+   * Sends the buffered replies, and then the invalidations for the client's cache. While the socket's buffer is full, invalidations are held back.
+   * They are also held back while a command runs. Otherwise the client could get an invalidation first, and then cache the stale reply.
    */
   notify(): void {
     const { socket } = this.#options;

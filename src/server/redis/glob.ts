@@ -20,8 +20,8 @@ export interface Glob {
 }
 
 /**
- * Compiles a glob pattern of Redis, which has one character for each byte. A match follows all ways through the pattern at once, and never goes
- * back in the text (the Shift-And algorithm). Bit n of a state says that the text so far matches the first n parts that are not `*`.
+ * Compiles a Redis glob pattern, given with one character for each byte. Matching uses the Shift-And algorithm, which never backtracks.
+ * Its state is a bit set: bit n is set if the text so far matches the pattern's first n parts, not counting any `*`.
  */
 export function parseGlob(pattern: string): Glob | ErrorReply {
   if (pattern.length > patternBytesMax) return new ErrorReply(`ERR a pattern has at most ${patternBytesMax} bytes`);
@@ -41,7 +41,7 @@ export function parseGlob(pattern: string): Glob | ErrorReply {
       continue;
     }
     count += 1;
-    // `?` is a class that excludes nothing.
+    // `?` is handled as a negated empty class, which matches every byte.
     for (const byte of literal === undefined ? bytesOfClass(members, negation !== '') : [literal.charCodeAt(0)]) {
       partsByByte[byte * words + (count >> 5)]! |= 1 << count;
     }
@@ -71,7 +71,7 @@ export function parseGlob(pattern: string): Glob | ErrorReply {
   return { prefix: Buffer.from(prefix, 'latin1'), matches, select };
 }
 
-/** Advances the state by one byte of text, whose bits begin at `row` in the table. Returns whether the text can still match. */
+/** Advances the state by one byte of text. `row` is the index of that byte's bits in `partsByByte`. Returns whether the text can still match. */
 function advance(state: Int32Array, partsByByte: Int32Array, row: number, stars: Int32Array): boolean {
   let left = 0;
   for (let word = 0, carry = 0; word < state.length; word += 1) {

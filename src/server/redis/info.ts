@@ -7,7 +7,7 @@ export const redisVersion = '7.4.0';
 
 type Section = (call: Call) => Readonly<Record<string, string | number>>;
 
-/** The sections of INFO. They have the fields that clients and redis_exporter read, where a node has an equivalent. */
+/** The sections of INFO. They have those fields that clients and redis_exporter read and that have an equivalent in a node. */
 const sections: Readonly<Record<string, Section>> = {
   Server: () => ({
     redis_version: redisVersion,
@@ -33,7 +33,7 @@ const sections: Readonly<Record<string, Section>> = {
     const { system, user } = process.cpuUsage();
     return { used_cpu_sys: (system / 1e6).toFixed(6), used_cpu_user: (user / 1e6).toFixed(6) };
   },
-  // The lines have Redis' form, but a node does not measure the times.
+  // The lines have the same format as in Redis. The times are always 0, because a node does not measure them.
   Commandstats: ({ shared }) =>
     Object.fromEntries(
       [...shared.options.use().commands].map(([name, calls]) => [

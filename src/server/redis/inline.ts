@@ -1,6 +1,6 @@
 const escapes: Readonly<Record<string, string>> = { n: '\n', r: '\r', t: '\t', b: '\b', a: '\x07' };
 
-/** Splits an inline command into words, with quotes as in redis-cli. Returns undefined if a quote is not closed, or if a word continues after it. */
+/** Splits an inline command into words, with quoting as in redis-cli. Returns undefined if a closing quote is missing or is not followed by white space. */
 export function wordsOf(line: string): string[] | undefined {
   const word = /[ \t\r]*(?:$|([^ \t\r"']*)(?:"((?:[^"\\]|\\.)*)"|'((?:\\'|[^'])*)')?(?![^ \t\r]))/sy;
   const words: string[] = [];

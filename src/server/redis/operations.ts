@@ -37,8 +37,8 @@ export interface Run {
 const runnable = new Map([...dataCommands, ...evalCommands.map((command) => [command.name, command] as const)]);
 
 /**
- * Runs any commands as one transaction. The operation returns their replies, encoded for the client. If a watched key has changed, it runs
- * no command and returns null.
+ * Returns the operation that runs a list of commands as one transaction. Its result is the list of replies, encoded for the client.
+ * If a watched key has changed, the operation runs no command and its result is null.
  */
 export function runOperationOf(limits?: Limits): Operation<Run, readonly Buffer[] | null> {
   return {
@@ -69,12 +69,13 @@ function applyAll(keys: Keyspace, run: Run): Buffer[] {
   const isLate = run.commands.length > 1 ? timeLimit(keys) : undefined;
   return requestsOf(run).map((request, i) => {
     if (i > 0 && isLate!()) throw tooSlow('transaction', keys.msMax);
-    // A reply is copied at once, because a short part of a string keeps all of it in memory.
+    // Copy each reply at once. A reply may be a short slice of a large string, and would keep that whole string in memory.
     return Buffer.from(encodeReply(apply(request), run.version), 'latin1');
   });
 }
 
-// Nodes of earlier releases know only the three operations below. The commands of those releases still use them, and so work during an upgrade.
+// Nodes of earlier releases know only the three operations below. Commands that existed in those releases still use these operations,
+// so that they keep working while a cluster is upgraded.
 
 interface Addition extends Keyed {
   readonly amount: bigint;
@@ -132,13 +133,16 @@ export function redisOperations(limits?: Limits): readonly Operation[] {
   return [runOperationOf(limits), addOperation, swapOperation, expiryOperation];
 }
 
-/** Returns a function that applies a command, to be called for each of `count` commands. It throws a `Refusal` once the replies together are too large. */
+/**
+ * Returns a function that applies one command and returns its reply. `count` is the number of commands that will be applied.
+ * The function throws a `Refusal` once the total size of the replies exceeds the limit.
+ */
 export function applier(keys: Keyspace, count: number): (request: Request) => Reply {
   let bytes = 0;
   return (request) => {
     const reply = applyRequest(keys, request);
     bytes += bytesIn(reply);
-    // One value may be as large as VALUE_BYTES_MAX allows.
+    // A reply with a single value is exempt from the limit, because VALUE_BYTES_MAX may allow larger values.
     const isOneValue = count === 1 && !(reply instanceof Map) && !(Array.isArray(reply) && reply.length > 1);
     if (bytes <= resultBytesMax || isOneValue) return reply;
     throw new Refusal(`The reply has more than ${resultBytesMax} bytes: ask for less.`);
@@ -150,8 +154,8 @@ export function refused({ message }: Refusal): BitacoraError {
 }
 
 /**
- * Returns a function that tells whether the transaction has used up its time. It also checks CPU time, because on a busy machine the
- * clock alone would end ordinary transactions.
+ * Returns a function that tells whether the transaction has exceeded its time limit. Both the elapsed time and the CPU time must exceed it.
+ * On a busy machine, the elapsed time alone would abort ordinary transactions.
  */
 function timeLimit(keys: Keyspace): () => boolean {
   const endMs = performance.now() + keys.msMax;
@@ -184,8 +188,9 @@ function within<Result>(
 }
 
 /**
- * Returns a function that reads keys lazily. Many values may not fit into memory together, and DEL needs none. So a value is copied on first use,
- * and the copies are dropped when they take too much memory. The table does not change while a transaction runs.
+ * Returns a function that reads a key of the transaction. With more than two keys, the bytes of a value are copied only when they are used,
+ * because all values together may not fit into memory, and DEL needs none. The copies are cached, and dropped when they take too much memory.
+ * Copying a value again is safe, because the table does not change while a transaction runs.
  */
 function readerOf(transaction: Transaction, declared: readonly Buffer[]): (key: Buffer) => Item | undefined {
   if (declared.length <= 2) return (key) => transaction.get(key);

@@ -24,7 +24,7 @@ export class PlainGets {
   readonly #options: PlainGetsOptions;
   readonly #replies: ReplyWriter;
   readonly #take = (value: ValueView): number => (showsHash(value) ? -1 : this.#replies.write(value));
-  /** The beginning of a command, while the rest is on its way. */
+  /** The bytes of an incomplete command, kept until the rest arrives. */
   #begun: Buffer | undefined;
   #keyStart = 0;
   #keyEnd = 0;
@@ -42,7 +42,7 @@ export class PlainGets {
     if (!mayRespond) return bytes;
     let at = 0;
     let isPlain = true;
-    // If the client does not read its replies, its commands go to the main thread, which stops taking them.
+    // Stop if too many replies are unsent. The remaining commands then go to the main thread, which applies backpressure to the client.
     while (isPlain && at < bytes.length && socket.writableLength <= waitingBytesMax) {
       const end = this.#read(bytes, at);
       if (end === undefined) {
@@ -61,7 +61,7 @@ export class PlainGets {
     return at === bytes.length ? undefined : bytes.subarray(at);
   }
 
-  /** Returns the end of the GET at `start`. Returns -1 if the bytes are not a plain GET, and undefined if the command is incomplete. */
+  /** Parses the GET at `start`, stores its key's bounds, and returns the index after it. Returns -1 for any other input, and undefined if it is incomplete. */
   #read(bytes: Buffer, start: number): number | undefined {
     let at = start;
     for (let i = 0; i < beginning.length; i += 1, at += 1) {

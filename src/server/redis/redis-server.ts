@@ -8,7 +8,7 @@ import { Shared, type SharedOptions } from './shared.ts';
 
 /** Allows an MSET of 5,000 keys, as many as a batch may have over HTTP. */
 const argumentsMax = 10_001;
-/** The size limit of a request. It is raised if the largest allowed value plus `aroundValueBytes` needs more. */
+/** The default size limit of a request. The actual limit is larger if VALUE_BYTES_MAX plus `aroundValueBytes` exceeds it. */
 const requestBytes = 16 * 1024 * 1024;
 const aroundValueBytes = 256 * 1024;
 /** Limits the memory for the requests of all connections together. */

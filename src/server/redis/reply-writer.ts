@@ -6,11 +6,11 @@ const bufferBytes = 64 * 1024;
 /** Room for the framing of a value: `$`, the digits of its length, and two line ends. */
 const aroundBytes = 20;
 const [dollar, carriageReturn, lineFeed, zero] = [...Buffer.from('$\r\n0')] as [number, number, number, number];
-/** Up to this length, a loop is faster than a call into Node.js. */
+/** Strings up to this length are copied in a loop, which is faster than a native call of Node.js. */
 const shortText = 12;
 const nothing = memoryOf(0);
 
-/** Buffers that no socket uses. */
+/** A pool of unused buffers, shared by all writers. */
 const free: Memory[] = [];
 const freeMax = 16;
 /** Writers whose replies wait for the end of this turn of the event loop. Each holds a buffer. */
@@ -73,7 +73,10 @@ export class ReplyWriter {
     return at + 2;
   }
 
-  /** Sends the replies later in this turn of the event loop, with those of other connections. A client with many connections then wakes only once. */
+  /**
+   * Sends the replies later in this turn of the event loop, together with those of other connections.
+   * A client process with many connections then wakes up once for all of these replies.
+   */
   sendSoon(): void {
     if (this.length === 0) return;
     if (due.push(this) === freeMax) sendDue();

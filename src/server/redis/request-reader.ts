@@ -20,7 +20,7 @@ export interface RequestLimits {
 const nothing: Buffer = Buffer.alloc(0);
 /** No valid number has more digits, so a longer one is refused before it ends. */
 const digitsMax = 10;
-/** Hard limits, as in Redis. A request above them ends the connection. A request that exceeds only `RequestLimits` is skipped. */
+/** Hard limits, as in Redis. A request that exceeds one closes the connection. A request that exceeds only `RequestLimits` just gets an error reply. */
 const announcedMax = { arguments: 1024 * 1024, bytes: 512 * 1024 * 1024, lineBytes: 64 * 1024 } as const;
 const http = /^(GET|HEAD|POST|PUT|PATCH|DELETE|OPTIONS|TRACE) (\/|\*|https?:)| HTTP\/\d\.\d\s*$|^[Hh]ost:/;
 /** A command's name is cut to this length, which is enough to show an unknown command in an error. */
@@ -36,9 +36,9 @@ const zero = 0x30;
 const View = Reflect.get(Buffer, Symbol.species) as new (memory: ArrayBufferLike, at: number, length: number) => Buffer;
 
 /**
- * Parses requests: `*COUNT\r\n` and COUNT times `$LENGTH\r\nBYTES\r\n`. Feed it bytes as they arrive, and take requests one at a time.
- * It allocates memory for bytes that have arrived, never for bytes that are announced. A request may also be a plain line of text, but
- * the first line of an HTTP request ends the connection, so that none of its other lines can run as a command.
+ * Parses requests, which consist of `*COUNT\r\n` and COUNT times `$LENGTH\r\nBYTES\r\n`. Call `feed` with arriving bytes, and `next` for each request.
+ * Memory is allocated only for bytes that have arrived, never for an announced length.
+ * A request may also be a plain line of text. A line that looks like HTTP ends the connection, so that no HTTP header or body can run as a command.
  */
 export class RequestReader {
   readonly #limits: RequestLimits;
@@ -101,14 +101,14 @@ export class RequestReader {
     return this.#end > this.#start || this.#missing > 0;
   }
 
-  /** The memory that requests take. */
+  /** The size of the input buffer that the reader keeps in memory. */
   get heldBytes(): number {
     return this.#input.length;
   }
 
   /**
-   * The name of the command that `next` has returned, cut to `nameBytesMax`. While the name repeats, this stays the same object, so that
-   * the caller need not look up the command again.
+   * The name of the command that `next` has returned, cut to `nameBytesMax`.
+   * Consecutive requests with the same name get the same Buffer object, so the caller can skip looking up the command again.
    */
   get name(): Buffer {
     return this.#name;

@@ -17,7 +17,7 @@ export class Status extends Encoded {
   }
 }
 
-/** An error reply. The first word of its text is its kind. It does not extend `Error`, because a stack trace costs more than a command. */
+/** An error reply. The first word of its text is the error code, such as ERR. It is no `Error`, because a stack trace takes longer than a whole command. */
 export class ErrorReply {
   readonly text: string;
 
@@ -35,7 +35,7 @@ export class Push {
   }
 }
 
-/** A flat list of pairs. RESP3 sends each pair as an array of its own. */
+/** A list of pairs, stored flat as name, value, name, value. RESP2 sends the flat list, and RESP3 sends each pair as an array of its own. */
 export class Pairs extends Array<Reply> {}
 
 /** The reply to a command. Its strings have one character for each byte. */
@@ -72,7 +72,7 @@ export function encodeReply(reply: Reply, version: Version): string {
   return `${type}${items.length}\r\n${items.map(encode).join('')}`;
 }
 
-/** Returns the map's names and values in one alternating list. `Array.flat` takes ten times as long. */
+/** Returns the map's entries as one flat list: name, value, name, value. `Array.flat` would take ten times as long. */
 export function flat(map: ReadonlyMap<string, Reply>): Reply[] {
   const items: Reply[] = [];
   for (const [name, value] of map) items.push(name, value);

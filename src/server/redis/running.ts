@@ -13,7 +13,7 @@ import { Encoded, ErrorReply, encodeReply, type Reply } from './resp.ts';
 
 const nothingWatched: readonly Watched[] = [];
 
-/** Runs one command where it belongs: a read in this node's memory, and a write at the owner of its keys. */
+/** Runs one command outside a transaction. A read runs at this node, and a write runs at the owner of its keys. */
 export function runAlone(call: Call, command: Command): Reply | Promise<Reply> {
   const request = call.shared.scripts.resolve({ command, args: call.args });
   if (request instanceof ErrorReply) return request;
@@ -21,7 +21,7 @@ export function runAlone(call: Call, command: Command): Reply | Promise<Reply> {
   if (keys.length > 1 || (keys.length > 0 && command.needs === 'write')) {
     return runTogether(call, [request], nothingWatched).then((replies) => replies![0]!);
   }
-  // Most reads need no promise, which would take longer than the read.
+  // A read of one key avoids promises where it can, because a promise takes longer than the read itself.
   const reply = (item: Item | undefined): Reply | Promise<Reply> => {
     const apply = (): Reply =>
       applier(
@@ -52,7 +52,7 @@ export async function runTogether(
   if (Math.max(reads.length, writes.length) > togetherMax) {
     throw new Refusal(`A transaction or script may use up to ${togetherMax} keys.`);
   }
-  // EVALSHA is short, but the owner gets the source with each call.
+  // Limit the total size of the scripts. An EVALSHA request is short, but its whole source is sent to the owner for each call.
   if (requests.reduce((sum, each) => sum + (isScript(each) ? each.args[0]!.length : 0), 0) > valuesBytesMax) {
     throw new Refusal(`The scripts of a transaction may have up to ${valuesBytesMax} bytes, counted for each call.`);
   }
@@ -137,7 +137,10 @@ async function applyInSteps(keys: Keyspace, requests: readonly Request[], { sess
   return replies;
 }
 
-/** Whether the command reads decoded rows. Hash commands do. In a table that keeps only rows, all commands do, so `GET 42` finds row 42. */
+/**
+ * Returns whether the command reads decoded rows instead of stored bytes. Hash commands always do.
+ * In a table that keeps only decoded rows, every command does, so that `GET 42` finds the row with the key 42.
+ */
 function readsRows({ table }: Call, { readsFields }: Request['command']): boolean {
   return readsFields === true || table.format.keep !== undefined;
 }
@@ -167,7 +170,8 @@ async function byValue(call: Call, text: Buffer): Promise<Item | undefined> {
   try {
     ({ found } = (await table.reads.get(text, levelOf(call))).reading);
   } catch (error) {
-    // The client may read the key's literal bytes. If they are no valid key, or name a row that it may not read, the key counts as missing.
+    // The client was allowed to read the literal key, so these errors come from decoding it. If the text is not a valid key,
+    // or names a row that the client may not read, treat the key as missing.
     const isNoRow =
       error instanceof BitacoraError && (error.code === 'parameter_invalid' || error.code === 'access_denied');
     if (!isNoRow) throw error;

@@ -9,7 +9,7 @@ import { globOf, scanOptionsOf } from './data/scan-options.ts';
 import { ErrorReply, type Reply } from './resp.ts';
 import { removeEach } from './shortcuts.ts';
 
-/** Each key in a reply counts as this many bytes in addition to its own. */
+/** The overhead that each key adds to the size of a KEYS reply, on top of the key's own bytes. */
 const keyOverheadBytes = 64;
 
 /** Commands that are about all keys. */
@@ -31,7 +31,7 @@ async function scan({ table, args, shared: { cursors } }: Call): Promise<Reply> 
       'ERR invalid cursor: a scan continues only at the node where it began, and not after a long pause. Start again with 0',
     );
   }
-  // With SHARD, keys come without their content types unless their values come too.
+  // TYPE needs each key's content type. With SHARD, other nodes send the content type only together with the value, so values are requested then.
   const range = { prefix: glob?.prefix, after, limit: Math.min(limit, scanLimitMax), keysOnly: type === undefined };
   const page = (await (await table.scans.bytes(range, local)).first())();
   const typed = page.entries.flatMap(([key, value]) =>
@@ -88,7 +88,7 @@ async function flush({ table, args, shared }: Call): Promise<Reply> {
         page.map((key) => Buffer.from(key)),
       );
     }
-    // DBSIZE counts expired values until this node has read their tombstones.
+    // Remove expired values too, and wait until this node has read their tombstones. Until then, DBSIZE would still count them.
     if (await table.writes.removeExpired()) await table.scans.bytes({ keysOnly: true, limit: 1 }, linearizable);
   } catch (error) {
     if (count === 0 || !(error instanceof BitacoraError)) throw error;

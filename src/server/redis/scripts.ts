@@ -74,7 +74,7 @@ function script({
   table,
 }: Call): Reply | Promise<Reply> {
   const name = nameOf(subcommand!);
-  // All clients share the cache. A client that may run scripts can evict the others by adding new ones, so it may also flush them.
+  // FLUSH needs no more rights than LOAD. All clients share the cache, and a client that may load scripts could evict all others anyway.
   if (name === 'flush' || name === 'load') table.rights.checkAny('read', 'write');
   if (name === 'load') {
     if (args.length !== 1) return wrongCount('script|load');

@@ -39,7 +39,7 @@ export class Shared {
 /** Maps SCAN cursors to keys. Clients expect a number as a cursor, but a scan continues after a key. */
 class Cursors {
   readonly #places = new Map<string, { readonly after: Buffer; readonly before: string }>();
-  /** Limits the stored cursors. A scan keeps at most two, and the oldest are dropped first, so active scans keep theirs. */
+  /** Limits the number of stored cursors. Each scan has at most two. The oldest cursors are dropped first, so active scans are not affected. */
   readonly #countMax = 1_000;
   /** The last cursor given out. It starts at random, so that a cursor from another node, or from before a restart, is not mistaken for a valid one. */
   #last = randomInt(2 ** 47);

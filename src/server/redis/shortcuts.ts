@@ -21,7 +21,7 @@ const delCommand = dataCommands.get('del')!;
 const additionErrors = { not_integer: notAnInteger, overflow, wrong_type: wrongType } as const;
 /** Kafka's default size limit for a batch, minus room for the framing of its records. */
 const batchBytesMax = 900_000;
-/** After one of these errors, a batch has written nothing, and writing its keys one by one may still succeed. */
+/** The errors after which a failed batch is retried key by key. The batch has written nothing in these cases, and single writes may still succeed. */
 const notTogether: ReadonlySet<ErrorCode> = new Set([
   'partitions_differ',
   'partition_unavailable',
@@ -34,8 +34,8 @@ const notTogether: ReadonlySet<ErrorCode> = new Set([
 ]);
 
 /**
- * Direct implementations of some commands, used outside transactions in place of `runAlone`. That function is slower, needs an owner and a
- * single partition, and uses an operation that nodes of earlier releases do not know.
+ * Faster implementations of some commands, used outside transactions in place of `runAlone`.
+ * For a write, `runAlone` also needs an owner and all keys in one partition, and uses an operation that nodes of earlier releases do not know.
  */
 export const shortcuts: ReadonlyMap<string, Run> = new Map<string, Run>([
   ['get', get],
@@ -57,7 +57,7 @@ export const shortcuts: ReadonlyMap<string, Run> = new Map<string, Run>([
 /** Turns a command's arguments into a plain write. Returns undefined if the command is invalid or depends on the key's value; it then runs by itself. */
 export type PlainWriteOf = (args: readonly Buffer[], clock: Clock) => PlainWrite | undefined;
 
-/** The commands that can be a plain write of one key, with the reply OK. A connection writes several of them in one call. */
+/** The commands that may be a plain write: an unconditional write of one key, with the reply OK. A connection batches consecutive plain writes. */
 export const plainWrites: ReadonlyMap<string, PlainWriteOf> = new Map(
   swaps.map(([name, , parse]): [string, PlainWriteOf] => [
     name,

@@ -20,7 +20,7 @@ export class SideBySide {
   readonly #onEnded: () => void;
   #isWoken = false;
 
-  /** `onEnded` is called once for all changes that end at the same time. It has to call `takeReplies`. */
+  /** `onEnded` is called once for all changes that end in the same tick. It must call `takeReplies`. */
   constructor(onEnded: () => void) {
     this.#onEnded = onEnded;
   }
@@ -29,7 +29,7 @@ export class SideBySide {
     return this.#changes.length;
   }
 
-  /** Whether a change of this key may run beside the others. */
+  /** Returns whether a change of this key may start now. The key must have no change in the queue, and the queue must be within its limits. */
   fits(key: number): boolean {
     return this.#changes.length < changesMax && this.bytes <= changesBytesMax && !this.#keys.has(key);
   }
@@ -56,7 +56,7 @@ export class SideBySide {
     process.nextTick(this.#onEnded);
   }
 
-  /** Passes on the replies that wait for no earlier one. */
+  /** Removes the finished replies from the front of the queue, and calls `put` with each in order. Stops at the first change that is still running. */
   takeReplies(put: (reply: Reply | ValueView) => void): void {
     const changes = this.#changes;
     this.#isWoken = false;

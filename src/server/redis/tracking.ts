@@ -9,7 +9,7 @@ const keyOverheadBytes = 300;
 const messageBytes = 16 * 1024;
 
 export interface TrackingOptions {
-  /** If prefixes are given, the client is told of changes to all keys that begin with one, instead of the keys that it has read. */
+  /** The prefixes of BCAST mode, or undefined without that mode. With BCAST, the client gets invalidations for all keys with a prefix, read or not. */
   readonly prefixes: readonly Buffer[] | undefined;
   /** Whether the client wants no messages about its own writes. */
   readonly noLoop: boolean;
@@ -24,7 +24,7 @@ export interface CachingClient {
   destroy(): void;
 }
 
-/** Finds the clients that have read a key when it changes. */
+/** Records which clients have read each key, and notifies them when the key changes. */
 export class Tracker implements KeyListener {
   readonly #table: Pick<Table, 'listen'>;
   readonly #bytesMax: number;
@@ -93,13 +93,13 @@ export class Tracker implements KeyListener {
 }
 
 /**
- * Collects the invalidations that keep one client's cache correct. The connection takes the messages when it has room for them. Until then,
- * only the names of the changed keys are kept, each once.
+ * Collects the invalidations for one client's cache. The connection calls `next` for the messages when it can send them.
+ * Until then, each changed key is stored once, however often it changes.
  */
 export class Tracking implements KeyListener {
   readonly client: CachingClient;
   readonly options: TrackingOptions;
-  /** The memory for the keys of this client. */
+  /** The estimated memory that this client's tracked and invalidated keys take. */
   bytes = 0;
   readonly #tracker: Tracker;
   readonly #stops: readonly (() => void)[];
@@ -139,7 +139,7 @@ export class Tracking implements KeyListener {
     this.#isNextCached = isCached;
   }
 
-  /** Remembers the keys that a command is going to read. Call this before each command reads, so that no change is missed. */
+  /** Starts tracking the keys that a command is about to read. Call this before every command runs, so that no change after the read is missed. */
   begins(readKeys: readonly Buffer[]): void {
     const isCached = this.#isNextCached ?? this.options.reads !== 'optin';
     this.#isNextCached = undefined;

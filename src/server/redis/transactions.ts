@@ -21,7 +21,10 @@ export class Pending {
   isSpoiled = false;
   isWatching = false;
   readonly watched = new Map<string, Watched>();
-  /** The topic in which the watched keys were read. It is undefined if nothing is watched, a WATCH has failed, or the topic changed between two. */
+  /**
+   * The table's topic at the time of WATCH. EXEC aborts if the table has another topic by then.
+   * It is undefined if nothing is watched, a WATCH has failed, or the topic changed between two WATCH commands.
+   */
   topic: string | undefined;
   /** The memory that the queued commands and watched keys take. */
   bytes = 0;
@@ -74,7 +77,7 @@ function discard({ session: { pending } }: Call): Reply {
 async function watch({ args, table, session }: Call): Promise<Reply> {
   const { pending } = session;
   if (pending.queue !== undefined) return new ErrorReply('ERR WATCH inside MULTI is not allowed');
-  // Many clients send WATCH, MULTI and EXEC at once, so a WATCH that fails has to stop the EXEC.
+  // A failed WATCH must abort the EXEC, because many clients pipeline WATCH, MULTI and EXEC. So `topic` is set again only on success.
   const wasSound = !pending.isWatching || pending.topic === table.topic;
   pending.isWatching = true;
   pending.topic = undefined;
@@ -85,7 +88,7 @@ async function watch({ args, table, session }: Call): Promise<Reply> {
     return new ErrorReply(`ERR A client may watch up to ${togetherMax} keys, of ${resultBytesMax / 2} bytes together`);
   }
   let readings = await table.reads.readMany(keys, linearizable, 0);
-  // Throw refusals first. Otherwise the time spent on tombstones below would tell a client about keys that it may not read.
+  // Throw access errors first. Otherwise the time that `removeExpired` takes below would reveal something about keys that the client may not read.
   for (const reading of readings) if (reading instanceof BitacoraError) throw reading;
   // Remove expired values now. Otherwise the node would soon write their tombstones, and EXEC would take those for changes.
   if (await table.writes.removeExpired(keys)) readings = await table.reads.readMany(keys, linearizable, 0);

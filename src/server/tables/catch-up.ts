@@ -1,11 +1,11 @@
 import type { Clock } from '../../runtime/clock.ts';
 
-/** A gap of this length means that the node was frozen. It is under a second, after which other nodes consider a silent node gone. */
+/** A gap this long between two calls of `pending` means that the node was frozen. It must be under a second, when peers consider a silent node gone. */
 const pauseMsMin = 750;
 
 /**
- * Learns what other nodes have done while this one did not run: before its start, and while it was frozen. Without that, a node that
- * wakes up would take the requests that wait at its ports before it hears of a swap.
+ * Updates the node's knowledge of swaps at its start, and after the process was frozen.
+ * Without this, a node that wakes up would handle the requests queued at its ports before it learns that a table has been swapped.
  */
 export class CatchUp {
   readonly #learn: () => Promise<void>;
@@ -21,7 +21,10 @@ export class CatchUp {
     this.#clock = clock;
   }
 
-  /** Returns undefined if the node is up to date, and otherwise a promise that settles as `learn` does. Call this several times a second. */
+  /**
+   * Calls `learn` if the node has just started or was frozen. Call this several times a second.
+   * Returns undefined if the node is up to date. Otherwise returns the promise of the running attempt, or of the last one if that has failed.
+   */
   pending(): Promise<void> | undefined {
     this.#notice();
     if (this.#isDue && this.#learning === undefined) {
@@ -35,7 +38,7 @@ export class CatchUp {
     return this.#failed ?? this.#learning;
   }
 
-  /** Resolves when the present attempt is over, however it ends. */
+  /** Resolves when the current call of `learn` has succeeded or failed. */
   async attempted(): Promise<void> {
     void this.pending();
     await this.#learning?.catch(() => {});

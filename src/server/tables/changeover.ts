@@ -9,7 +9,7 @@ import type { Reading } from './reading.ts';
 import type { Slot } from './slot.ts';
 
 export interface ChangeoverOptions {
-  /** How long reads that are under way may take. */
+  /** The grace period for running reads. A table or index stays open for this long after its last possible use. */
   readonly graceMs: number;
   readonly clock: Clock;
   readonly logger: Logger;
@@ -20,20 +20,20 @@ export interface ChangeoverOptions {
   publish(): void;
 }
 
-/** A table that a relation reads, and the name of the index if it needs one. */
+/** A table that a relation reads, with the name of the index that the relation needs in that table, if any. */
 interface Use {
   readonly table: string;
   readonly index: string | undefined;
 }
 
-/** A table or an index that a relation is going to read. */
+/** A table or index that a relation will read under the new configuration. */
 interface Need extends Use {
   /** The table that has the relation. */
   readonly parent: string;
   readonly relation: string;
 }
 
-/** Tables that change in one step, because relations between them change. */
+/** A set of tables that must switch to the new configuration at the same moment, because relations between them change. */
 interface Group {
   readonly names: readonly string[];
   readonly needs: readonly Need[];
@@ -45,16 +45,16 @@ type View = (table: string) => Includable | undefined;
 const none = new Relations();
 
 /**
- * Decides when swaps and changed relations take effect, and keeps the tables and indexes that includes need until then. See
- * docs/adr/0026-swaps.md.
+ * Decides when swaps and changed relations take effect. Until then, it keeps open the old tables and indexes that the current relations read.
+ * See docs/adr/0026-swaps.md.
  */
 export class Changeover {
   readonly #options: ChangeoverOptions;
   /** The tables as the configuration has them. */
   #wanted: ReadonlyMap<string, Includable> = new Map();
-  /** The relations that requests get, by table. */
+  /** The relations that requests currently use, by table name. They may be older than the configuration. */
   readonly #served = new Map<string, Relations>();
-  /** The groups that have not changed yet. */
+  /** The groups that still wait to switch to the new configuration. */
   #groups: readonly Group[] = [];
   /** The time until which reads may use each table or index. The keys come from `keyOf`. */
   readonly #usedUntilMs = new Map<string, number>();
@@ -68,7 +68,7 @@ export class Changeover {
     for (const [name, { relations }] of this.#wanted) this.#served.set(name, relations);
   }
 
-  /** Adopts a new configuration, which the slots must have been given already. The caller must call `publish` afterwards. */
+  /** Adopts a new configuration. The caller must pass it to the slots first, and call `publish` afterwards. */
   want(list: TableList): void {
     this.#wanted = wantedIn(list);
     for (const name of this.#served.keys()) if (!this.#options.slots().has(name)) this.#served.delete(name);
@@ -80,13 +80,13 @@ export class Changeover {
     return this.#served.get(table) ?? none;
   }
 
-  /** Returns the reason why a table that could switch waits for another one, or undefined if it does not. */
+  /** Returns why the table's group cannot switch yet, such as another table that is not ready. Returns undefined if nothing holds the table back. */
   whyHeld(table: string): string | undefined {
     const group = this.#groups.find(({ names }) => names.includes(table));
     return group && this.#whyWait(group);
   }
 
-  /** Takes the steps that are due. Call this several times a second. */
+  /** Switches the groups that are ready, and frees the tables and indexes that are no longer used. Call this several times a second. */
   advance(): void {
     const slots = [...this.#options.slots().values()];
     const hasSpare = slots.some(({ name, serving }) => !this.#wanted.has(name) || serving.spareIndexes.length > 0);
@@ -125,7 +125,7 @@ export class Changeover {
         const coming = usesOf(table, relation, (name) => this.#wanted.get(name));
         const needs = coming.map((use) => ({ ...use, parent: table, relation }));
         if (before.get(relation) === after.get(relation)) {
-          // An unchanged relation does not tie its tables into one group, but it needs its index in the new topic too.
+          // An unchanged relation does not force its tables to switch together. But if a table is swapped, its new topic needs the relation's index too.
           for (const need of needs) if (isSwapped(need.table)) add({ names: [need.table], needs: [need] });
           continue;
         }
@@ -150,10 +150,10 @@ export class Changeover {
     if (late !== undefined) return `table "${late.name}" cannot switch to topic "${late.next}" yet`;
     for (const { table, index, parent, relation } of group.needs) {
       const { incoming, serving } = this.#options.slots().get(table)!;
-      // An index that does not fit into memory beside the old topic may fit once that topic is freed, so the swap goes on without it.
+      // Do not wait for an index whose build has failed. It may fit into memory once the swap has freed the old topic.
       if (incoming !== undefined && indexOf(incoming, index)?.failure !== undefined) continue;
       const why = whyUnusable(incoming ?? serving, index);
-      // Writes are refused during a swap, so the swap waits only for a relation that works now and that it would break.
+      // Writes are refused while a swap waits, so wait only if switching now would break a relation that currently works.
       if (why !== undefined && this.#works(parent, relation)) return why;
     }
     return undefined;
@@ -185,7 +185,10 @@ export class Changeover {
     this.#options.publish();
   }
 
-  /** Returns a function that finds tables as requests see them. `lasting` leaves out indexes that are not built, or no longer configured. */
+  /**
+   * Returns a function that looks up a table by name, as requests currently see it.
+   * With `lasting`, the table lists only the indexes that are built and still configured.
+   */
   #view(indexes: 'all' | 'lasting'): View {
     return (name) => {
       const serving = this.#options.slots().get(name)?.serving;
@@ -199,7 +202,7 @@ export class Changeover {
     };
   }
 
-  /** Notes the tables and indexes that the chosen relations read at present. */
+  /** Marks the tables and indexes that the chosen relations currently read as in use, for the next `graceMs`. */
   #noteUses(isChosen: (table: string, relation: string) => boolean): void {
     const untilMs = this.#options.clock.monotonicMs() + this.#options.graceMs;
     const usesAt = (table: string, relation: string): Use[] => {
@@ -210,7 +213,7 @@ export class Changeover {
     const uses = [...this.#wanted.keys()].flatMap((table) =>
       namesAt(table).flatMap((relation) => (isChosen(table, relation) ? usesAt(table, relation) : [])),
     );
-    // A request may go on from a removed table, along the relations of that table.
+    // A nested include may follow the relations of a removed table, so the tables that those relations read are in use too.
     const removed = new Set(uses.map(({ table }) => table).filter((table) => !this.#wanted.has(table)));
     for (const table of removed) uses.push(...namesAt(table).flatMap((relation) => usesAt(table, relation)));
     for (const { table, index } of uses) this.#usedUntilMs.set(keyOf(table), untilMs).set(keyOf(table, index), untilMs);
@@ -228,7 +231,7 @@ export class Changeover {
         close(slot);
         continue;
       }
-      // Keep an index while its replacement is being built, because includes that requests define themselves may use it too.
+      // Keep an old index while its replacement is being built. Even if no relation needs it, an include defined in a request may use it.
       for (const index of serving.replacedIndexes) this.#usedUntilMs.set(keyOf(name, index), nowMs + graceMs);
       serving.dropIndexes(serving.spareIndexes.filter((index) => !isUsed(keyOf(name, index))));
     }

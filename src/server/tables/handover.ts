@@ -15,30 +15,30 @@ export interface HandoverOptions extends OwnEntryOptions {
 
 /** The facts that a handover needs about the table at this node. */
 export interface Situation {
-  /** Whether the node serves the wanted topic, and knows of no node that has another one. */
+  /** Whether this node has no swap pending, and no known node serves another topic for the table or is about to. */
   isAgreed(): boolean;
   /** Whether the node has finished reading this table, and is loading no other table. */
   isLoaded(): boolean;
 }
 
-/** This node's announcement that the table is going to have the wanted topic. */
+/** The progress of this node's announcement, in the register, that the table will switch to the wanted topic. */
 interface Move {
   /** The time at which this node saw the announcement in the register. */
   atMs?: number;
   /** Whether this node has asked all other nodes for their state, after they had time to read the announcement. */
   isHeard?: boolean;
-  /** Whether the announcement is the first record of this node's cluster, beside those of other clusters. */
+  /** Whether the announcement is this cluster's first record for the table, so that any earlier records belong to other clusters. */
   isFirst?: boolean;
 }
 
 /** A running node reads a new record of the register well within this time. A node that was frozen or down reads it before its next write. */
 export const noticeMs = 2_000;
 /**
- * A swap is abandoned when no running node has had its topic for this long. A changed file may take a minute to reach all nodes, and
- * until then a node that has switched and is gone may only be restarting.
+ * A swap is abandoned if no running node has served its topic for this long. The wait is long because a changed configuration file may take
+ * a minute to reach all nodes. During that time, the only node that has switched may just be restarting.
  */
 export const abandonedAfterMs = 120_000;
-/** When a node starts with another topic, the other nodes of its cluster stop their writes within this time. */
+/** When a node starts with a different topic for a table, the other nodes of its cluster notice that and stop their writes within this time. */
 export const noticedWithinMs = 10_000;
 const retryMs = 500;
 
@@ -47,8 +47,9 @@ export function missingTopic(topic: string): string {
 }
 
 /**
- * Lets a node begin to serve a topic only when no other node takes writes to the table's former topic. Lets it take writes only while no
- * node has switched away from its topic. See docs/adr/0026-swaps.md.
+ * Coordinates a table's swap with the other nodes. See docs/adr/0026-swaps.md. It enforces two rules:
+ * A node begins to serve a new topic only when no other node accepts writes to the old one.
+ * A node accepts writes to a topic only while no node has switched away from that topic.
  */
 export class Handover {
   /** Whether the node has found at its start that the table is changing its topic. */
@@ -63,7 +64,7 @@ export class Handover {
   #move: Move | undefined;
   #hasAsked = false;
   #missingSinceMs: number | undefined;
-  /** The time since which a reachable node has kept taking writes to another topic. */
+  /** The time at which this starting node began to wait for other nodes to notice it and stop their writes. */
   #unnoticedSinceMs: number | undefined;
   #isBusy = false;
   /** The time since which the register has named a topic that no running node has. */
@@ -78,7 +79,7 @@ export class Handover {
     return this.#entry.choice;
   }
 
-  /** See `OwnEntry.noteForeignRecords`. */
+  /** Returns whether the register has a new record for the table, since the last call, that names only nodes which this node has not met. */
   noteForeignRecords(): boolean {
     return this.#entry.noteForeignRecords();
   }
@@ -97,20 +98,26 @@ export class Handover {
     return this.#served === topic;
   }
 
-  /** Begins to serve the topic after `whyNotOpen` has allowed it. Returns false, and does nothing, if that permission is out of date. */
+  /**
+   * Begins to serve the topic, after `whyNotOpen` has allowed it.
+   * Returns false and does nothing if the configuration or the register has named another topic in the meantime.
+   */
   open(topic: string): boolean {
     if (topic !== this.#topic || this.#isWrittenElsewhere) return false;
     this.begin();
     return true;
   }
 
-  /** Returns why the node must not open or create the wanted topic as the table's first, or undefined if it may. Rejects with `log_unavailable`. */
+  /**
+   * Checks whether a node that serves no topic for the table yet may open or create the wanted topic.
+   * Returns the reason to wait, or undefined if the node may go ahead. Rejects with `log_unavailable`.
+   */
   async whyNotOpen(exists: boolean): Promise<string | undefined> {
     const { cluster, register, catchUp } = this.#options;
     const topic = this.#topic;
     if (this.#served === topic) return undefined;
     await register.refresh();
-    // If the register has several records, the one with this topic may be outdated or belong to another cluster, so the peers are asked.
+    // If the register has several records, the one that names this topic may be outdated or belong to another cluster. So ask the peers then, too.
     const mustAsk = !this.#hasAsked && (!this.#isSettledOn(topic) || register.of(this.#name).length > 1);
     // Catch up now, so that the table can take writes as soon as it is ready.
     await Promise.all([catchUp.attempted(), mustAsk && cluster.askAll()]);
@@ -118,10 +125,11 @@ export class Handover {
     const { choice } = this;
     if (this.#isSettledOn(topic) && !this.#move?.isFirst && !this.#awaitsNotice()) return undefined;
     this.isSwap ||= choice?.from !== undefined || this.#others.some((other) => other.topic !== topic);
-    // This node's file may still name the old topic. A restart with the old topic cancels a swap only at the node that announced it.
+    // If another node has announced a swap away from this topic, this node's configuration file may just be out of date.
+    // A restart with the old topic cancels the swap only if this node announced the swap itself.
     const isBehind = choice?.from === topic && choice.topic !== topic && choice.node !== cluster.ownId;
     if (isBehind && this.#move === undefined) return exists ? undefined : missingTopic(topic);
-    // A record that seems to be another cluster's may prove to be this cluster's, if its nodes were only slow to respond.
+    // Also consider a record that seems to belong to another cluster. It may turn out to be this cluster's, if its nodes were only slow to respond.
     const last = choice ?? register.of(this.#name).at(-1);
     if (!this.isSwap && last === undefined) return undefined;
     if (!this.isSwap && !exists) return this.#whyNotCreate(last!);
@@ -133,7 +141,7 @@ export class Handover {
   whyNotServe(): string | undefined {
     const isKnown = this.#move?.isHeard === true && !this.#isWithdrawn && this.#unnamed === undefined;
     if (!isKnown || this.#options.catchUp.pending() !== undefined) return 'the other nodes are learning of the swap';
-    // Other nodes can never learn of an unlisted node, and this one has no other topic to serve, so it does not wait.
+    // An unlisted node that is starting does not wait. Other nodes can never learn of it, and it has no old topic to serve meanwhile.
     if (this.#served === undefined && this.#options.cluster.isUnlisted) return undefined;
     // A node that is unaware of the swap would acknowledge writes to the old topic while readers see the new one here.
     const counted = this.#served !== undefined || this.#awaitsNotice() ? this.#others : this.#entry.colleagues;
@@ -146,12 +154,12 @@ export class Handover {
     return this.#isSettledOn(topic) ? undefined : this.choice;
   }
 
-  /** Takes the next step, if one is due. */
+  /** Starts the next step of the swap if one is due, such as announcing it, asking the other nodes, or recording its end. */
   advance(): void {
     const { catchUp, clock } = this.#options;
     const isCurrent = catchUp.pending() === undefined;
     const isAgreed = isCurrent && this.#served === this.#topic && this.#situation.isAgreed();
-    // A node that runs but does not respond may have the recorded topic.
+    // The register's topic is not orphaned while a node fails to respond, because that node may still serve the topic.
     const isOrphaned = isAgreed && (this.choice?.topic ?? this.#topic) !== this.#topic && !this.#entry.hasUnheard;
     this.#orphanedSinceMs = isOrphaned ? (this.#orphanedSinceMs ?? clock.monotonicMs()) : undefined;
     const step = isCurrent && !this.#isBusy ? this.#nextStep(isAgreed) : undefined;
@@ -167,7 +175,10 @@ export class Handover {
       });
   }
 
-  /** Returns why the missing topic must not be created yet. The table had another topic, which a node too new to be listed may still serve. */
+  /**
+   * Returns why the missing topic must not be created yet, or undefined if it may be created.
+   * The register names an earlier topic for the table. A node that has just started, and is not listed yet, may still serve that topic.
+   */
   async #whyNotCreate({ topic: former }: TopicChoice): Promise<string | undefined> {
     const { cluster, clock } = this.#options;
     this.#missingSinceMs ??= clock.monotonicMs();
@@ -221,7 +232,7 @@ export class Handover {
     move.isHeard = true;
   }
 
-  /** Records the end of the swap if all nodes agree, which lets them take writes again. */
+  /** Writes the end of the swap to the register if all nodes serve the new topic. The nodes then accept writes again. */
   async #settle(choice: TopicChoice): Promise<void> {
     const { cluster, catchUp } = this.#options;
     await cluster.askAll();
@@ -234,8 +245,8 @@ export class Handover {
   }
 
   /**
-   * Whether this node is starting, and waits for another one to react to its topic. A node that does not react in time cannot reach this
-   * one, so it belongs to another cluster, whose writes must go on.
+   * Returns whether this starting node still waits for nodes that accept writes to another topic to notice it and stop.
+   * The wait ends after `noticedWithinMs`. A node that has not reacted by then cannot reach this one, so it belongs to another cluster and may keep writing.
    */
   #awaitsNotice(): boolean {
     const { cluster, clock } = this.#options;
@@ -245,14 +256,17 @@ export class Handover {
     return clock.monotonicMs() - this.#unnoticedSinceMs < noticedWithinMs;
   }
 
-  /** A node with another topic that this node met only after its announcement. The record does not name it, so it would ignore the record after a restart. */
+  /**
+   * A node of this cluster that serves another topic and is missing from this node's announcement, because the two met only later.
+   * The announcement must be written again with that node's id. Otherwise that node would ignore the announcement after a restart.
+   */
   get #unnamed(): Standing | undefined {
     const { choice } = this;
     if (this.#move?.atMs === undefined || choice?.node !== this.#options.cluster.ownId) return undefined;
     return this.#entry.colleagues.find(({ id, topic }) => topic !== this.#topic && !choice.nodes.includes(id));
   }
 
-  /** Whether the register lacks an announcement, because a node has taken the swap back or another cluster has overwritten it. */
+  /** Whether the announcement is no longer in the register, because a node has canceled the swap or another cluster has overwritten the record. */
   get #isWithdrawn(): boolean {
     return this.#isWrittenElsewhere || (this.#options.register.isKept && this.choice === undefined);
   }

@@ -34,7 +34,7 @@ export interface TableKeeperOptions {
 }
 
 const advanceEveryMs = 100;
-/** A node that was frozen needs this long to see in the registry who has joined meanwhile. */
+/** After a freeze, a node needs this long to see in the list of members which nodes have joined in the meantime. */
 const relistedWithinMs = 1_000;
 
 const notServed = new BitacoraError(
@@ -54,9 +54,12 @@ export class TableKeeper implements Service {
   readonly #host: SlotHost;
   readonly #catchUp: CatchUp | undefined;
   readonly #changeover: Changeover;
-  /** The tables of the configuration, and then removed ones that relations still read. */
+  /** The slots by table name. The configured tables come first, followed by removed tables that relations still read. */
   #slots: Map<string, Slot>;
-  /** The tables that were opened after the start and are not ready yet. They must not make the node unready, because all nodes open them at once. */
+  /**
+   * The tables that were opened after the start and are not ready yet.
+   * They do not count toward the node's readiness. All nodes open such a table at once, so all would become unready together.
+   */
   readonly #late = new Set<Table>();
   /** The promise of each table that is being closed, by topic. */
   readonly #closing = new Map<string, Promise<void>>();
@@ -64,7 +67,7 @@ export class TableKeeper implements Service {
   #isRetired = false;
   #isStopped = false;
   #hasLearned = false;
-  /** The reason why the node cannot learn of swaps, and so takes no writes. It is undefined while the node can. */
+  /** The reason why the node cannot read the register. While it is set, the node may miss a swap, so it accepts no writes. */
   #whyUninformed: string | undefined;
   /** Whether the tables that the node started with are still being read concurrently. */
   #isStarting = true;
@@ -140,7 +143,8 @@ export class TableKeeper implements Service {
       if (user === name) continue;
       throw new FatalError(`table "${user}" still serves topic "${topic}": give it to table "${name}" after that swap`);
     }
-    // A removed table stays open while relations read it. Rights go by name, so a view of that name would give its clients the whole table.
+    // A removed table stays open while relations read it. Rights are granted by name, so the clients of a new view with the same name
+    // would get access to that whole table.
     const taken = list.flatMap(({ views = [] }) => views).find(({ name }) => this.#slots.has(name))?.name;
     if (taken !== undefined)
       throw new FatalError(`table "${taken}" is still open: remove it first, and add the view when it has closed`);
@@ -214,7 +218,7 @@ export class TableKeeper implements Service {
 
   #advance(): void {
     const { register, memory, clock, logger } = this.#options;
-    // A node that is shutting down makes way for the one that replaces it.
+    // A node that is shutting down answers no id checks, so that its replacement can take over the same id.
     if (!this.#isRetired) register?.answer();
     for (const slot of this.#slots.values()) {
       slot.advance();
@@ -247,7 +251,7 @@ export class TableKeeper implements Service {
         if (reading.settings.readOnly) return isReadOnly ? undefined : readOnly;
         return slot.refusal ?? (slot.serving === reading ? undefined : notServed);
       },
-      // The reaction is deferred, because the table is in the middle of applying records.
+      // The call is deferred, because it may close the table, which is in the middle of applying records.
       onMemoryFull: () => queueMicrotask(() => this.#readInTurns(reading)),
       onFatal: (error) => this.#fail(reading, error),
     });
@@ -262,8 +266,9 @@ export class TableKeeper implements Service {
   }
 
   /**
-   * If the tables do not fit into memory together at the start, chance decides which one runs out. So this method reads them again one by one: first
-   * those that the cluster has served before, and otherwise in the order of the configuration.
+   * Handles a table that runs out of memory while all tables load concurrently at the start. Which table fails then is a matter of chance.
+   * So this method ranks the tables, and reloads the failed table and all lower ones, one at a time.
+   * Tables that the cluster has served before rank first. Otherwise the order of the configuration applies.
    */
   #readInTurns(failed: Reading): void {
     const ranked = [...this.#slots.values()].sort((a, b) => Number(b.wasServed) - Number(a.wasServed));

@@ -38,7 +38,7 @@ export interface OpenRequest {
   readonly settings: TableSettings;
   /** Whether the table waits for a topic that is missing or unsuitable. Otherwise such a topic is a fatal error. */
   readonly waitsForTopic: boolean;
-  /** Returns why a missing topic must not be created. If given, it replaces the rule of CREATE_TOPIC. */
+  /** Returns why a missing topic must not be created, or undefined if it may be created. If given, this callback overrides CREATE_TOPIC. */
   readonly whyNotCreate?: () => Promise<string | undefined>;
   readonly whyWait: OpenTableOptions['whyWait'];
   readonly holdWrites: OpenTableOptions['holdWrites'];

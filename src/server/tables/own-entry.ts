@@ -21,8 +21,8 @@ interface Topics {
 export const forgottenAfterMs = 600_000;
 
 /**
- * Tells which of the register's records for a table is that of this node's cluster. Several clusters may have the same name, so a cluster
- * consists of the nodes that have met. See docs/adr/0038-clusters-that-share-a-name.md.
+ * Finds the record of this node's cluster among the register's records for a table. Several clusters may share a name and thus a register.
+ * A cluster is therefore defined as the nodes that have met each other. See docs/adr/0038-clusters-that-share-a-name.md.
  */
 export class OwnEntry {
   readonly #name: string;
@@ -33,7 +33,10 @@ export class OwnEntry {
   /** The records that have named this node or a node of its cluster. */
   readonly #own = new WeakSet<TopicChoice>();
   readonly #noted = new WeakSet<TopicChoice>();
-  /** The record that the node follows only because its topics match. It may come from nodes that have all been replaced since. */
+  /**
+   * The record that the node presumes to be its cluster's because the topics match, although the record names no known node.
+   * This covers a cluster whose nodes have all been replaced since the record was written.
+   */
   #presumed: TopicChoice | undefined;
 
   constructor(name: string, options: OwnEntryOptions, topics: () => Topics) {
@@ -50,13 +53,16 @@ export class OwnEntry {
     return this.#survey().colleagues;
   }
 
-  /** Whether a node that may belong to this cluster has announced itself, and does not respond. */
+  /** Whether any node that may belong to this cluster is listed as a member but does not respond. */
   get hasUnheard(): boolean {
     const { choice, known } = this.#survey();
     return this.#options.cluster.unheard.some((id) => known.has(id) || choice?.nodes.includes(id));
   }
 
-  /** Returns whether, since the last call, a record has arrived that would replace `choice` if this node met one of the nodes that it names. */
+  /**
+   * Returns whether, since the last call, a record has arrived that is newer than `choice` and names only unknown nodes.
+   * Such a record becomes the new `choice` if this node meets one of those nodes.
+   */
   noteForeignRecords(): boolean {
     const { choice } = this.#survey();
     const records = this.#options.register.of(this.#name);
@@ -76,7 +82,7 @@ export class OwnEntry {
     let entry = 0;
     if (choice !== undefined && isFree(choice)) entry = choice.entry;
     else while (used.has(entry)) entry += 1;
-    // The record of a swap also names the nodes that are down. The record that ends the swap drops them, so that the list does not grow.
+    // The record that begins a swap also lists known nodes that are down. The record that ends the swap omits them, so that the list does not keep growing.
     const bound = from === undefined ? present.filter((id) => known.has(id)) : known;
     const nodes = [...new Set([cluster.ownId, ...colleagues.map(({ id }) => id), ...bound])].slice(0, choiceNodesMax);
     return { topic: this.#topics().wanted, from, node: cluster.ownId, nodes, entry };
@@ -96,7 +102,7 @@ export class OwnEntry {
       for (const id of record.nodes) known.add(id);
     }
     const colleagues = standings.filter(({ id }) => known.has(id));
-    // Once the node serves, it adopts no more records by their topic. Nodes that ran beside it and never met it are another cluster.
+    // Records are matched by topic only until the node begins to serve. A later record from nodes that have never met this one belongs to another cluster.
     if (this.#topics().served === undefined) this.#presumed = this.#presume(records, colleagues);
     return { choice: own ?? records.find((record) => record === this.#presumed), known, colleagues };
   }
@@ -119,7 +125,7 @@ export class OwnEntry {
     const fitting = records.filter(({ topic, from }) =>
       from === undefined ? topics.has(topic) : maySwap && (topics.has(topic) || topics.has(from)),
     );
-    // A cluster in which a node has another topic has not settled on the wanted one.
+    // If a node of this cluster serves another topic, a record that has settled on the wanted topic is probably not this cluster's. So prefer the others.
     const likely = fitting.filter(({ topic, from }) => topics.size === 1 || from !== undefined || topic !== wanted);
     return likely.at(-1) ?? fitting.at(-1);
   }

@@ -14,7 +14,7 @@ export interface ReadingOptions {
   readonly logger: Logger;
 }
 
-/** One topic that is read for a table, from before its first record until its memory is freed. */
+/** One topic that is loaded into memory for a table. A reading exists from before its first record until its memory is freed. A swap uses two. */
 export class Reading {
   settings: TableSettings;
   readonly table: Table;
@@ -39,7 +39,7 @@ export class Reading {
     );
   }
 
-  /** Applies new settings. Indexes that they no longer list stay until `dropIndexes`, because includes may need them. */
+  /** Applies new settings. An index that the settings no longer list is kept until `dropIndexes`, because includes may still need it. */
   adopt(settings: TableSettings): void {
     const { indexes, columns } = this.table;
     this.settings = settings;
@@ -53,7 +53,7 @@ export class Reading {
     return this.#spare.map(({ name }) => name);
   }
 
-  /** The names of the spare indexes whose first field is in an index that is being built. */
+  /** The names of the spare indexes that are being replaced. An index counts as replaced if its first field is part of an index that is being built. */
   get replacedIndexes(): string[] {
     const building = this.table.indexes?.status.filter(({ state }) => state === 'building') ?? [];
     const coming = building.flatMap(({ fields }) => fields);
@@ -86,7 +86,10 @@ export class Reading {
     return (await this.table.writes.lastLoad())?.isFinished === false ? this.#unfinished : undefined;
   }
 
-  /** Awaits the reason why the topic is not read yet, shows it to users, and returns it. If the promise rejects, the table reports that error itself. */
+  /**
+   * Awaits `asked`, which gives the reason why the topic must not be read yet, or undefined. Logs that reason, shows it in the status, and returns it.
+   * If `asked` rejects, the reason is cleared and the error is rethrown, for the table to report.
+   */
   async delayed(asked: Promise<string | undefined>): Promise<string | undefined> {
     const { table } = this;
     const delay = await asked.catch((error: unknown) => {
@@ -99,7 +102,7 @@ export class Reading {
     return delay;
   }
 
-  /** Returns whether memory has all records that the topic has now, and no load is running or was interrupted. */
+  /** Waits until memory has all records that are now in the topic. Returns false if that fails, or if a load into the topic is running or was interrupted. */
   async isWhole(): Promise<boolean> {
     const { table } = this;
     try {

@@ -14,7 +14,7 @@ export interface RegisterOptions {
   readonly clusterName: Promise<string | undefined>;
   /** The value of CLUSTER_SECRET. Nodes with a different secret belong to another cluster. */
   readonly secret: string | undefined;
-  /** This node, or undefined if the registry ensures that no other node with this register has the same id. */
+  /** This node's identity, for `checkId`. It is undefined if no check is needed, because the registry already ensures that node ids are unique. */
   readonly self: Pick<Self, 'id' | 'instance'> | undefined;
   readonly timeoutMs: number;
   readonly clock: Clock;
@@ -32,7 +32,7 @@ export class Register {
   #side: SideTopic | undefined;
   #asking: Promise<void> | undefined;
   #answered: IdCheck | undefined;
-  /** Whether a node of another cluster has this node's id, and keeps the register. */
+  /** Whether a running node of another cluster has the same id as this node. This node then does not use the register. */
   #isIdTaken = false;
   #hasWarned = false;
   #isStopped = false;
@@ -48,7 +48,10 @@ export class Register {
     });
   }
 
-  /** Whether this node uses the register. It does not if there is none, Kafka denies access, or another cluster has it. Nodes can then only ask each other. */
+  /**
+   * Whether this node uses the register. This is false if there is no register, Kafka denies access to it, or another cluster's node has this node's id.
+   * Without the register, nodes learn of swaps only by asking each other.
+   */
   get isKept(): boolean {
     return this.#side !== undefined && this.#side.refusal === undefined && !this.#isIdTaken;
   }
@@ -77,8 +80,9 @@ export class Register {
   }
 
   /**
-   * Asks whether a running node has this node's id, as in a copy of the same Compose file. Its cluster would take this node's records for
-   * its own and stop its writes, so `isKept` is false from then on. Rejects with a `BitacoraError`.
+   * Checks whether another running node has this node's id, which happens if two clusters start from copies of one Compose file.
+   * If so, `isKept` is false from then on. Otherwise the other cluster would mistake this node's records for its own, and stop its writes.
+   * Rejects with a `BitacoraError`.
    */
   checkId(): Promise<void> {
     // Concurrent calls share one check, because a second table's question would overwrite the answer to the first.

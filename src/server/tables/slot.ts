@@ -9,15 +9,15 @@ import { abandonedAfterMs, Handover, type HandoverOptions, missingTopic } from '
 import type { Reading } from './reading.ts';
 
 /**
- * Says why a table is opened: at the node's `start`, `added` while it runs, `again` with other settings, as a `retry` after memory was
- * short at the start, or for a `swap` beside its old topic.
+ * The reason why a table is opened. With `start`, the node is starting. With `added`, the table was added while the node runs.
+ * With `again`, its settings have changed. With `retry`, memory ran out at the start. With `swap`, a new topic is read beside the old one.
  */
 export type Occasion = 'start' | 'added' | 'again' | 'retry' | 'swap';
 
 /** The services that a slot needs from the node. */
 export interface SlotHost {
   readonly ownId: string;
-  /** How long reads that are under way may take. */
+  /** The grace period for running reads. After a swap, the old topic stays in memory for this long once no node serves it. */
   readonly graceMs: number;
   /** The options for swaps. They are undefined if the tables do not come from a file, in which case this node never changes a topic. */
   readonly handover: HandoverOptions | undefined;
@@ -35,7 +35,7 @@ export interface SlotHost {
   publish(): void;
 }
 
-/** The name of a table, and the topics behind it: one, or several during a swap. See docs/adr/0026-swaps.md. */
+/** Holds the readings behind one table name: normally one topic, and several during a swap. See docs/adr/0026-swaps.md. */
 export class Slot {
   readonly name: string;
   serving: Reading;
@@ -90,7 +90,7 @@ export class Slot {
     this.#ahead = [];
     if (this.next !== undefined && !this.#handover!.hasServed(topic)) return `it is going to have topic "${this.next}"`;
     const why = this.next === undefined ? await this.#handover?.whyNotOpen(exists) : undefined;
-    // A node that restarts during a swap must not serve half of a load either.
+    // Wait for an unfinished load, as a swap does. Otherwise a node that restarts during a swap could serve a half-loaded topic.
     const mayBeLoaded = topic !== this.name || this.#handover?.isSwap;
     const delay = why ?? (mayBeLoaded ? await reading.whyNotLoaded() : undefined);
     if (delay !== undefined || !exists || this.#handover?.hasServed(topic) !== false) return delay;
@@ -105,7 +105,7 @@ export class Slot {
     this.#reopen(this.serving.settings, 'retry', 'The table is read again, because memory is short.');
   }
 
-  /** The readings of the incoming and outgoing topics. Only other nodes may use them. */
+  /** The readings of a swap's incoming and outgoing topics. They answer only requests of other nodes, not those of clients. */
   get beside(): Reading[] {
     return [...(this.#incoming === undefined ? [] : [this.#incoming]), ...this.#outgoing.keys()];
   }
@@ -114,7 +114,7 @@ export class Slot {
     return this.#incoming;
   }
 
-  /** Whether the table may switch as soon as the incoming topic proves to be whole. */
+  /** Whether the incoming topic is ready for the switch, apart from the final check by `Reading.isWhole`. */
   get canSwitch(): boolean {
     return this.#incoming !== undefined && this.#whyNotSwitch(this.#incoming) === undefined;
   }
@@ -162,7 +162,7 @@ export class Slot {
     }
   }
 
-  /** Takes the next step before or after a switch, if one is due. */
+  /** Advances the swap, closes old topics whose grace period has ended, and logs a failure of the incoming topic. */
   advance(): void {
     const { clock, graceMs, logger } = this.#host;
     this.judge();
@@ -226,7 +226,7 @@ export class Slot {
     this.serving = this.#host.open(this, settings, occasion);
   }
 
-  /** Brings `refusal` up to date. */
+  /** Updates `whyNoWrites` and `refusal` from the state of the swap at this node and at the others, and logs any change. */
   judge(): void {
     const { name } = this;
     this.#others = this.#host.standings(name);

@@ -8,7 +8,7 @@ export interface ClientOptions extends Pick<Greeting, 'protocol' | 'thread' | 'c
   /** The path of the socket on which the main thread accepts tunnels. */
   readonly path: string;
   readonly idleTimeoutMs: number;
-  /** Answers the leading requests in `bytes` if `mayRespond` is true. Returns the remaining bytes, or undefined if there are none. */
+  /** Answers the leading requests in `bytes` if `mayRespond` is true. Returns the bytes to pass to the main thread, or undefined if there are none. */
   readonly respond: (bytes: Buffer, mayRespond: boolean) => Buffer | undefined;
 }
 
@@ -36,13 +36,16 @@ export class Client {
     socket.on('end', () => (this.#tunnel ?? socket).end());
     socket.on('error', () => socket.destroy());
     socket.on('close', () => this.#tunnel?.destroy());
-    // While the client reads a response, Node.js counts that as activity too, so this timeout does not fire.
+    // The timeout does not fire while the client is still reading a response, because Node.js counts that as activity.
     socket.setTimeout(idleTimeoutMs, () => {
       if (this.#isSettled || socket.writableLength > 0) socket.destroy();
     });
   }
 
-  /** The client's credentials, on a protocol where a login lasts for the connection. They are undefined until the latest login has reached this thread. */
+  /**
+   * The credentials of the client's login, for Redis, where a login lasts for the whole connection.
+   * They are undefined while the main thread has a newer login that has not reached this thread yet.
+   */
   get credentials(): Credentials | undefined {
     const isLatest = this.#state === undefined || Atomics.load(this.#state, loginAt) === this.#login;
     return isLatest ? this.#credentials : undefined;
@@ -91,9 +94,9 @@ export class Client {
     tunnel.on('drain', () => socket.resume());
     tunnel.on('end', () => {
       this.#isOver = true;
-      // Closing at once would reset the connection if the client still sends, and it could lose the last response.
+      // Delay the close. If the client is still sending, closing now would reset the connection, and the client could lose the last response.
       socket.end(() => setTimeout(() => socket.destroy(), lingerMs));
-      // A client that keeps sending but never reads would escape the idle timeout.
+      // Set a fixed deadline too. A client that keeps sending but never reads would never trigger the idle timeout.
       const limit = setTimeout(() => socket.destroy(), idleTimeoutMs);
       socket.once('close', () => clearTimeout(limit));
       tunnel.end();

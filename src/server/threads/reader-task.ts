@@ -17,11 +17,11 @@ export interface ReaderTask {
   readonly accessFile: string | undefined;
   readonly guard: WebGuardOptions;
   readonly tables: ThreadTables;
-  /** Counters that the main thread reads: the `Durations` of HTTP responses, then the commands and connections of Redis clients. */
+  /** Counters shared with the main thread. The array has the `Durations` of HTTP responses, then the number of Redis GETs and of Redis connections. */
   readonly counts: Float64Array;
 }
 
-/** The tables of a reader thread. The first serves requests that name no table. A table has no `store` if the thread already has that store. */
+/** The tables of a reader thread. The first one serves requests that name no table. `store` is omitted if it was sent to the thread before. */
 export type ThreadTables = readonly {
   readonly name: string;
   readonly topic: string;

@@ -143,7 +143,7 @@ const redisServer = serve('redis', redisIdleTimeoutMs, (socket, client) => {
         const mayRespond = accessList === undefined || mayRead(client().credentials, name, bytes.subarray(start, end));
         return mayRespond ? reader.read(bytes, start, end, nowMs, take) : undefined;
       } catch {
-        // The main thread gets the same error, and reports it.
+        // Leave the request to the main thread, which will hit the same error and report it.
         return undefined;
       }
     },

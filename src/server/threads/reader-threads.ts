@@ -123,7 +123,7 @@ export class ReaderThreads implements Service {
     return join(this.#folder!, 'tunnels');
   }
 
-  /** Throws if the port is in use. The threads share their port, so the system would not report another program of this user that shares it too. */
+  /** Throws if the port is in use. The threads listen with `reusePort`, so they would get no error if another program of the same user did so too. */
   async #requireFree(host: string, port: number, portOption: string): Promise<void> {
     const probe = createServer();
     await listen(probe, { host, port, portOption, name: 'probe', logger: this.#options.logger });

@@ -3,10 +3,11 @@ import type { Credentials } from '../access/access.ts';
 import { rememberCertificate } from '../tls.ts';
 
 /*
- * A reader thread holds the connections of clients. It answers reads from memory by itself, and passes everything else to the main thread
- * through a *tunnel*, a connection for each client that needs one. Later requests must use the tunnel too, until all responses have arrived.
- * Whenever the main thread has nothing left to do for a tunnel, it records how many bytes it has received and sent. If both numbers match the
- * reader thread's counts, no request or response is in transit.
+ * A reader thread holds the connections of clients. It answers reads from memory by itself, and passes all other requests to the main thread.
+ * For that it opens a *tunnel*, a local connection for one client. To keep responses in order, later requests of that client also use the
+ * tunnel until all responses have arrived.
+ * Whenever the main thread is done with a tunnel's requests, it writes to shared memory how many bytes it has received and sent.
+ * If both numbers match the reader thread's own counts, nothing is in transit, and the reader thread may answer reads again.
  */
 
 /** The first line in a tunnel, as JSON. */
@@ -23,7 +24,7 @@ export interface Greeting {
 /** A message about a tunnel, from the main thread to the reader thread. */
 export type TunnelNews =
   | { readonly client: number; readonly state: Int32Array }
-  /** The client has logged in, so its next requests have these credentials. `login` is the number of this login. */
+  /** Reports that the client has logged in with these credentials. `login` counts the logins on this connection. */
   | { readonly client: number; readonly login: number; readonly credentials: Credentials | undefined };
 
 /** Indexes into a tunnel's shared state: the bytes that the main thread has received and sent, and the number of the last login. */

@@ -18,7 +18,7 @@ export const keylessCommands: readonly Command[] = [
   },
 ];
 
-/** The commands that need nothing but their keys, by name. Scripts can call these. */
+/** The commands that work only on a `Keyspace`, without a connection or a table, by name. Scripts can call these commands. */
 export const dataCommands: ReadonlyMap<string, Command> = new Map(
   [...stringCommands, ...keyCommands, ...hashCommands, ...keylessCommands].map((command) => [command.name, command]),
 );

@@ -16,9 +16,9 @@ const fieldBytes = 64;
 const binaryMark = 'base64:';
 const notAscii = /[^\0-\x7f]/;
 const plainText = String.raw`"[^"\\\0-\x1f]*"`;
-/** Matches an object of strings without white space or escapes, as most hashes are. The test takes a sixth of the time of `JSON.parse`. */
+/** Matches a JSON object that has only strings, and no escapes or white space between tokens. Most hashes match. It is six times as fast as `JSON.parse`. */
 const plainObject = new RegExp(`^\\{${plainText}:${plainText}(?:,${plainText}:${plainText})*\\}$`);
-/** Matches field names that a plain text search could find in the wrong place of the JSON. */
+/** Matches the field names that `fieldOf` cannot find by a text search, such as `:` or a name with a quote. The search could match in the wrong place. */
 const misleadingName = /^(?:[:,]$|base64:)|"/;
 
 export function isHash(item: Pick<Item, 'contentType'> | undefined): boolean {
@@ -29,13 +29,13 @@ export function showsHash(view: ValueView): boolean {
   return view.hasContentType && isHash(view.copy(false));
 }
 
-/** Returns the bytes of a string, or undefined if the key has no value. Throws `wrongType` for a hash. */
+/** Returns the bytes of a Redis string value, or undefined if the key has no value. Throws `wrongType` if the value is a hash. */
 export function stringOf(item: Item | undefined): string | undefined {
   if (isHash(item)) throw wrongType;
   return item?.latin1;
 }
 
-/** Returns one field of a hash, as `Fields.get` does. In most cases it does not parse the other fields. */
+/** Returns the value of one field of a hash, or undefined if the field is missing. It tries a text search first, to avoid parsing the whole hash. */
 export function fieldOf(item: Item | undefined, name: string): string | undefined {
   const json = item === undefined || item.json !== undefined ? '' : item.latin1;
   const at = isPlain(json) && !misleadingName.test(name) ? json.lastIndexOf(`"${name}":"`) : -1;
@@ -44,7 +44,7 @@ export function fieldOf(item: Item | undefined, name: string): string | undefine
   return bytesOf(json.slice(start + 1, closingQuote(json, start)), isHash(item));
 }
 
-/** The members of a JSON object as the fields of a hash. All texts have one character for each byte. */
+/** Presents the members of a JSON object as the fields of a Redis hash. Names and values are latin1 strings, with one character for each byte. */
 export class Fields {
   /** The stored JSON text of each member, by field name. A change of one field thus leaves the text of the others as it is. */
   readonly #members = new Map<string, string>();
@@ -124,7 +124,7 @@ function isPlain(json: string): boolean {
 }
 
 function isObject(json: string): boolean {
-  // A hash may have any depth and encoding. If the fast check rejects it, the slower `JSON.parse` decides.
+  // The fast check rejects deep nesting and invalid UTF-8, which a hash may have. So if it fails, the slower `JSON.parse` decides.
   if (!json.trimStart().startsWith('{')) return false;
   return isValid(documentOf(Buffer.from(json, 'latin1'))) || isJson(json);
 }

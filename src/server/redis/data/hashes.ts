@@ -9,7 +9,7 @@ type Args = readonly Buffer[];
 
 const notAnInteger = new ErrorReply('ERR hash value is not an integer');
 const notAFloat = new ErrorReply('ERR hash value is not a float');
-/** HRANDFIELD with a negative count returns at most this many fields, about as many as HMGET can name. */
+/** HRANDFIELD with a negative count may ask for up to this many fields. That is about as many as one HMGET can ask for. */
 const drawsMax = 10_000;
 const writes = { needs: 'write', keys: oneKey } as const;
 
@@ -53,7 +53,7 @@ function textsOf(args: Args): string[] {
   return args.slice(1).map((arg) => arg.toString('latin1'));
 }
 
-/** Returns all fields at once, as Redis does for a small hash. */
+/** Runs HSCAN. It returns all matching fields in one page, as Redis does for a small hash. */
 function hscan(keys: Keyspace, [key, cursor, ...options]: Args): Reply {
   if (!/^[+-]?\d*$/.test(cursor!.toString('latin1'))) return new ErrorReply('ERR invalid cursor');
   const fields = keys.fields(key!);
@@ -86,7 +86,7 @@ function hrandfield(keys: Keyspace, [key, countText, ...options]: Args): Reply {
   return Pairs.from(drawn.flatMap((name, i) => [name, values[i]!]));
 }
 
-/** Returns the fields of a hash for a write. Throws `wrongType` for JSON that other producers wrote, which counts as a string. */
+/** Returns the fields of a hash that a command will change. Throws `wrongType` if the value is not marked as a hash, even if it is a JSON object. */
 function fieldsToChange(keys: Keyspace, key: Buffer): Fields {
   const item = keys.get(key);
   if (item !== undefined && !isHash(item)) throw wrongType;

@@ -12,7 +12,7 @@ export type TimeForm = readonly [unitMs: bigint, from: 'now' | 'epoch'];
 
 export interface ExpiryChange {
   readonly key: Buffer;
-  /** The new expiry. The value never expires if this is undefined, and 0 deletes the key. */
+  /** The new expiry time. Undefined means that the value never expires, and 0 deletes the key. */
   readonly expiresAtMs: number | undefined;
   /** The condition of the change, as a key of `expiryConditions`. */
   readonly option: string | undefined;
@@ -68,7 +68,7 @@ export function typeOf(item: Pick<Item, 'contentType'> | undefined): string {
   return isHash(item) ? 'hash' : 'string';
 }
 
-/** Counts a key as often as it is named, as Redis does. */
+/** Returns how many of the keys exist. As in Redis, a key that is named twice counts twice. */
 function exists(keys: Keyspace, args: Args): number {
   return args.filter((key) => keys.get(key) !== undefined).length;
 }

@@ -3,7 +3,7 @@ import { ErrorReply } from '../resp.ts';
 import { Fields, fieldOf, hashType, isHash } from './hash-record.ts';
 import type { Item } from './item.ts';
 
-/** Ends a whole transaction or script, which then writes nothing. Scripts cannot catch it. */
+/** An error that aborts a whole transaction or script, so that nothing is written. Scripts cannot catch it. */
 export class Refusal extends Error {}
 
 export function tooSlow(what: 'script' | 'transaction', msMax: number): Refusal {
@@ -28,7 +28,7 @@ interface Slot {
   isReplaced: boolean;
 }
 
-/** The default time limit for a transaction that writes, and for the scripts of one that only reads. Nothing else runs on the node meanwhile. */
+/** The default time limit of a transaction. In a read-only transaction, only the time of scripts counts. The limited work blocks the main thread. */
 export const defaultTransactionMsMax = 1_000;
 
 /** The settings of a node that limit a transaction. */
@@ -39,9 +39,9 @@ export interface Limits {
   readonly valueBytesMax?: number | undefined;
 }
 
-/** Limits the values that a transaction holds at one time: those that it has read, and those that it will write. */
+/** Limits the total size of the values that a transaction holds in memory. The limit applies separately to values read and to values to be written. */
 export const valuesBytesMax = 4 * resultBytesMax;
-/** Limits the JSON text whose parsed form is cached. Parsed JSON can take twenty times the memory of its text. */
+/** Limits the total size of the JSON texts whose parsed fields are cached. Parsed JSON can take twenty times the memory of its text. */
 const parsedBytesMax = 4 * 1024 * 1024;
 const undeclared = new ErrorReply('ERR The script uses a key that is not in KEYS. Pass all of its keys as KEYS');
 
@@ -49,7 +49,7 @@ const undeclared = new ErrorReply('ERR The script uses a key that is not in KEYS
 export class Keyspace {
   readonly nowMs: number;
   readonly msMax: number;
-  /** The deadline of the commands, by `performance.now()`. It is undefined until their time begins to count. */
+  /** The deadline of the transaction's scripts, by `performance.now()`. It is undefined until the first script starts. */
   endMs: number | undefined;
   readonly #newHashBytesMax: number;
   readonly #slots: readonly Slot[];
@@ -60,7 +60,7 @@ export class Keyspace {
   #allowed: ReadonlySet<Slot> | undefined;
   #writtenBytes = 0;
   #parsedBytes = 0;
-  /** An upper bound on the size of the texts that edited hashes were parsed from, and still keep in memory. */
+  /** An upper bound on the size of the source JSON that edited hashes keep in memory. Parsed fields are slices of that text, so it cannot be freed. */
   #sourceBytes = 0;
 
   constructor(
@@ -125,7 +125,7 @@ export class Keyspace {
     return fieldOf(slot.item, name);
   }
 
-  /** Stores the changed result of `fields` as the key's value. A hash without fields is deleted. */
+  /** Makes the edited fields the key's new value. Call this after changing the object that `fields` returned. A hash without fields is deleted. */
   keepFields(key: Buffer): void {
     const slot = this.#slot(key);
     if (slot.fields!.size === 0) this.put(key, undefined);
@@ -147,7 +147,7 @@ export class Keyspace {
     slot.isReplaced ||= slot.item === undefined;
   }
 
-  /** Reads the keys, and runs `work`, which may use no other keys. */
+  /** Runs `work` with access to only these keys. Any other key throws an error, as a script requires for keys that are not in KEYS. */
   limitedTo<Result>(keys: readonly Buffer[], work: () => Result): Result {
     this.#allowed = new Set(keys.map((key) => this.#slot(key)));
     try {
@@ -171,7 +171,7 @@ export class Keyspace {
     return writes;
   }
 
-  /** Turns the edited hashes back into JSON to free memory. Parsed fields are larger, and keep the whole text that they came from alive. */
+  /** Serializes the edited hashes to JSON to free memory. Parsed fields take more space than JSON, and also keep their whole source text in memory. */
   #packEdited(): void {
     for (const slot of this.#slots) {
       const { item, fields, isEdited } = slot;

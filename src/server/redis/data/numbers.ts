@@ -2,7 +2,7 @@ import { ErrorReply } from '../resp.ts';
 
 const int64Min = -(2n ** 63n);
 const int64Max = 2n ** 63n - 1n;
-/** Redis shows this many digits after the point. */
+/** The number of decimal places in a result of INCRBYFLOAT, at most, as in Redis. */
 const places = 17;
 /** The longest text that is accepted as a decimal number, as in Redis. */
 const decimalBytesMax = 5_120;
@@ -27,7 +27,7 @@ export function sumOf(a: bigint, b: bigint): bigint {
   return a + b;
 }
 
-/** Parses a decimal number into a count of 10^-17 units. Sums of these are exact, unlike those of Redis, which uses binary fractions. */
+/** Parses a decimal number into a fixed-point integer, in units of 10^-17. Sums of such numbers are exact, whereas Redis uses binary floating point. */
 export function decimalOf(text: string, refusal = notAFloat): bigint {
   const parts = text.length > decimalBytesMax ? null : /^([+-]?)(\d*)(?:\.(\d*))?(?:e([+-]?\d{1,3}))?$/i.exec(text);
   const [, sign, whole = '', fraction = '', exponent = '0'] = parts ?? [];

@@ -99,7 +99,10 @@ function getrange(keys: Keyspace, [key, from, to]: Args): Reply {
   return text.slice(place(first), place(last) + 1);
 }
 
-/** Parses the options of SET and GETEX. `flags` maps each option without a value to its group, and a command may use one option of each group. */
+/**
+ * Parses the options of SET and GETEX. Returns the chosen option of each group, and the time argument if there is one.
+ * `flags` maps each option that takes no value to its group. For example, NX and XX are both in `condition`, so a command cannot have both.
+ */
 function optionsOf(
   args: Args,
   flags: Readonly<Record<string, string>>,
@@ -180,7 +183,7 @@ export function pairsOf(command: string, args: Args): { readonly key: Buffer; re
 }
 
 function mset(keys: Keyspace, all: ReturnType<typeof pairsOf>): Reply {
-  // In a script, an undeclared key throws here, before any key has changed.
+  // Read all keys first. In a script, an undeclared key then throws before any key has changed.
   for (const { key } of all) keys.get(key);
   for (const pair of all) swap(keys, { ...plainSet, ...pair });
   return ok;

@@ -22,8 +22,8 @@ const numberStart = /[-+\d]|inf|nan/iy;
 const unicodeEscape = /\\u(d[89ab][\da-f]{2})\\u(d[c-f][\da-f]{2})|\\u(?!d[89a-f])([\da-f]{4})/iy;
 
 /**
- * Implements `cjson.decode`. It builds values directly in Lua, where time and memory are limited. `JSON.parse` could not be stopped, and cjson accepts
- * more than JSON: any bytes in strings, and numbers such as `0x1f` and `nan`.
+ * Implements `cjson.decode`. It builds the values directly in Lua, so that the script's time and memory limits apply.
+ * `JSON.parse` is unsuitable: it cannot be interrupted, and it rejects input that cjson accepts, such as `0x1f`, `nan` and raw control characters.
  */
 export function cjsonDecode(machine: Machine, state: number): number {
   if (machine.api.lua_gettop(state) !== 1) machine.raiseAbout(state, 1, 'expected 1 argument');

@@ -23,11 +23,11 @@ export interface ScriptRun {
 type LuaFunction = (state: number) => number;
 
 const depthMax = 100;
-/** Each item of a reply counts as this many bytes in addition to its own. */
+/** The overhead that each item of a reply adds to the reply's size, on top of the item's own bytes. */
 const itemBytes = 16;
 /** The pseudo-index of the table of global variables in Lua's C interface. */
 const globalsIndex = -10_002;
-/** In Redis, a table with one of these members stands for a type of RESP3. */
+/** In Redis, a script returns a RESP3 type as a table with one of these members, such as `{double=1.5}`. This node refuses such replies. */
 const typedForms = ['double', 'map', 'set', 'big_number', 'verbatim_string'];
 const badArgument = new ErrorReply('ERR Lua redis lib command arguments must be strings or integers');
 
@@ -35,7 +35,7 @@ export function sha1Of(bytes: Buffer): string {
   return createHash('sha1').update(bytes).digest('hex');
 }
 
-/** Converts between replies and Lua's values as Redis does. */
+/** Runs scripts in one Lua machine. It converts between replies and Lua values as Redis does. */
 class Interpreter {
   readonly #machine = new Machine();
   readonly #api = this.#machine.api;
@@ -119,7 +119,7 @@ class Interpreter {
     let bytes = 0;
     for (let i = 1; i <= count; i += 1) {
       const type = api.lua_type(state, i);
-      // Lua holds a string once, however often it is passed, but each argument here is a copy.
+      // Limit the total size. A script can pass one large string many times at no cost in Lua, but each argument is copied here.
       if (type === types.string) bytes += this.#machine.lengthAt(state, i);
       if (bytes > valuesBytesMax) throw new Refusal(`A command of the script has more than ${valuesBytesMax} bytes.`);
       if (type === types.string) args.push(this.#machine.bytesAt(state, i));
@@ -131,7 +131,7 @@ class Interpreter {
     return 1;
   }
 
-  /** Runs MGET one key at a time. That way only Lua holds the values, and it stores equal strings once. */
+  /** Runs MGET one key at a time, and pushes the values as a table. This saves memory: only Lua holds all the values, and it stores equal strings once. */
   #pushValues(state: number, [name, ...keys]: readonly Buffer[]): void {
     this.#api.lua_createtable(state, keys.length, 0);
     for (const [i, key] of keys.entries()) {
@@ -241,7 +241,7 @@ function argumentOf(number: number): string {
 
 const sum = new DataView(new ArrayBuffer(8));
 
-/** Converts a number to 32 bits, as `bit.tobit` does in Redis. The addition rounds the number and moves it to the lowest bits. */
+/** Converts a number to a 32-bit integer, as `bit.tobit` does in Redis. Adding 3 * 2^51 rounds the number and leaves it in the low 32 bits of the double. */
 function int32Of(number: number): number {
   sum.setFloat64(0, number + 3 * 2 ** 51);
   return sum.getInt32(4);

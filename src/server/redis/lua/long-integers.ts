@@ -2,7 +2,10 @@ import { type Machine, types } from './machine.ts';
 
 // C's `long` has 64 bits in Redis, but 32 in WebAssembly. These wrappers correct the functions of Lua's library that use a `long`.
 
-/** Wraps a function of Lua's library. `original` runs that function on the same stack, so its errors are unchanged. Both return the number of results. */
+/**
+ * A wrapper for a function of Lua's library. It calls `original` to run the real function on the same stack, so error messages stay the same.
+ * The wrapper and `original` both return the number of results.
+ */
 type Wrapper = (machine: Machine, state: number, original: () => number) => number;
 
 const int32Max = 2 ** 31 - 1;
@@ -29,7 +32,7 @@ function unsignedLongOf(number: number): bigint {
   return number >= 2 ** 63 ? BigInt(number) : BigInt.asUintN(64, longOf(number));
 }
 
-/** Returns a wrapper that clamps the string positions in these arguments to 32 bits. No string is that long, so the result is the same. */
+/** Returns a wrapper that clamps the arguments at `indexes`, which are positions in a string, to 32 bits. No string is that long, so results do not change. */
 function withPositions(...indexes: readonly number[]): Wrapper {
   return ({ api }, state, original) => {
     for (const index of indexes) {
@@ -55,7 +58,7 @@ function tonumber(machine: Machine, state: number, original: () => number): numb
   return 1;
 }
 
-/** Wraps `string.format`. It formats each integer that is negative or exceeds 31 bits itself, and replaces its conversion with `%s`. */
+/** Wraps `string.format` to support 64-bit integers. An integer that is negative or exceeds 31 bits is formatted here, and passed to Lua as a `%s` string. */
 function format(machine: Machine, state: number, original: () => number): number {
   const { api } = machine;
   if (api.lua_type(state, 1) !== types.string) return original();
@@ -64,7 +67,7 @@ function format(machine: Machine, state: number, original: () => number): number
   for (const match of template.matchAll(conversion)) {
     machine.checkTime();
     const [whole, flags = '', width = '', precision, letter] = match;
-    // Lua's function reports a conversion that it cannot read, or that has no argument.
+    // Stop at a conversion that is invalid or has no argument. Lua's own function will report the error.
     if (whole === '%' || index >= api.lua_gettop(state)) break;
     if (letter === undefined) continue;
     index += 1;

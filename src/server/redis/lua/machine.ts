@@ -8,10 +8,13 @@ export const types = { nil: 0, boolean: 1, number: 3, string: 4, table: 5 } as c
 const pageBytes = 65_536;
 /** The number of function calls and loop iterations between two checks of the time limit. */
 const stepsAtOnce = 20_000;
-/** The import that the metered code calls to get more steps. It was chosen because it returns an integer, and only Lua's `os` needs it. */
+/**
+ * The name of the import that the metered code calls when its steps run out.
+ * This existing import is reused because it returns an integer, and only Lua's library `os` needs its original function.
+ */
 const refillName = '_emscripten_get_now_is_monotonic';
 const scratchBytes = 4_096;
-/** Up to this length, a loop is faster than a call into Node.js. */
+/** Strings up to this length are copied in a loop, which is faster than a native call of Node.js. */
 const shortText = 24;
 
 /** The functions of Lua's C interface, and those that Emscripten adds. */
@@ -40,8 +43,8 @@ const wasm = Reflect.get(globalThis, 'WebAssembly') as {
 };
 
 /**
- * A WebAssembly module that imports `e.f`, a function from integer to integer, and exports it as `f`. C can call a JavaScript function
- * through a pointer only after this wrapping.
+ * A tiny WebAssembly module that turns a JavaScript function into a WebAssembly function, so that C code can call it through a pointer.
+ * It imports the function as `e.f` and exports it as `f`. The function takes one integer and returns one.
  */
 const adapter = Buffer.from('0061736d0100000001060160017f017f02070101650166000007050101660000', 'hex');
 /** The value that `longjmp` throws. Lua raises its errors with `longjmp`. */
@@ -56,8 +59,9 @@ function compile(): object {
 }
 
 /**
- * Lua 5.1 in WebAssembly. The package's own JavaScript is left out, because it can start processes. So even a script that breaks Lua reaches
- * nothing but this memory and the functions given to `pushFunction`. After an exception, the machine must not be used again.
+ * Runs Lua 5.1 in WebAssembly. The JavaScript of the package wasmoon is not loaded, because it can start processes.
+ * So even a script that exploits a bug in Lua can reach only this machine's memory and the functions given to `pushFunction`.
+ * After an exception, the machine must not be used again.
  */
 export class Machine {
   readonly api: Api;
@@ -101,7 +105,7 @@ export class Machine {
   }
 
   get bytes(): Buffer {
-    // Growing the memory empties the old view.
+    // Growing the memory detaches the old buffer, whose length then becomes 0.
     if (this.#bytes.length === 0) this.#bytes = Buffer.from(this.api.memory.buffer);
     return this.#bytes;
   }
@@ -160,7 +164,7 @@ export class Machine {
     this.api.lua_pushcclosure(state, index, 0);
   }
 
-  /** Returns the C function on top of the stack. When called, it takes its arguments from its caller's stack. */
+  /** Returns the C function on top of Lua's stack as a JavaScript function. A call of it gets no stack frame of its own, so it sees its caller's arguments. */
   functionAtTop(state: number): (state: number) => number {
     return this.api.__indirect_function_table.get(this.api.lua_tocfunction(state, -1));
   }

@@ -1,4 +1,4 @@
-// Changes a WebAssembly module so that it can be stopped anywhere. The numbers are those of the binary format in WebAssembly's specification.
+// Instruments a WebAssembly module so that long-running code can be interrupted. The constants come from WebAssembly's binary format.
 
 const headerBytes = 8;
 const sections = { globals: 6, code: 10 } as const;
@@ -38,8 +38,8 @@ const operands: readonly (readonly [first: number, last: number, count: number])
 ];
 
 /**
- * Returns the module with a counter that goes down at each call and loop iteration. At zero it calls the imported function with the index `refill`,
- * which returns the next count, or throws. The module must import no globals.
+ * Returns a copy of the module with a step counter, which is decremented at each call and loop iteration. The module must import no globals.
+ * When the counter reaches zero, the code calls the imported function with the index `refill`. That function returns a new count, or throws.
  */
 export function metered(module: Buffer, refill: number): Buffer {
   const reader = new Reader(module, headerBytes);
