@@ -1,10 +1,13 @@
 import { isHostPort } from '../runtime/host-port.ts';
 import type { ConditionData } from './wire/database-data.ts';
 
-/** Keys and values are bytes; a string stands for its UTF-8. Do not change a buffer before its call is answered. */
+/** Keys and values are bytes; a string stands for its UTF-8. Do not modify a buffer until the call that uses it has finished. */
 export type Bytes = Uint8Array | string;
 
-/** The key has no value, it has any value, or it still has this version, from an earlier read or write. */
+/**
+ * The condition of a write. With `absent`, the key must have no value. With `present`, it must have one. With a version from an earlier read or write,
+ * it must still have that version.
+ */
 export type OnlyIf =
   | 'absent'
   | 'present'
@@ -33,7 +36,7 @@ export function optionalBytesOf(name: string, bytes: Bytes | undefined): Buffer 
   return bytes === undefined ? null : bytesOf(name, bytes);
 }
 
-/** The value that `choices` has under the name `choice`. */
+/** Returns `choices[choice]`. Throws a `TypeError` about the argument `name` if there is no such choice. */
 export function choiceOf<Name extends string, T>(name: string, choices: Readonly<Record<Name, T>>, choice: Name): T {
   const isKnown = typeof choice === 'string' && Object.hasOwn(choices, choice);
   return choices[expect(isKnown, name, `one of ${Object.keys(choices).join(', ')}`, choice)];
@@ -59,7 +62,7 @@ export function conditionOf(onlyIf: OnlyIf | undefined): ConditionData | null {
   return { exists: true, partition, offset, topic };
 }
 
-/** Adds the topic that a response names, if any, to a new version. */
+/** Sets `version.topic` if the response has named a topic. It modifies and returns `version`, so pass a new object. */
 export function withTopic<T extends object>(
   version: T,
   topic: string | null | undefined,

@@ -6,11 +6,11 @@ import { type SessionPositions, WriteOrder } from './session.ts';
 
 const waitingCallsMax = 100_000;
 const waitingBytesMax = 256 * 1024 * 1024;
-/** The largest value that any node can be configured to accept, with room for its key. */
+/** The size limit of one call: the largest value that a node can be configured to accept, plus room for its key. */
 const callBytesMax = (64 * 1024 + 128) * 1024;
 const attemptTimeoutMsMax = 3_000;
 const checkEveryMsMax = 1_000;
-/** A call may restart the session several times, because a node that has not yet noticed a recreated topic can bring an old position back. */
+/** How often one call may restart the session. Once is not enough: a node that has not yet noticed a recreated topic can return an old position again. */
 const restartsMax = 5;
 
 export interface CallQueueOptions {
@@ -23,9 +23,10 @@ export interface CallQueueOptions {
 }
 
 /**
- * Sends calls to a node in the order in which they were made, and gives each one outcome. A read is retried at other nodes until
- * its time is up. A write is retried only if a node said that it did nothing, and no later write of the same key has been made. A
- * write that was sent and not answered is never sent again: its outcome is unknown.
+ * Sends calls to a node in the order in which they were made, and resolves or rejects each call once.
+ * A read is retried at other nodes until it times out.
+ * A write is retried only if the node said that it did nothing, and no later write of the same key has been made.
+ * A write that was sent and not answered is never sent again: its outcome is unknown.
  */
 export class CallQueue {
   readonly #options: CallQueueOptions;
@@ -48,7 +49,7 @@ export class CallQueue {
       nodes,
       token,
       tls,
-      // Every node gets a turn within the time of a call.
+      // Keep each attempt to connect short enough that a call can try all nodes before it times out.
       attemptTimeoutMs: Math.min(attemptTimeoutMsMax, Math.ceil(timeoutMs / (nodes.length + 1))),
       checkEveryMs: Math.min(checkEveryMsMax, Math.ceil(timeoutMs / 10)),
       events: this.#events(),
@@ -61,7 +62,7 @@ export class CallQueue {
     });
   }
 
-  /** Rejects with a `DatabaseError`. If `signal` aborts, a read rejects with `closed` at once. */
+  /** Queues a call, and resolves with the node's response or rejects with a `DatabaseError`. If `signal` aborts, a read rejects with `closed` at once. */
   call(options: CallOptions, signal?: AbortSignal): Promise<unknown> {
     const refusal = this.#refusalOf(options);
     if (refusal !== undefined) return Promise.reject(refusal);
@@ -111,7 +112,7 @@ export class CallQueue {
     this.#sendSoon();
   }
 
-  /** Schedules one send for all calls that are made in this turn of the event loop. */
+  /** Schedules a send in a microtask, so that calls that are made together are sent together. */
   #sendSoon(): void {
     if (this.#isSendDue) return;
     this.#isSendDue = true;
@@ -175,7 +176,7 @@ export class CallQueue {
   /** Whether to retry a call at another node after `node` refused it without doing anything. */
   #mayRetry(node: NodeConnection, call: Call, { code }: DatabaseError): boolean {
     if (call.ticket !== undefined && !this.#order.isLatest(call.ticket)) return false;
-    // The node will be gone soon, or back after a restart.
+    // Always retry after `shutting_down`: the node will soon be gone, or will accept the call after its restart.
     if (code === 'shutting_down') return true;
     call.refusals += 1;
     if (call.refusals >= this.#options.nodes.length) return false;

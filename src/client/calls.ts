@@ -20,13 +20,13 @@ export interface CallOptions {
     | '';
   /** Builds the parameters. It runs for each attempt, because the session's positions advance. */
   readonly parameters: () => unknown;
-  /** Size of the keys and values. */
+  /** The total size of the call's keys and values. */
   readonly bytes: number;
   /** The keys that the call writes. Absent for a read, which may be sent any number of times. */
   readonly writes?: readonly Buffer[];
 }
 
-/** A call in progress, until it has its outcome. */
+/** The state of one call, from when it is made until it resolves or rejects. */
 export class Call {
   readonly options: CallOptions;
   /** The write's place in the `WriteOrder`. A read has none. */
@@ -70,8 +70,9 @@ interface Place {
 }
 
 /**
- * A linked list of calls. A Set would be the largest cost of a call, for the reason that `PendingCalls` gives for a Map. A removed
- * place drops its links, because it would otherwise keep all later places in memory.
+ * A doubly linked list of calls. A Set would be the largest cost of a call: under constant adds and deletes, V8 keeps the Set's old hash tables in
+ * memory until a full garbage collection.
+ * A removed place clears its links, because it would otherwise keep all later places in memory.
  */
 export class CallList implements Iterable<Call> {
   #first: Place | undefined;
@@ -128,7 +129,7 @@ export class Deadlines {
   readonly #calls = new CallList();
   #timer: NodeJS.Timeout | undefined;
 
-  /** `onExpired` must call `stop`. */
+  /** `onExpired` must call `stop` for the expired call. Otherwise the same call is reported forever. */
   constructor(timeoutMs: number, onExpired: (call: Call) => void) {
     this.#timeoutMs = timeoutMs;
     this.#onExpired = onExpired;
@@ -162,13 +163,16 @@ export class Deadlines {
   }
 }
 
-/** The number of slots is a power of two, so that the low bits of a serial name its slot. */
+/** The size of the array in `PendingCalls`. It is a power of two, so that the low bits of a call's serial number are its index. */
 const slots = 1_024;
-/** The limit stays below a node's limit of concurrent calls, so the node still reads pings, and below `slots`, so a free slot is found quickly. */
+/**
+ * The most unanswered calls on one connection. This is below a node's limit of concurrent calls, so that the node still reads pings. It is also below
+ * `slots`, so that a free slot is found quickly.
+ */
 export const pendingCallsMax = 1_000;
 
 /**
- * The calls that a connection has sent, by serial. This class assigns the serials: the last bits are the slot of the call.
+ * The unanswered calls of a connection, by serial number. This class assigns the serials. A serial's low bits are the call's index in an array.
  *
  * A Map would be simpler, but costs more than everything else about a call. V8 replaces its table after a number of deletions, and
  * each old table refers to the next one: once one of them is in the old generation, all later ones stay in memory with their
@@ -198,7 +202,7 @@ export class PendingCalls {
     return this.#serial;
   }
 
-  /** `serial` is the last result of `nextSerial`. */
+  /** Stores a call that was sent. `serial` must be the last result of `nextSerial`. */
   add(serial: number, call: Call): void {
     const slot = serial % slots;
     this.#calls[slot] = call;

@@ -75,7 +75,7 @@ export { DatabaseError } from './errors.ts';
 export type * from './types.ts';
 export type { Change, MatchChange, WatchOptions } from './watches.ts';
 
-/** A client without a type for its includes allows any name. */
+/** The types of included rows: `Related` if the user has declared it, and otherwise a type that allows any name. */
 type Declared<Related> = unknown extends Related ? AnyRelated : Related;
 
 const defaultTimeoutMs = 15_000;
@@ -106,16 +106,16 @@ export async function connect<Row = unknown, Related = unknown>(
 }
 
 /**
- * A client of a bitacora cluster. It has one connection to one node, and goes on to the next node when that one ends, hangs or
- * cannot serve. It sends the positions that it has seen with its reads, so that a session continues at any node. If the topic is
- * recreated, truncated or swapped, it starts a new session by itself.
+ * A client of a bitacora cluster. It is connected to one node at a time, and fails over to the next node when that one stops, hangs or cannot serve.
+ * Its reads carry the positions that it has seen, so that no node returns older data.
+ * If the topic is recreated, truncated or swapped, the client starts a new session by itself.
  *
  * Calls are sent in the order in which they are made, without waiting for each other's responses. Every method rejects with a
  * `DatabaseError`, or with a `TypeError` for invalid arguments. The client retries reads at other nodes while there is time. It
  * retries a write only if a node said that it did nothing, and no later write of the same key was made. A write that was sent and
  * not answered rejects with `write_outcome_unknown`.
  *
- * `Row` is the type of the values that `query` returns, and `Related` says what its includes find: `{ customer: Customer; lines: Line[] }`.
+ * `Row` is the type of the values that `query` returns, and `Related` has the types of included rows: `{ customer: Customer; lines: Line[] }`.
  */
 export class Client<Row = unknown, Related = unknown> {
   readonly #calls: CallQueue;
@@ -167,9 +167,9 @@ export class Client<Row = unknown, Related = unknown> {
   }
 
   /**
-   * The entries of a range in byte order of their keys, fetched page by page. Writes made meanwhile may or may not be included; a
-   * key that exists all the time comes exactly once. The scan continues at another node if its node fails. With `keysOnly`, no
-   * values are sent.
+   * Iterates over the entries of a range in byte order of their keys, and fetches them page by page. Concurrent writes may or may not be included. A
+   * key that exists during the whole scan is returned exactly once. The scan continues at another node if its node fails. With `keysOnly`, no values
+   * are sent.
    */
   scan(range: ScanRange & { readonly keysOnly: true }): AsyncGenerator<ScannedKey, void>;
   scan(range?: ScanRange & { readonly keysOnly?: false }): AsyncGenerator<ScannedEntry, void>;
@@ -208,8 +208,9 @@ export class Client<Row = unknown, Related = unknown> {
   }
 
   /**
-   * The entries whose values match a filter, fetched page by page. The query continues at another node if its node fails. An entry whose sort
-   * fields change meanwhile may come twice, or not at all. With `include`, each entry has related rows of other tables in `included`.
+   * Iterates over the entries whose values match a filter, and fetches them page by page. The query continues at another node if its node fails.
+   * An entry whose sort fields change meanwhile may be returned twice, or not at all.
+   * With `include`, each entry has related rows of other tables in `included`.
    */
   query<T = Row, const I extends Include<T, Declared<Related>> = Include<T, Declared<Related>>>(
     options: QueryOptions & { readonly include: I & Strict<I, Include<T, Declared<Related>>> },
@@ -261,7 +262,7 @@ export class Client<Row = unknown, Related = unknown> {
     return (await this.#ask<CountedData>('count', this.#filterOf(options))).count;
   }
 
-  /** The groups of the entries that match a filter, fetched page by page as in `query`. */
+  /** Groups the entries that match a filter, and iterates over the groups. They are fetched page by page. */
   async *groups<By extends string = never, Values extends Aggregates = Record<never, never>>(
     options: GroupOptions<By, Values>,
   ): AsyncGenerator<Group<By, Values>, void> {
@@ -317,8 +318,9 @@ export class Client<Row = unknown, Related = unknown> {
   }
 
   /**
-   * Returns the entries of a key, of the keys that begin with a prefix, or of all keys, and then every change to them. It does not end by itself:
-   * if the node fails, it continues on another one, and waits until there is one. `break` and `close` end it.
+   * Watches one key, the keys with a prefix, or all keys. By default, it yields their current entries first. Then it yields every change.
+   * The watch does not end by itself. If the node fails, the watch continues at another node, and waits until one is available.
+   * `break` and `close` end the watch.
    */
   watch(options: WatchOptions & { readonly where: Where }): AsyncGenerator<MatchChange, void>;
   watch(options?: WatchOptions): AsyncGenerator<Change, void>;
@@ -348,8 +350,8 @@ export class Client<Row = unknown, Related = unknown> {
   }
 
   /**
-   * Changes when the value expires: `ttlMs` from now, or never (undefined). Does not send the value again. Rejects with `key_not_found` if the
-   * key has no value.
+   * Sets the value to expire `ttlMs` from now, or never if `ttlMs` is undefined. The client does not send the value again. Rejects with `key_not_found`
+   * if the key has no value.
    */
   expire(key: Bytes, ttlMs: number | undefined, options: WriteOptions = {}): Promise<Written> {
     return this.#change('expire', key, options, { ttlMs: ttlOf(ttlMs) });
@@ -369,8 +371,8 @@ export class Client<Row = unknown, Related = unknown> {
   }
 
   /**
-   * Returns one outcome for each write, in order. Each write succeeds or fails by itself, and the client retries none of them. With `atomic`, the
-   * node makes all writes or none, and the call rejects if it makes none.
+   * Makes several writes in one call, and returns the outcome of each, in order. Each write succeeds or fails by itself, and the client does not retry
+   * a single write that failed. With `atomic`, the node makes all writes or none, and the call rejects if it makes none.
    */
   async putMany(
     writes: readonly Write[],
@@ -455,7 +457,7 @@ interface PageRequest {
   readonly keysOnly: boolean;
 }
 
-/** Throws a `DatabaseError` for a page that does not match the request, or with which the scan would never end. */
+/** Throws a `DatabaseError` if a scan's page does not match the request, or if its cursor does not advance, which would make the scan loop forever. */
 function checkPage({ entries, after: next }: ScanPageData, { after, limit, keysOnly }: PageRequest): void {
   const last = entries.at(-1)?.key ?? after;
   const isForward = next === null || last === null || Buffer.compare(next, last) >= 0;

@@ -29,10 +29,10 @@ const pingTypes: MessageCodec = {
   errors: new CheckedType<unknown>(typeOf(['string'])),
   takesTable: true,
 };
-/** This limit is higher than any response that a node sends. */
+/** The size limit of a response. No node sends one that is this large. */
 const responseBytesMax = 128 * 1024 * 1024;
 const pendingBytesMax = 16 * 1024 * 1024;
-/** Calls stay in the client's queue while the socket buffers this many bytes. A queued call is known not to have been sent. */
+/** No more calls are written while the socket buffers this many bytes. They stay in the client's queue, so they are safe to send to another node. */
 const unsentBytesMax = 256 * 1024;
 const silentChecksMax = 3;
 const closedHere = 'the client closed the connection';
@@ -56,11 +56,11 @@ export interface NodeAddress {
   readonly token: string | undefined;
   /** The connection uses no TLS if this is undefined. */
   readonly tls: TlsOptions | undefined;
-  /** How often to check a node that owes a response. After three checks without a sign of life it counts as silent. */
+  /** How often to check the node while calls are unanswered. After three checks in a row without a sign of life, the event `silent` is reported. */
   readonly checkEveryMs: number;
 }
 
-/** Each call that the connection took is reported once, by `succeeded`, `failed` or `lost`. */
+/** The callbacks of a connection. Each call that was sent is reported once, by `succeeded`, `failed` or `lost`, unless it was passed to `forget`. */
 export interface ConnectionEvents {
   succeeded(node: NodeConnection, call: Call, value: unknown): void;
   /** The node returned an error, or the call could not be sent. */
@@ -69,7 +69,7 @@ export interface ConnectionEvents {
   lost(node: NodeConnection, calls: readonly Call[], error: Error): void;
   /** The node has stopped answering even pings. It may recover. */
   silent(node: NodeConnection): void;
-  /** There may be room for more calls. */
+  /** The connection may be able to send more calls now. */
   room(node: NodeConnection): void;
 }
 
@@ -142,7 +142,7 @@ export class NodeConnection {
     return this.#pending.calls;
   }
 
-  /** Takes calls out of the list and sends them, as many as there is room for. Returns the bytes of their keys and values. */
+  /** Removes calls from the list and sends them until the connection is full. Skips blocked calls. Returns the size of the keys and values it removed. */
   sendFrom(calls: CallList, isBlocked: (call: Call) => boolean): number {
     let bytes = 0;
     this.#outbox.open();
@@ -160,7 +160,7 @@ export class NodeConnection {
     return bytes;
   }
 
-  /** Ignores the response to the call. */
+  /** Stops waiting for a call. Its response is ignored if it still arrives. */
   forget(call: Call): void {
     this.#remove(call);
     this.#closeIfRetired();
@@ -261,7 +261,7 @@ export class NodeConnection {
     if (serverProtocol !== null) this.#server = foreignProtocol(serverProtocol);
     if (match === 'NONE') {
       if (request.clientProtocol !== null) throw new MalformedError('the handshake rejects the protocol it was sent');
-      // The offer names the node's own hash, so that the node does not send its protocol again.
+      // The second handshake request has the hash of the node's protocol, so that the node does not send its protocol again.
       const hash = serverProtocol === null ? own.hash : (serverHash ?? own.hash);
       this.#offer({ clientHash: own.hash, clientProtocol: own.text, serverHash: hash }, settle);
       return;
@@ -287,7 +287,7 @@ export class NodeConnection {
     else this.#events.succeeded(this, call, value);
   }
 
-  /** Throws a `DatabaseError` when the node lacks the message or returns something that the client cannot read. */
+  /** Returns the Avro types of a message, and caches them. Throws a `DatabaseError` if the node lacks the message or has an incompatible response type. */
   #typesOf(message: string): MessageCodec {
     if (message === '') return pingTypes;
     const known = this.#types.get(message);
@@ -316,7 +316,7 @@ export class NodeConnection {
     }
   }
 
-  /** Checks the node for as long as it owes responses. */
+  /** Starts the periodic check that the node is alive. The checks stop when no call is pending. */
   #startChecks(): void {
     if (this.#cancelCheck !== undefined || this.#lost !== undefined) return;
     this.#silentChecks = 0;
@@ -334,8 +334,9 @@ export class NodeConnection {
   }
 
   /**
-   * Pings a quiet node, to tell a node that is busy with a long call from a process that hangs with its connections open. Silence is counted
-   * in checks and not in time: after this program has paused, its timer fires before it reads the bytes that have arrived.
+   * Checks whether the node has shown a sign of life, and pings it if not. A node that is busy with a long call answers the ping; a hung one does not.
+   * Silence is counted in checks and not in time. After this process was paused, its timer fires before it reads the bytes that have arrived, so a
+   * healthy node would seem to have been silent for the whole pause.
    */
   #check(): void {
     const { bytesRead: read, bytesWritten, writableLength } = this.#socket;

@@ -8,9 +8,12 @@ interface ErrorFacts {
 }
 
 /**
- * A call that failed. `code` is one of the table in docs/OPERATIONS.md, or one of the client's own with status 0: `unavailable` (no node
- * could be reached in time; nothing was written), `timeout` (a read was not answered in time), `closed` (the client was closed).
- * `write_outcome_unknown` means that a write was sent and no answer came: it may or may not take effect.
+ * The error of a failed call. `code` is one of the error codes in docs/OPERATIONS.md, or one of the client's own, which have status 0:
+ * - `unavailable`: no node could be reached in time, and nothing was written.
+ * - `timeout`: a read was not answered in time.
+ * - `closed`: the client was closed.
+ *
+ * The code `write_outcome_unknown` means that a write was sent and not answered. It may or may not take effect.
  */
 export class DatabaseError extends Error {
   readonly code: string;
@@ -41,7 +44,7 @@ export class PositionUnknownError extends DatabaseError {
   }
 }
 
-/** The error that a node returned: a string, or a record of any type that has the fields of `Failure`. */
+/** Converts a node's error response to a `DatabaseError`. The response is a string, or an Avro record of any type that has the fields of `Failure`. */
 export function errorOf(returned: unknown): DatabaseError {
   if (typeof returned === 'string') return errorOfText(returned);
   const record = returned as Record<string, unknown>;

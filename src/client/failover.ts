@@ -27,7 +27,7 @@ export class Failover {
   readonly #options: FailoverOptions;
   readonly #backoff = new Backoff(retryFirstMs, retryCapMs);
   readonly #closing = new AbortController();
-  /** All open connections, including those to nodes that the client has left and that still owe responses. */
+  /** All open connections, including those to previous nodes that still have unanswered calls. */
   readonly #connections = new Set<NodeConnection>();
   /** The last error of each node. */
   readonly #errors = new Map<number, string>();
@@ -39,7 +39,7 @@ export class Failover {
   /** How many nodes in a row have failed without answering a call. */
   #failures = 0;
   #retryAtMs = 0;
-  /** When each node was last left. */
+  /** For each node, when the client last switched away from it. */
   readonly #leftAtMs: number[];
   #connecting: Promise<void> | undefined;
 
@@ -53,8 +53,8 @@ export class Failover {
   }
 
   /**
-   * Whether there is another node that the client has not left recently. Without this limit, nodes that all refuse now and then would cause a storm of
-   * connections.
+   * Whether the client may switch nodes. That needs another node which it has not left within `returnAfterMs`. Without this limit, the client would
+   * reconnect constantly if all nodes refuse some calls.
    */
   get mayLeave(): boolean {
     const nowMs = systemClock.monotonicMs();
@@ -75,7 +75,7 @@ export class Failover {
     return this.#httpPorts.size === this.#options.nodes.length;
   }
 
-  /** The connection to send calls on. When there is none, starts to connect and returns undefined. */
+  /** Returns the connection to send calls on. If there is none, or it was idle for too long, starts to connect and returns undefined. */
   use(): NodeConnection | undefined {
     const node = this.current;
     if (node !== undefined && node.idleMs <= idleMsMax) return node;
@@ -97,7 +97,7 @@ export class Failover {
     this.#backoff.reset();
   }
 
-  /** Goes on to the next node. The connection to the current one closes when its last call is answered. */
+  /** Stops using the current node, so that `use` connects to the next one. The old connection closes when its last call is answered. */
   leave(why: string): void {
     this.#noteError(why);
     this.#leftAtMs[this.#current!.index] = systemClock.monotonicMs();

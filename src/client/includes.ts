@@ -1,7 +1,7 @@
 import { isPlainObject, type Where, warnOfOption, whereJson } from '../formats/query/javascript.ts';
 
 const example = "such as ['customer', 'lines'] or { lines: { limit: 5 } }";
-/** This limit only stops an include that contains itself. A node allows fewer levels. */
+/** Limits the nesting of includes, only to stop endless recursion on a circular object. A node allows fewer levels. */
 const levelsMax = 8;
 
 /** Encodes the parameter `include` of `queryIncluding`. Throws a `TypeError` for anything that JSON would drop or change. The node checks the rest. */
@@ -25,7 +25,7 @@ function includeJson(include: unknown, path: string, level: number): string {
     objectJson(join, `${path}.${name}`, (member, value) => {
       const place = `${path}.${name}.${member}`;
       if (member === 'include') return includeJson(value, place, level + 1);
-      // An undefined within `on` or `key` would match other rows, as in a filter.
+      // `whereJson` refuses undefined members. Dropping one from `where`, `on` or `key` would match other rows than the caller meant.
       if (member === 'where' || isPlainObject(value)) return whereJson(value as Where, place);
       if (typeof value === 'string' || Number.isFinite(value) || isNames(value)) return JSON.stringify(value);
       throw new TypeError(`${place} must be a name, an array of names, a number or an object`);
@@ -33,7 +33,7 @@ function includeJson(include: unknown, path: string, level: number): string {
   );
 }
 
-/** Leaves out the members that are undefined. */
+/** Encodes a plain object as JSON, with `jsonOf` for each member. Members that are undefined are left out. */
 function objectJson(object: unknown, path: string, jsonOf: (name: string, member: unknown) => string): string {
   if (!isPlainObject(object)) throw new TypeError(`${path} has the wrong form. Write include ${example}`);
   const members = Object.entries(object).filter(([, member]) => member !== undefined);

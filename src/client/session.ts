@@ -13,7 +13,7 @@ interface SeenPosition {
   since: number;
 }
 
-/** How much of each partition this client has seen, by its reads and writes. Session reads return nothing older. */
+/** Tracks the highest position that this client has seen in each partition, through its reads and writes. A session read returns no older data. */
 export class SessionPositions {
   readonly #byPartition = new Map<number, SeenPosition>();
   readonly #list: SeenPosition[] = [];
@@ -27,7 +27,7 @@ export class SessionPositions {
 
   /** Records a position from a response, with the topic that the response names. */
   saw(partition: number, position: number, topic: string | null): void {
-    // No node would accept such a position.
+    // Ignore an invalid position, because nodes would refuse every read that carries it.
     if (position <= 0 || partition < 0) return;
     const known = this.#byPartition.get(partition);
     if (known !== undefined) {
@@ -43,15 +43,15 @@ export class SessionPositions {
   }
 
   /**
-   * Moves positions back to `ends` after their partitions were recreated, truncated or swapped. `topicChanges`
-   * is the count from before the failed call was sent.
+   * Resets positions to `ends`, the current ends of partitions that were recreated, truncated or swapped. `topicChanges` is the value that the getter
+   * of that name had before the failed call was sent.
    */
   restart(ends: readonly PositionData[], topicChanges: number): void {
     for (const { partition, position, topic } of ends) {
       const known = this.#byPartition.get(partition);
       // Skip a position that moved to another topic after the call was sent. It did not cause the failure, and may be newer than `ends`.
       if (known === undefined || known.since > topicChanges) continue;
-      // The whole partition counts as seen, so that reads include the client's own latest writes.
+      // Use the partition's end and not 0, so that reads still include the client's own latest writes.
       if (known.topic !== (topic ?? '')) this.#move(known, Math.max(0, position), topic);
       else known.position = Math.max(0, Math.min(known.position, position));
     }
@@ -64,7 +64,10 @@ export class SessionPositions {
     known.since = this.#topicChanges;
   }
 
-  /** Returns the live array of positions, so encode it at once. Throws a `DatabaseError` if positions were dropped, since reads could go back in time. */
+  /**
+   * Returns the positions to send with a read. The array is not a copy, so encode it at once. Throws a `DatabaseError` if the client has seen more than
+   * `partitionsMax` partitions, because reads of the others could return older data.
+   */
   data(): readonly PositionData[] {
     if (!this.#hasOverflowed) return this.#list;
     const detail = `A session covers at most ${partitionsMax} partitions; read with another consistency.`;
@@ -115,7 +118,7 @@ export class WriteOrder {
     for (const name of ticket.names) this.#left.set(name, (this.#left.get(name) ?? 0) + 1);
   }
 
-  /** Undoes `leave` once the old node no longer works on the write. Returns whether other writes may be unblocked. */
+  /** Undoes `leave`, after the write has finished or was refused at the old node. Returns whether other writes may be unblocked. */
   rejoin(ticket: Ticket): boolean {
     if (!ticket.isLeft) return false;
     ticket.isLeft = false;

@@ -7,8 +7,8 @@ export interface ConnectOptions {
   /** `host:port` of the Avro sockets of one or more nodes. The client uses the first that it can reach. */
   readonly nodes: readonly string[];
   /**
-   * The most time a call may take, including the search for a node. The default of 15,000 is longer than a node waits for Kafka by
-   * default, so that the node reports what became of a write.
+   * The timeout of a call, including the time to find a node. The default of 15,000 is longer than a node's default timeout for Kafka, so that the node
+   * can report the outcome of a write before the client gives up.
    */
   readonly timeoutMs?: number;
   /** The name of a table that the nodes serve. By default, the first one that each node serves. */
@@ -19,7 +19,7 @@ export interface ConnectOptions {
   readonly tls?: TlsOptions | boolean;
 }
 
-/** `partition` and `offset` identify a version of a value. */
+/** The metadata of a stored value. `partition` and `offset` locate its record in Kafka, and identify its version. */
 export interface Version {
   readonly partition: number;
   readonly offset: number;
@@ -37,9 +37,10 @@ export interface Entry extends Version {
 }
 
 /**
- * - `session` (default): nothing older than this client has read or written, on any node.
+ * How recent the result of a read must be.
+ * - `session` (default): no older than anything that this client has read or written, on any node.
  * - `local`: whatever the node has.
- * - `linearizable`: everything that was in Kafka when the node received the call.
+ * - `linearizable`: includes everything that was in Kafka when the node received the call.
  */
 export type Consistency = 'session' | 'local' | 'linearizable';
 
@@ -69,7 +70,7 @@ export interface ScannedEntry extends ScannedKey {
 }
 
 export interface CountOptions extends ReadOptions {
-  /** By default, every value that is JSON matches. */
+  /** The filter. Without one, every value that is JSON matches. */
   readonly where?: Where;
   /** Only keys that begin with this prefix match. */
   readonly prefix?: Bytes;

@@ -19,6 +19,7 @@ export interface WatchOptions {
 }
 
 /**
+ * An event of a watch.
  * - `put`: the key has this value.
  * - `delete`: the key no longer has a value. You may never have seen the key.
  * - `synced`: you have all entries that existed. Changes follow.
@@ -39,7 +40,7 @@ export type Change<Reason = 'deleted' | 'expired'> =
   | { readonly type: 'synced' }
   | { readonly type: 'reset' };
 
-/** With `where`, a key is also deleted if its value stops matching. */
+/** An event of a watch with `where`. If a value stops matching the filter, the watch reports a `delete` with the reason `unmatched`. */
 export type MatchChange = Change<'deleted' | 'expired' | 'unmatched'>;
 
 const pageChanges = 1_000;
@@ -48,7 +49,7 @@ const waitMs = 10_000;
 const timeoutMs = 3 * waitMs;
 const retryFirstMs = 50;
 const retryCapMs = 1_000;
-/** Each watch has one call in progress, so this limit stays below a connection's limit of pending calls. */
+/** The most watches on one connection. Each has one call in progress, so this must stay below a connection's limit of pending calls. */
 const connectionWatchesMax = 900;
 const noBytes = Buffer.alloc(0);
 
@@ -155,7 +156,7 @@ export class Watches {
   }
 }
 
-/** Whether another node, or the same one later, may continue the watch. */
+/** Whether the error is temporary, so that the watch should retry. */
 function isTransient(error: unknown): boolean {
   const { status, code } = error as DatabaseError;
   return status === 503 || status === 429 || code === 'unavailable' || code === 'timeout';

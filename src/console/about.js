@@ -8,7 +8,7 @@ export function costNote({ index, examined }) {
   return `Examined ${rowCount(examined)} for this page, ${index ? `with the index on ${index}` : 'without an index'}.`;
 }
 
-/** Returns undefined unless an open transaction hides records. @param {import('./api.js').Table} table */
+/** Returns a note if an open transaction hides records. @param {import('./api.js').Table} table */
 export function hiddenNote({ hiddenOffsets }) {
   if (hiddenOffsets === undefined) return undefined;
   const records = hiddenOffsets === 1 ? '1 record' : `up to ${count(hiddenOffsets)} records`;

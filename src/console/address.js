@@ -1,4 +1,4 @@
-// The address of a page. It has everything that decides what the page shows. Keys may have any bytes, so its values stay percent-encoded.
+// Parses and builds the URL hash, which decides what a page shows. Its values stay percent-encoded, because keys may have any bytes.
 import { keyText } from './api.js';
 import { translated } from './where.js';
 
@@ -10,7 +10,10 @@ const names = /** @type {const} */ ([
   ...settingNames,
 ]);
 
-/** @typedef {Record<'table' | typeof names[number], string>} Place `columns` have cards, `fields` are shown, `time` is the field of the histogram, and `every` is the length of its bars */
+/**
+ * @typedef {Record<'table' | typeof names[number], string>} Place The parsed address. `columns` lists the fields with cards, `fields` the shown columns,
+ * `time` is the field of the histogram, and `every` is the length of its bars
+ */
 
 export const unfiltered = { search: '', filter: '', from: '', to: '', sort: '', after: '' };
 
@@ -33,7 +36,7 @@ export function addressOf(page, place) {
   return `#/${page}/${place.table}${parts.length > 0 ? '?' : ''}${parts.join('&')}`;
 }
 
-/** Returns the present address with a change. @param {Partial<Place>} change */
+/** Returns the current address with some parameters changed. @param {Partial<Place>} change */
 export function changedAddress(change) {
   const { page, place } = readAddress(location.hash);
   return addressOf(page, { ...place, ...change });

@@ -73,7 +73,7 @@ export async function request(path, { headers = {}, ...options } = {}) {
       ...options,
       headers: { ...headers, ...authorization },
       cache: 'no-store',
-      // Without TLS, the browser does not tell the node that a script is asking, and would prompt for a password after a 401.
+      // Without TLS, the node cannot tell that a script is asking, so its 401 would make the browser prompt for a password.
       credentials: isSecureContext ? 'same-origin' : 'omit',
     });
   };
@@ -100,7 +100,7 @@ export async function readEntries(path, options) {
   return parseEntries(await (await request(path, options)).text());
 }
 
-/** A version as an ETag has it, without the quotes. @param {import('../web/types.ts').Version} version */
+/** Formats a version as an ETag without quotes. @param {import('../web/types.ts').Version} version */
 export function versionOf({ partition, offset, topic }) {
   return `${partition}-${offset}${topic === undefined ? '' : `@${topic}`}`;
 }
@@ -188,7 +188,7 @@ export function keyText(parameter) {
 }
 
 export const eventsMax = 200;
-/** The partition and offset of this event match no entry. */
+/** The event for missed changes. Its partition and offset match no entry. */
 const reset = { event: 'reset', partition: -1, offset: -1 };
 
 /**
@@ -220,7 +220,7 @@ export async function watch(query, { signal, onEvents, onProblem, onOpen }) {
       if (hasMissed) await onEvents([reset]);
       hasMissed = false;
       for await (const part of lines(response)) {
-        // No page shows more events at once.
+        // Keep only the newest events, because no page shows more.
         const events = part.slice(-eventsMax).map(isLive ? (line) => ({ event: line && 'put' }) : parseEntries);
         id = events.at(-1).id ?? '';
         const last = events.findLastIndex(({ event }) => event === 'reset');

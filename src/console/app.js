@@ -27,13 +27,13 @@ export class Session {
   status;
   /** The name of the page in the address. */
   name = '';
-  /** The table that the page with keys or changes shows. */
+  /** The table that the Keys or Changes page shows. */
   shown = '';
-  /** The state of the open page with keys or changes. @type {KeysPage | ChangesPage | undefined} */
+  /** The state of the open Keys or Changes page. @type {KeysPage | ChangesPage | undefined} */
   page;
-  /** The address of the last page with keys or changes. The links at the top lead to its table. */
+  /** The address of the last Keys or Changes page. The navigation links lead to its table. */
   last = { table: '', prefix: '' };
-  /** The last address of the page with keys, to which the user returns from the changes. */
+  /** The last address of the Keys page, to which the user returns from other pages. */
   lastKeys = { table: '', prefix: '', hash: '' };
   /** The tables seen so far. When one closes, the page must not switch to another, which may have the same keys. @type {Set<string>} */
   seen = new Set();
@@ -47,7 +47,7 @@ export class Host {
   isLive = true;
   /** The time zone of the page. A link without a zone does not change it. */
   zone = Zone.named(localStorage.getItem(zoneStorageName) ?? 'UTC') ?? utc;
-  /** The text in the chooser of columns. */
+  /** The search text in the column chooser. */
   soughtField = '';
   /** The token that the user has asked to see. Others may look at the screen, so it is hidden at first. @type {string | undefined} */
   revealed;
@@ -99,7 +99,7 @@ function hasOverview() {
   return app.session.status?.members.length !== 0;
 }
 
-/** A view has no page of changes, because it has no watches. @param {string} name */
+/** Whether a table has a Changes page. A view has none, because it has no watches. @param {string} name */
 function hasChanges(name) {
   return !app.host.tables().some(({ table, view }) => view && table === name);
 }
@@ -111,7 +111,7 @@ function leaveClosedPage() {
   if (!isOpen && place.table !== '') history.replaceState(null, '', addressOf('keys', place));
 }
 
-/** Takes the zone from the address, or puts it there. */
+/** Uses the address's time zone. If it names none, adds the current zone to it. */
 function followZone() {
   const { host } = app;
   const { page, place } = readAddress(location.hash);
@@ -205,7 +205,7 @@ function needsLogin() {
   return app.problem instanceof ApiError && app.problem.status === 401;
 }
 
-/** Polls may skip the main part, because the pages with keys and changes redraw on new data. */
+/** Redraws the page. Polls may skip the main part, because the Keys and Changes pages redraw themselves on new data. */
 function render(withMain = true) {
   const { status, name: page, queries } = app.session;
   const { explore, problem } = app;
@@ -299,7 +299,7 @@ async function logOut() {
   if (grant) await (await loadLoginPage()).logOut(grant);
 }
 
-/** Takes a provider's answer out of the address, and logs in with it. */
+/** Finishes a login after an identity provider has redirected back to this page. */
 async function takeCode() {
   const answer = new URLSearchParams(location.search);
   if (!answer.has('state')) return;
@@ -382,7 +382,7 @@ matchMedia('(max-width: 900px)').onchange = () => render();
 await takeCode();
 setLogin(takeToken() ?? login());
 for (;;) {
-  // While the login form is open, there is nothing to ask.
+  // Do not poll while the tab is hidden or the login form is open.
   if (!document.hidden && !needsLogin()) await poll();
   await new Promise((resolve) => {
     app.pollSoon = () => resolve(undefined);

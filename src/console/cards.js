@@ -39,7 +39,7 @@ export async function loadCards({ place, cards, host }, { isUpdate, shown }, opt
   for (const field of fields) {
     const card = cards.get(field) ?? {};
     cards.set(field, card);
-    // Do not repeat a query that timed out after every change.
+    // If the query timed out, do not retry it on each change.
     if (isUpdate && card.problem instanceof ApiError && card.problem.code === 'query_too_slow') continue;
     const onBuilding = () => {
       card.isBuilding = true;

@@ -1,4 +1,4 @@
-// The dialog that edits one cell. It lies outside of the page, because the rows may move meanwhile.
+// The dialog that edits one cell. It is not a child of the row, because the rows may move meanwhile.
 import { oldRecordsWarning } from './about.js';
 import { ApiError, keyParameter, keyText, readEntries, request, versionOf } from './api.js';
 import { button, h, show } from './dom.js';
@@ -12,7 +12,7 @@ import { parses } from './where.js';
 const attemptsMax = 5;
 const kinds = { text: 'Text', number: 'Number', json: 'JSON' };
 
-/** The JSON of what the user has typed. Throws if it is not of the chosen kind. @param {string} text @param {string} kind */
+/** Converts the user's input to JSON. Throws if it is not of the chosen kind. @param {string} text @param {string} kind */
 function jsonOf(text, kind) {
   if (kind === 'text') return JSON.stringify(text);
   const typed = text.trim();
@@ -38,7 +38,7 @@ export function closeCellEditor() {
 
 /**
  * @param {import('./api.js').Table} table
- * @param {{ row: Row, path: string[], type: string, opener: Element }} cell `type` is that of its column
+ * @param {{ row: Row, path: string[], type: string, opener: Element }} cell `type` is the column's type
  * @param {() => void} onSaved
  */
 export function editCell(table, { row, path, type, opener }, onSaved) {
@@ -82,7 +82,7 @@ export function editCell(table, { row, path, type, opener }, onSaved) {
     if (!isPatchable(based, path)) return;
     const data = new FormData(event.target);
     const [typed, chosen] = [String(data.get('value')).replaceAll('\r\n', '\n'), String(data.get('kind'))];
-    // A text area changes line ends, so an untouched value is not written.
+    // Do not write an unedited value, because the text area may have changed its line ends.
     if (!hasTried && !isEmpty && chosen === kind && typed === before.replace(/\r\n?/g, '\n')) return dialog.close();
     try {
       const json = jsonOf(before.includes('\r\n') ? typed.replaceAll('\n', '\r\n') : typed, chosen);
@@ -184,8 +184,8 @@ export function isPatchable(row, path) {
 }
 
 /**
- * Writes a merge patch on the version of the row that the user has seen. Values stay JSON text, so no number is rounded.
- * Sets the cell to `json`; `null` removes the field. If others have changed only other fields, it tries again on their version.
+ * Sets the cell to `json` with a conditional merge patch; `null` removes the field. Values stay JSON text, so no number is rounded.
+ * If others have changed only other fields, it retries on their version.
  * Returns undefined if the cell has the value now, and otherwise the conflicting row. Throws what `request` throws.
  * @param {import('./api.js').Table} table
  * @param {{ row: Row, path: string[], json: string }} edit
@@ -211,7 +211,7 @@ async function patchCell({ table, format }, { row, path, json }) {
     const stored = cellAt(based, path).json;
     // An earlier attempt may have written the value although it got no response.
     if (stored === (json === 'null' ? undefined : json)) return undefined;
-    // After a swap, the key names a row of another topic.
+    // A changed topic is a conflict too: after a swap, the key names another row.
     if (stored !== seen || based.topic !== topic) return based;
   }
 }

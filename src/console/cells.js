@@ -4,7 +4,7 @@ import { changedNames, itemsOf, membersOf } from './fields.js';
 /** @typedef {import('./fields.js').Row} Row @typedef {import('./fields.js').Fields} Fields */
 
 /**
- * @typedef {{ json: string, path: string[], isParent: boolean }} Cell Each member of a parent cell has a cell too.
+ * @typedef {{ json: string, path: string[], isParent: boolean }} Cell `isParent` marks an object whose members have their own cells.
  */
 
 const depthMax = 4;
@@ -39,7 +39,7 @@ function addCells(cells, fields, above) {
 }
 
 /**
- * The columns of these rows, each with its path. They keep the order of `before`, and siblings stay together.
+ * Returns the path of each column of these rows. Columns keep the order of `before`, and siblings stay together.
  * @param {Row[]} rows
  * @param {Map<string, string[]>} before
  * @param {string | undefined} needed a column to have even if no row has the field
@@ -63,7 +63,7 @@ export function columnsOf(rows, before, needed) {
   return new Map([...families.values()].flat());
 }
 
-/** The fields of objects in a list. A filter can name them, but they have no column. @param {Row} row */
+/** Returns the field names of objects in arrays, such as `lines.price`. Filters can use them, but they have no column. @param {Row} row */
 export function namesInLists(row) {
   return [...cellsOf(row)].flatMap(([name, { json }]) =>
     json.startsWith('[{"') ? [...membersOf(itemsOf(json)[0] ?? '{}').keys()].map((member) => `${name}.${member}`) : [],

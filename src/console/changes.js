@@ -108,7 +108,7 @@ function remember(page, row) {
 /** Adds `difference`, which draws the changed fields, to the event. @param {ChangesPage} page @param {any} event */
 function compare(page, event) {
   const { fields: before, partition, offset = 0 } = page.known.get(event.key) ?? {};
-  // The page may have read a later version than this event has.
+  // Skip the event if the page already has this version or a later one.
   if (partition === event.partition && offset >= event.offset) return;
   const after = event.event === 'put' ? fieldsOf(event, page.host.table()?.format.value) : undefined;
   remember(page, { ...event, fields: after });

@@ -54,7 +54,7 @@ export function addSample(traffic, text) {
     for (const [labels, value] of ofTables[kind]) sample[kind] += Math.max(0, value - (before[kind].get(labels) ?? 0));
   }
   const requests = (/** @type {Sample} */ { slow }) => slow.writes.get(Infinity) ?? 0;
-  // The node has started again.
+  // A counter that falls means that the node has restarted.
   if (last !== undefined && (sample.reads < last.reads || requests(sample) < requests(last))) traffic.samples = [];
   traffic.samples = [...traffic.samples.filter(({ atMs }) => atMs > sample.atMs - windowMs - 5_000), sample];
 }

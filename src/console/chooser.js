@@ -5,7 +5,7 @@ import { quotedName } from './conditions.js';
 import { button, count, h } from './dom.js';
 import { splitFields } from './where.js';
 
-/** @typedef {{ time: string, split: string } | undefined} Lead In a table of records, the histogram's `time` heads each row, and its `split` follows. */
+/** @typedef {{ time: string, split: string } | undefined} Lead The first two columns of a table of records: the histogram's time field and its split field. */
 
 const columnsMax = 40;
 const listedMax = 300;

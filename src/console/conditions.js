@@ -10,7 +10,7 @@ export function quotedName(field) {
 /**
  * @param {string} field
  * @param {string} json
- * @param {boolean} mayHaveTwin the field may also hold the same value as text, which `=500` and `=true` would match too
+ * @param {boolean} mayHaveTwin whether the field may also hold the value as text. `=500` would match "500" too, so `=[500]` is written
  * @param {string} [sign]
  */
 export function valueCondition(field, json, mayHaveTwin, sign = '=') {
@@ -29,7 +29,7 @@ export function jsonOf(filter, adjust) {
   return expressionOf(filter, (text, why) => new Error(`“${text}” is not a condition. ${why}`), adjust);
 }
 
-/** Adds conditions to a filter, and drops the bounds that they imply. @param {string} filter @param {string[]} added */
+/** Adds conditions to a filter, and drops those that become redundant, such as `a<9` after `a<5`. @param {string} filter @param {string[]} added */
 export function narrowed(filter, added) {
   const kept = termsOf(filter).filter((old) => !added.some((each) => implies(each, old)));
   return [...kept, ...added].join(' ');

@@ -41,15 +41,18 @@ function fill(element, props, children) {
   return element;
 }
 
-/** The content security policy refuses the attribute `style`, but not the property. @param {Element} element @param {string} name @param {string} value */
+/**
+ * Sets an attribute. `style` is set as a property, because the content security policy forbids the attribute.
+ * @param {Element} element @param {string} name @param {string} value
+ */
 function setAttribute(element, name, value) {
   if (name === 'style') /** @type {HTMLElement} */ (element).style.cssText = value;
   else element.setAttribute(name, value);
 }
 
 /**
- * Makes the children of `parent` look like `children`, and touches only what differs: the focus, the selection and the scroll position
- * stay, and screen readers hear nothing twice. Elements with an `id` are recognized by it, wherever they were.
+ * Updates the children of `parent` to match `children`, and changes only what differs. So the focus, the selection and the scroll position stay, and
+ * screen readers repeat nothing. Elements with an `id` are matched by it, even if they have moved.
  * @param {Element} parent
  * @param {...(Child | Child[])} children
  */
@@ -118,7 +121,7 @@ export function factList(facts) {
   return h('dl', rows);
 }
 
-/** Makes a whole row a link. A click that ends a selection of text opens nothing. @param {string} href */
+/** Returns a click handler that makes a whole row a link. Selecting text does not open it. @param {string} href */
 export function opening(href) {
   return (/** @type {MouseEvent & { target: Element }} */ { target }) => {
     if (!target.closest('a, button, .pick') && getSelection()?.isCollapsed) location.assign(href);
@@ -168,7 +171,7 @@ export function saveFile(name, text, type) {
   setTimeout(() => URL.revokeObjectURL(href), 60_000);
 }
 
-/** Waits for `ms`, repeatedly while the page is hidden. @param {number} ms @param {AbortSignal} signal */
+/** Waits for `ms`, and then until the page is visible or `signal` aborts. @param {number} ms @param {AbortSignal} signal */
 export async function pause(ms, signal) {
   do await new Promise((resolve) => setTimeout(resolve, ms));
   while (document.hidden && !signal.aborted);

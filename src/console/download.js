@@ -6,7 +6,7 @@ import { namesOf } from './fields.js';
 import { readAll } from './query.js';
 
 const limits = { rows: 100_000, characters: 50_000_000 };
-/** Objects with more names than this are maps, not rows. */
+/** If the rows have more distinct fields than this, they are probably maps, and each goes whole into the column `_value`. */
 const columnsMax = 200;
 
 /** @typedef {{ stop?: AbortController, text?: string, problem?: string }} Download `stop` is set while the download runs. */
@@ -61,7 +61,7 @@ export function cell(json = 'null') {
   return json === 'null' ? '' : json.startsWith('"') ? guarded(JSON.parse(json)) : json;
 }
 
-/** An apostrophe keeps a spreadsheet from running text as a formula, as in `bitacora dump`. @param {string} text */
+/** Puts an apostrophe before text that a spreadsheet might run as a formula, as `bitacora dump` does. @param {string} text */
 export function guarded(text) {
   return /^(?:[=+\-@'\s]|$)/.test(text) ? `'${text}` : text;
 }

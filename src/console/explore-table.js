@@ -1,4 +1,4 @@
-// One topic under `bitacora explore`: opens it as a table, and shows how it is read until its rows are there.
+// One topic under `bitacora explore`: opens it as a table, and shows its settings and the progress of loading.
 import { changedAddress, readAddress, settingNames } from './address.js';
 import { ApiError, keyText, readEntries } from './api.js';
 import { button, count, duration, h } from './dom.js';
@@ -37,7 +37,10 @@ const spans = {
   '30d': '30 days ago',
 };
 
-/** The settings that the user has chosen for a topic. They outlast a reload, and the closing of its table. @param {string} topic @returns {Settings} */
+/**
+ * Returns the settings that the user has chosen for a topic. They survive a reload of the page, and the closing of the table.
+ * @param {string} topic @returns {Settings}
+ */
 function choicesOf(topic) {
   return JSON.parse(sessionStorage.getItem(`bitacora-choices:${topic}`) ?? '{}');
 }
@@ -51,7 +54,10 @@ function addressedSettings() {
   );
 }
 
-/** Whether the table is read as the address says. An address with settings and without `since` means all records. @param {Settings} wanted @param {Opening} opening */
+/**
+ * Whether the open table has the settings that the address asks for. If the address has settings but no `since`, it asks for all records.
+ * @param {Settings} wanted @param {Opening} opening
+ */
 function fits(wanted, { settings }) {
   const own = { types: {}, ...settings };
   const isSame = (/** @type {keyof Settings} */ name) => JSON.stringify(wanted[name]) === JSON.stringify(own[name]);
@@ -71,7 +77,7 @@ function writeAddress(at) {
   at.addressed = JSON.stringify(addressedSettings());
 }
 
-/** Reads the topic anew if the address has changed to other settings, as after the browser's Back button. @param {Visit} at */
+/** Reopens the table if the settings in the address have changed, as after the browser's Back button. @param {Visit} at */
 export function followAddress(at) {
   const wanted = addressedSettings();
   const isNew = at.addressed !== JSON.stringify(wanted) && Object.keys(wanted).length > 0;
@@ -150,7 +156,7 @@ export function observeTopic(at, tables, askedAtMs) {
     JSON.stringify([rows, format, types]);
   // Another tab has opened the table anew, so the settings and the rows on this page are outdated.
   if (table && (before === 'closed' || sourceOf(table) !== sourceOf(at.table ?? table))) return reopen(at);
-  // The guess had no sample, because the topic was empty or an open transaction hid its records.
+  // Guess the formats again now that there are rows. At the first guess, the topic was empty or an open transaction hid its records.
   if (at.opening.guess.sampled === 0 && table?.keys && !at.hasGuessedAgain) {
     at.hasGuessedAgain = true;
     return reopen(at, choicesOf(at.topic));

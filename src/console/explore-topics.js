@@ -70,7 +70,7 @@ function sortTopics({ order, listed }) {
   });
 }
 
-/** The topics whose names have all words of the search. One with exactly that name comes first. @param {Topic[]} topics @param {string} search */
+/** Returns the topics whose names contain all words of the search. An exact match comes first. @param {Topic[]} topics @param {string} search */
 function matching(topics, search) {
   const text = search.trim().toLowerCase();
   const words = text.split(/\s+/);

@@ -17,7 +17,7 @@ import { quoted } from './terminal.js';
  * @property {(user: { name: string, token: string }) => void} begin
  */
 
-/** Tabs do not share a login, so a new tab finds the token under this storage key. The token is valid until the command ends. */
+/** The key of the token in `localStorage`, where a new tab finds it, because tabs do not share a login. The token is valid until `bitacora explore` exits. */
 const tokenName = 'bitacora-explore-token';
 const withoutKafka = 'Kafka does not respond, so the rows may be out of date.';
 
@@ -58,7 +58,7 @@ export class Explore {
     return true;
   }
 
-  /** Follows the address. Returns whether the page with keys or changes has a table to show. @param {string} name @param {string} table */
+  /** Opens the page and topic that the address names. Returns whether the topic's table is ready to be shown. @param {string} name @param {string} table */
   visit(name, table) {
     const isNewLogin = this.token !== login()?.token;
     if (isNewLogin) {
@@ -87,7 +87,7 @@ export class Explore {
     observeTopic(this.opened, all, askedAtMs);
   }
 
-  /** Returns a function that draws the command which opens an address on another machine. */
+  /** Returns a function that renders, for an address, the `bitacora explore` command that opens the same view on another machine. */
   async commandView() {
     /** @type {{ words: string[], needsLogin: boolean } | undefined} */
     const command = await json('/explore/command').catch(() => undefined);
@@ -118,7 +118,7 @@ export class Explore {
     return preview.length > 0 && previewTable(preview, settings?.valueFormat, context);
   }
 
-  /** Whether each poll may change the page. */
+  /** Whether the page shows the tables' status, and so must be redrawn after each poll. */
   showsStatus() {
     return this.page === 'topics' || (this.page !== 'sql' && this.opened?.phase !== 'ready');
   }

@@ -9,7 +9,7 @@ import { compact } from './value.js';
 import { parses } from './where.js';
 
 /**
- * Returns undefined unless the value is an object with at least one field.
+ * Splits an entry's value into fields. Returns undefined unless it is an object with at least one field.
  * @param {import('./api.js').Entry} entry
  * @param {string | undefined} format of the table's values
  */

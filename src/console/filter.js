@@ -13,7 +13,7 @@ export class Completion {
   /** @type {string[]} */
   offers = [];
   active = -1;
-  /** The part of the text that an offer replaces. */
+  /** The part of the text that a completion replaces. */
   word = { start: 0, end: 0 };
 }
 
@@ -71,14 +71,14 @@ export function learnNames({ known }, rows) {
  */
 export function typedName(text) {
   if (text.trimStart().startsWith('{')) return undefined;
-  // Hide texts and lists, because no name is completed inside or right after one.
+  // Mask strings and lists, because no name is completed inside or right after one.
   const bare = text.replace(/"(?:[^"\\]|\\.)*"|\[[^\]]*\]?/g, '=').replace(/(?<=^|\s)\(+/g, ' ');
   const [, before = '', typed = ''] = /^(.*?)("[^"]*|[^\s"]*)$/s.exec(bare) ?? [];
   const isValue = /\S$|\s[!^~]?[=<>]+\s+$/.test(before) || (!typed.startsWith('"') && /[=<>!^~]/.test(typed));
   return isValue ? undefined : typed;
 }
 
-/** @param {Completion} state @param {HTMLInputElement} input @param {boolean} isAsked the user wants offers although no name has begun */
+/** @param {Completion} state @param {HTMLInputElement} input @param {boolean} isAsked suggest names even if nothing is typed */
 function offer(state, input, isAsked) {
   const caret = input.selectionStart ?? 0;
   const typed = typedName(input.value.slice(0, caret));

@@ -57,14 +57,17 @@ async function search(own) {
   if (panel.history === own) panel.host.render();
 }
 
-/** Writes the stored bytes again, but only over the version that the list shows as current. @param {View} own @param {Version} version @param {string} format */
+/**
+ * Restores a version by writing its bytes again. Fails if the key has changed since the list was loaded.
+ * @param {View} own @param {Version} version @param {string} format
+ */
 async function restore(own, { bytes = '', contentType, schema, decodeError }, format) {
   const { panel, page } = own;
   const current = page.versions.find((each) => each.current && !each.deleted);
   const isLive = current !== undefined && (current.expiresAt ?? Number.POSITIVE_INFINITY) > Date.now();
   /** @type {Record<string, string>} */
   const headers = isLive ? { 'If-Match': `"${versionOf({ ...page, ...current })}"` } : { 'If-None-Match': '*' };
-  // With any other type, the table's format would encode the bytes again. The parameters may name the schema.
+  // Send encoded values as octet-stream, or the node would encode them again. Keep the parameters, which may name the schema.
   const isText = /^(auto|bytes|json)$/.test(format) && !schema && decodeError === undefined;
   const parameters = /;.*/.exec(contentType ?? '')?.[0] ?? '';
   const type = isText ? contentType : `application/octet-stream${parameters}`;

@@ -17,7 +17,7 @@ export function keyFields(keys) {
   return others.length === 0 ? first : '';
 }
 
-/** @param {string} key @param {boolean} isNamed the column's head has the names of its fields, so their values are enough */
+/** @param {string} key @param {boolean} isNamed the column's header names the key's fields, so show only their values */
 export function keyLabel(key, isNamed) {
   const parts = isNamed ? partsOf(key) : undefined;
   if (parts === undefined) return shortened(key) || '""';

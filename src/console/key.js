@@ -41,7 +41,7 @@ export class KeyPanel {
   /** @type {Task | undefined} */
   task;
   tasks = 0;
-  /** The value has changed since the task began. */
+  /** Whether the value has changed since the user began to edit or delete it. */
   isOutdated = false;
   leave = new AbortController();
   /** Aborts the requests for an older version's headers and relations. Browsers open only six connections to a node. */
@@ -191,7 +191,10 @@ export function cancel(panel) {
   focus(`#${kind}`);
 }
 
-/** Writes only over the version that the user has seen. @param {KeyPanel} panel @param {Task} current @param {Found | undefined} over */
+/**
+ * Saves or deletes the key, on the condition that it still has the version `over`.
+ * @param {KeyPanel} panel @param {Task} current @param {Found | undefined} over
+ */
 export async function write(panel, current, over) {
   const { mine, based, seconds } = current;
   const { signal } = panel.leave;

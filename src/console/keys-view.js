@@ -26,7 +26,7 @@ function applyFilter(page, text) {
   else location.assign(page.address({ filter, after: '' }));
 }
 
-/** The Back button undoes a whole search, not each letter. @param {KeysPage} page @param {string} search */
+/** Puts the search into the address. Back undoes the whole search, not each letter. @param {KeysPage} page @param {string} search */
 function applySearch(page, search) {
   const { place } = page;
   if (search !== place.search)

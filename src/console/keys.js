@@ -35,14 +35,14 @@ const clockEveryMs = 5_000;
 
 /** The state of the page for one table. */
 export class KeysPage {
-  /** A click on a cell edits it. */
+  /** Whether a click on a cell edits it. */
   isEditing = false;
   /** The cursor of each page that the user has visited. */
   trail = [''];
 
   /** @type {import('./query.js').Page | undefined} */
   list;
-  /** The count of all pages, or why the node could not count. @type {number | Error | undefined} */
+  /** The number of rows on all pages, or why the node could not count. @type {number | Error | undefined} */
   total;
   /** @type {Error | undefined} */
   problem;
@@ -58,11 +58,11 @@ export class KeysPage {
 
   /** The cells that the last update has changed, by key. @type {Map<string, string[]>} */
   changed = new Map();
-  /** The rows on the screen are those of an earlier address. */
+  /** Whether the rows on the screen belong to an earlier address. */
   isBusy = false;
   /** Whether the rows or their count wait for the node to build columns. */
   isBuilding = false;
-  /** Something has changed since the last load began. */
+  /** Whether the table has changed since the last load began. */
   isStale = false;
   /** This is true during a load and the pause after it. Changes then only set `isStale`. */
   isResting = false;
@@ -108,7 +108,7 @@ export class KeysPage {
     return shownColumns([...this.columns.keys()], this.place.fields, this.lead);
   }
 
-  /** Whether the address names all rows. Unlike values, records are always JSON, so their order leaves none out. */
+  /** Whether the address selects all rows. Sorting leaves out non-JSON values, but no records, which are always JSON. */
   get isWholeTable() {
     const { place } = this;
     // The node's status does not count the rows of a view.
@@ -263,7 +263,7 @@ export async function load(page, isUpdate = false) {
     if (place.after === '' && found.next === undefined) page.total = found.rows.length;
     // The node's status has the count of a whole table.
     else if (page.isWholeTable) page.total = undefined;
-    // Do not repeat a failed count after every change.
+    // If the count failed, do not retry it on each change.
     else if (page.showsRows && !(isUpdate && page.total instanceof Error)) {
       host.render();
       const counted = await readCount(place, options).catch((error) => error);
@@ -282,7 +282,7 @@ export async function load(page, isUpdate = false) {
     if (error instanceof ApiError && [429, 503].includes(error.status))
       setTimeout(() => signal.aborted || load(page), 2_000);
   }
-  // However busy the table is, this page takes at most a tenth of the node's time.
+  // Pause nine times as long as the load took, so that this page takes at most a tenth of the node's time.
   const restMs = Math.max(1_000, 9 * (performance.now() - startMs));
   setTimeout(() => {
     if (signal.aborted) return;
@@ -321,7 +321,7 @@ export function follow(page) {
   void watch(query, {
     signal: own.stop.signal,
     onEvents: (events) => events.length > 0 && update(),
-    // A key may have changed before the watch began. A live query begins with a result.
+    // Reload, because a key may have changed before the watch began. A view's live query sends a first result anyway.
     onOpen: () => page.isView || update(),
     onProblem: (error) => {
       own.problem = error;

@@ -7,16 +7,16 @@ import * as oauth from './oauth4webapi.js';
  * @typedef {{ client: Client, idToken?: string | undefined, refreshToken?: string | undefined, expiresAtMs?: number | undefined }} Grant
  */
 
-/** The tab keeps the state, the verifier and the page under this name while the user is at the provider. */
+/** The storage key for the OAuth state, the PKCE verifier and the page to return to, while the user is at the provider. */
 const attemptName = 'bitacora-login-attempt';
 /** This storage key is set while the provider may still have a session for a user who has logged out. */
 const loggedOutName = 'bitacora-logged-out';
 const timeoutMs = 8_000;
 const retryAfterMs = 5_000;
-/** A token is renewed after this share of its life. */
+/** A token is renewed after this fraction of its lifetime. */
 const renewalShare = 0.75;
 
-/** Leaves the page for the provider. @param {Client} client */
+/** Redirects the browser to the provider's login page. @param {Client} client */
 export async function beginLogin(client) {
   const { server } = await discover(client);
   const [state, verifier] = [oauth.generateRandomState(), oauth.generateRandomCodeVerifier()];
@@ -78,7 +78,7 @@ export function renew(old) {
       const response = await oauth.refreshTokenGrantRequest(server, client, oauth.None(), refreshToken, options);
       next = loginOf(name, grant, await oauth.processRefreshTokenResponse(server, client, response));
     } catch (error) {
-      // The old token works until it expires.
+      // Keep the old token, which works until it expires. Retry later, unless the provider has refused the refresh token.
       const isRefused = error instanceof oauth.ResponseBodyError && error.error === 'invalid_grant';
       next = isRefused
         ? { name, token: old.token, grant: { ...grant, refreshToken: undefined } }
@@ -128,7 +128,7 @@ async function discover(client) {
 /** @param {string} name @param {Grant} before @param {oauth.TokenEndpointResponse} tokens @returns {import('./api.js').Login} */
 function loginOf(name, before, tokens) {
   const { id_token: idToken = before.idToken, refresh_token: refreshToken = before.refreshToken } = tokens;
-  // The browser's clock may be wrong, so the time in the token is of no use.
+  // Use `expires_in` and not the token's own expiry time, because the browser's clock may be wrong.
   const after = (/** @type {number} */ share) => tokens.expires_in && Date.now() + share * 1000 * tokens.expires_in;
   const grant = { client: before.client, idToken, refreshToken, expiresAtMs: after(1) };
   return { name, token: tokens.access_token, grant, renewAtMs: refreshToken ? after(renewalShare) : undefined };

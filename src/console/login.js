@@ -22,7 +22,10 @@ export class LoginPage {
     this.clients = (response.ok && (await response.json()).bitacora_console_clients) || [];
   }
 
-  /** Runs a step at a provider, and shows why it fails. @param {(provider: Provider) => Promise<void>} step */
+  /**
+   * Loads login-provider.js, and runs a step of a login or logout with it. Shows the error if the step fails.
+   * @param {(provider: Provider) => Promise<void>} step
+   */
   async run(step) {
     this.problem = undefined;
     try {

@@ -36,21 +36,24 @@ export function followsClock({ from, to, filter }) {
 }
 
 /**
- * Returns the field of the histogram and the range. By default, a row's own time wins over `$record.time`.
+ * Returns the time field for the histogram and the range. By default, a field of the value wins over `$record.time`.
  * @param {Search} search @param {Options['table']} table
  */
 export function timeFieldOf({ time }, table) {
   return keyText(time) || table?.timeFields?.[0];
 }
 
-/** Returns the default order of records: by the address's time field if it names one, so that older links keep their order. @param {Search} search */
+/**
+ * Returns the default sort of records, newest first. It uses the address's time field, if any, so that older links keep their order.
+ * @param {Search} search
+ */
 export function newestFirst({ time }) {
   const field = /^[^-,][^,]*$/.exec(keyText(time))?.[0] ?? '$record.time';
   // The offset breaks ties, because many records share a millisecond.
   return encodeURIComponent(`-${field},-$record.offset`);
 }
 
-/** Returns advice if the filter asks for a time that equals a date. @param {Search} search @param {import('./time.js').Context} context */
+/** Returns a hint for a filter like `ts=2026-03-01`, which matches only midnight. @param {Search} search @param {import('./time.js').Context} context */
 export function midnightNote({ filter }, { table, zone }) {
   const found = keyText(filter).matchAll(/([^\s(=<>!]+)\s*!?=\s*"?(\d{4}-\d\d-\d\d)(?=["\s)]|$)(?! \d\d:)/g);
   const [, field, date = ''] = [...found].find(([, name = '']) => hasZonedDates(table, name)) ?? [];
@@ -71,13 +74,13 @@ function whereOf({ filter }, { table, zone }) {
   });
 }
 
-/** Returns a filter for each word, and for words in double quotes. @param {string} text */
+/** Returns a `$search` filter for each word or quoted phrase. @param {string} text */
 export function searchFilters(text) {
   const words = [...text.matchAll(/"([^"]+)"?|[^\s"]\S*/g)].map(([word, phrase]) => phrase ?? word);
   return [...new Set(words)].map((word) => JSON.stringify({ $search: word }));
 }
 
-/** The filters for the range of time. Throws if it is wrong. @param {Search} search @param {import('./time.js').Context} context */
+/** Returns the filters for the time range. Throws if the range is invalid. @param {Search} search @param {import('./time.js').Context} context */
 function rangeFilters(search, { table, zone }) {
   const field = timeFieldOf(search, table);
   return Object.entries({ $gte: keyText(search.from), $lt: keyText(search.to) }).flatMap(([name, text]) => {
@@ -91,7 +94,10 @@ function rangeFilters(search, { table, zone }) {
   });
 }
 
-/** The parameters of a watch that sends every change to the result. It leaves out the search and the range, so they do not restart it. @param {Search} search @param {import('./time.js').Context} context */
+/**
+ * Returns the parameters of the watch that keeps the rows current. They omit the search and the range, so that changing those does not restart it.
+ * @param {Search} search @param {import('./time.js').Context} context
+ */
 export function watchParameters(search, context) {
   const json = whereOf(search, context);
   const where = encodeURIComponent(json);

@@ -9,7 +9,7 @@ function decimalOf(json) {
   return { units: BigInt(whole + fraction), power: Number(exponent) - fraction.length };
 }
 
-/** Scales both numbers to one unit, a hundredth of their last digit. @param {string} first @param {string} second */
+/** Converts two numbers to integers with a common power of ten and two extra digits. @param {string} first @param {string} second */
 function aligned(first, second) {
   const [a, b] = [decimalOf(first), decimalOf(second)];
   if (a === undefined || b === undefined) return undefined;
@@ -28,14 +28,15 @@ function textOf(units, power) {
   return `${sign}${padded.slice(0, exponent)}.${padded.slice(exponent)}`;
 }
 
-/** Returns false unless both are numbers. @param {string} first @param {string} second */
+/** Whether both are numbers and `first <= second`. @param {string} first @param {string} second */
 export function isAtMost(first, second) {
   const both = aligned(first, second);
   return both !== undefined && both.low <= both.high;
 }
 
 /**
- * About 10 to 20 ranges of one round width. Each includes `from` and excludes `to`. There are none unless `min` and `max` are different numbers.
+ * Splits `min` to `max` into about 10 to 20 ranges of equal, round width. Each includes `from` and excludes `to`. There are none unless `min` and `max`
+ * are different numbers.
  * @param {string} min
  * @param {string} max
  */

@@ -66,7 +66,10 @@ function at(outer, ...path) {
   );
 }
 
-/** The filter of a relation as text, in which numbers have all their digits. @param {string | undefined} table @param {string} name @param {AbortSignal} signal */
+/**
+ * Fetches a relation's filter as JSON text, so that no number is rounded.
+ * @param {string | undefined} table @param {string} name @param {AbortSignal} signal
+ */
 async function whereOf(table, name, signal) {
   const tables = itemsOf(at(compact(await (await request('/tables', { signal })).text()), 'tables') ?? '[]');
   return at(

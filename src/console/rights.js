@@ -17,7 +17,7 @@ export function prefixesOf(table, right) {
  * @param {string} [key] percent-encoded
  */
 export function may(table, right, key) {
-  // Prefixes compare bytes, which the page does not know for a key that is stored as a number or with a schema.
+  // Prefixes apply to a key's stored bytes. Those are unknown for a number or a key with a schema, so skip the check then.
   const isText = /^(auto|string|json|bytes)$/.test(table?.format.key ?? '') && table?.rows !== 'records';
   return prefixesOf(table, right).some(
     (prefix) => key === undefined || !isText || prefix.startsWith('%00') || beginsWith(key, prefix),
@@ -37,7 +37,7 @@ export function mayName(table, name) {
   return table?.fields?.some((field) => `${name}.`.startsWith(`${field}.`)) ?? true;
 }
 
-/** Whether the rows are records that can be put in the order of time. A view may hide that order. @param {import('./api.js').Table | undefined} table */
+/** Whether the rows are records that can be sorted by time. A view may hide the fields for that. @param {import('./api.js').Table | undefined} table */
 export function showsRecords(table) {
   return table?.rows === 'records' && mayName(table, '$record.time') && mayName(table, '$record.offset');
 }
@@ -48,7 +48,7 @@ export function showsRecords(table) {
  * @param {{ prefix: string, key: string }} place
  */
 export function readablePrefix(table, { prefix, key }) {
-  // The node chooses a token's records by itself.
+  // The node itself filters records by the token's prefixes.
   if (table?.rows === 'records') return '';
   const own = prefixesOf(table, 'read');
   if (own.some((each) => beginsWith(prefix, each))) return prefix;

@@ -19,7 +19,7 @@ import { offerValue } from './value-menu.js';
  * @typedef {{ table: import('./api.js').Table, toggle: (field: string) => void }} View `toggle` opens or closes a card
  */
 
-/** A click cannot filter by a longer value, which would not fit into an address. */
+/** The longest value that a click can filter by. A longer one would not fit into the URL. */
 const filteredLengthMax = 4_000;
 
 /** Draws the rows. In a table of records, each row begins with its time instead of its key. @param {Row[]} rows @param {KeysPage} page @param {View} view */
@@ -83,7 +83,10 @@ export function rowTable(rows, page, view) {
   );
 }
 
-/** Returns undefined if a click does not edit this cell. @param {KeysPage} page @param {View['table']} table @param {Row} row @param {string} name */
+/**
+ * Returns a function that opens the cell's editor, or undefined if the cell is not editable.
+ * @param {KeysPage} page @param {View['table']} table @param {Row} row @param {string} name
+ */
 function editorOf(page, table, row, name) {
   if (!page.isEditing || isMisfit(row, table)) return undefined;
   const path = cellsOf(row).get(name)?.path ?? page.columns.get(name);

@@ -5,7 +5,10 @@ const pauseMs = 150;
 
 /** @typedef {{ timer?: ReturnType<typeof setTimeout>, sent?: string | undefined }} Box `sent` is the last text that the box has put into the address */
 
-/** Follows the address, as after the browser's Back button, but leaves alone what the user is typing. @param {Box} box @param {string} search percent-encoded */
+/**
+ * Copies the address's search into the box, unless it came from the box, where the user may still be typing.
+ * @param {Box} box @param {string} search percent-encoded
+ */
 export function showSearch(box, search) {
   const isOwn = search === box.sent;
   box.sent = undefined;

@@ -1,4 +1,4 @@
-// Asks the node for the results of statements and for the columns of tables, and writes names and texts as SQL needs them.
+// Asks the node for the results of statements and for the columns of tables, and quotes names and strings for SQL.
 import { ApiError, json, lines, request } from './api.js';
 import { itemsOf } from './fields.js';
 import { compact } from './value.js';

@@ -11,7 +11,8 @@ import { splitFields } from './where.js';
 
 /**
  * @typedef {{ title: string, sql: string, notes: string[] }} Translation
- * @typedef {import('./sql-api.js').Column & { field: string, sql: string, path: string[] }} Source `sql` names the column of a field, and `path` leads on into its JSON.
+ * @typedef {import('./sql-api.js').Column & { field: string, sql: string, path: string[] }} Source
+ *   Where a field is in SQL: `sql` is its column, and `path` is its path within a JSON column.
  */
 
 /** @type {Record<string, string>} */
@@ -97,7 +98,7 @@ class Writer {
     return { ...outer, field, sql: sqlName(outer.name), path };
   }
 
-  /** Whether filters compare the field by a schema or by `types`, and not as the JSON or the text that SQL has. @param {Source} source */
+  /** Whether a schema or `types` gives the field a type in filters. SQL may see only JSON or text. @param {Source} source */
   isTyped({ field }) {
     return isTimeField(this.context.table, field) || this.context.table?.types?.[field] !== undefined;
   }
@@ -167,7 +168,7 @@ class Writer {
   /** @param {Source} source @param {string[]} all */
   oneOf(source, all) {
     if (source.type === 'json') return all.length === 0 ? 'false' : this.inJson(source, all, '==');
-    // The filter bar writes each number also as text.
+    // The filter bar turns `a=5` into `[5,"5"]`. Only a text column needs the string.
     const isTwin = (/** @type {string} */ json) => json.startsWith('"') && all.includes(json.slice(1, -1));
     const own = all.filter((json) => json !== 'null' && (source.type === 'text' || !isTwin(json)));
     const constants = [...new Set(own.flatMap((json) => this.constant(source, json) ?? []))];
@@ -179,7 +180,10 @@ class Writer {
     );
   }
 
-  /** Returns undefined if the constant is of another kind than the column, and so matches nothing. @param {Source} source @param {string} json */
+  /**
+   * Translates a constant to SQL. Returns undefined if its type differs from the column's, so that it matches nothing.
+   * @param {Source} source @param {string} json
+   */
   constant(source, json) {
     const { type, field } = source;
     if (/^(null|\[|\{(?!"\$now"))/.test(json)) throw new NotInSql(`SQL cannot compare a column with ${json}`);
@@ -248,7 +252,7 @@ class Writer {
     return `(${found} or ${path.length === 0 ? `${sql} is null` : opposite(matches(['!= null']))})`;
   }
 
-  /** Returns the field as one value, which is text if it is in JSON. @param {Source} source */
+  /** Returns the SQL for a field's value. A value in JSON is extracted as text. @param {Source} source */
   value(source) {
     if (source.type !== 'json') return source.sql;
     this.notes.add(`SQL takes “${source.field}” as one text, also if it is a number or an array.`);
@@ -304,7 +308,10 @@ class Writer {
     return [`${list.join(', ')}, count(*)`, `group by ${places(list.length)}`, order(list.length)];
   }
 
-  /** Returns the start of a time's range, rounded in the statement's zone. A date has no zone. @param {Source} source @param {string} every */
+  /**
+   * Returns SQL that rounds a time down to a multiple of `every`, in the statement's zone. A date has no zone.
+   * @param {Source} source @param {string} every
+   */
   ranges(source, every) {
     const { sql, type, field } = source;
     const [, amount, unit = ''] = /^(\d+)(s|mo|m|h|d|w|y)$/.exec(every) ?? [];

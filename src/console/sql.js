@@ -46,7 +46,10 @@ export class SqlPage {
     this.host = host;
   }
 
-  /** Follows the address, but runs nothing: any web page can link here, and a statement may take much of the node's time and memory. @param {Place} place */
+  /**
+   * Loads the address's statement, but does not run it: any web page can link here, and a statement may take much of the node's time and memory.
+   * @param {Place} place
+   */
   visit(place) {
     void orProblem(readTables()).then((tables) => {
       this.tables = tables;
@@ -115,7 +118,10 @@ export class SqlPage {
     return columns;
   }
 
-  /** Resolves with undefined if the user cancels. @param {NonNullable<SqlPage['last']>} statement @param {typeof shownLimits} limits */
+  /**
+   * Runs a statement. Resolves with its result or error, or with undefined if the user cancels.
+   * @param {NonNullable<SqlPage['last']>} statement @param {typeof shownLimits} limits
+   */
   async ask({ sql, zone }, limits) {
     this.cancel();
     const own = { stop: new AbortController(), startMs: Date.now() };
@@ -234,7 +240,7 @@ function progressText({ host }, startMs) {
   return `Running for ${Math.floor((Date.now() - startMs) / 1000)} s.${parts.join('')}`;
 }
 
-/** Returns the word at which the statement has failed. The node counts code points from 1. @param {NonNullable<SqlPage['last']>} last */
+/** Returns the start and end of the word at which the statement failed. The node counts code points from 1. @param {NonNullable<SqlPage['last']>} last */
 function placeOf({ sql, problem }) {
   const position = problem instanceof ApiError ? problem.problem.position : undefined;
   if (position === undefined) return undefined;

@@ -15,7 +15,7 @@ import { leftOutNote, readBars, readExtent } from './time-counts.js';
 
 const valuesMax = 10;
 const otherValuesMax = 4;
-/** Browsers open only six connections to a node. */
+/** Limits parallel requests, because browsers open only six connections to a node. */
 const requestsMax = 3;
 /** This range matches only the finite numbers. */
 const finite = '{"$gte":-1e308,"$lte":1e308}';
@@ -35,7 +35,7 @@ export async function readSummary(search, field, { wantsRanges, shown }, options
   /** @type {Ask} */
   const ask = (members, also) => readGroups(search, members, also && `{${JSON.stringify(field)}:${also}}`, options);
   const readTop = () => readValues(ask, field, valuesMax);
-  // Group only if the page shows few distinct values: they need no histogram, and many are slow to group.
+  // Count by value first if the page shows few distinct values, which need no histogram. Many values are slow to group.
   const hasMany = new Set(shown.map((row) => cellsOf(row).get(field)?.json)).size > valuesMax + 1;
   const values = hasMany ? undefined : await readTop();
   if (values?.isWhole) return { values };

@@ -7,7 +7,8 @@ import { dayMs, isDate, isoText, shifted, timeOf, unitMs, utc } from './time.js'
  * @typedef {{ amount: number, unit: string, ms: number, text: string }} Step
  * @typedef {{ from: number, to: number }} Span in milliseconds, `to` excluded
  * @typedef {Span & { rows: number, parts: number[] }} Bar `parts` has the rows of each value of the split
- * @typedef {{ span: Span | undefined, timeless: number, distant: number, zone: Zone }} Extent `distant` rows lie far outside of `span`, and the bars are round in `zone`
+ * @typedef {{ span: Span | undefined, timeless: number, distant: number, zone: Zone }} Extent
+ *   `distant` counts the outliers outside of `span`. Bars begin at round times in `zone`
  * @typedef {import('./query.js').Search} Search @typedef {import('./query.js').Options} Options @typedef {import('./time.js').Zone} Zone
  */
 
@@ -25,7 +26,10 @@ export function stepFor({ from, to }, most) {
   return steps.find(({ ms }) => (to - from) / ms <= most) ?? /** @type {Step} */ (steps.at(-1));
 }
 
-/** Returns the step in which the node counts. It lies within one bar in every zone, and the page adds up the counts. @param {Step} step */
+/**
+ * Returns the step by which the node groups, such as 1h for bars of 6h. No group spans two bars in any zone, so the page can add them up.
+ * @param {Step} step
+ */
 function countedStep({ amount, unit }) {
   const part = unit === 'w' ? '1d' : `${unit === 's' || unit === 'm' ? Math.min(15, amount) : 1}${unit}`;
   return /** @type {Step} */ (steps.find(({ text }) => text === part));
@@ -67,7 +71,7 @@ export function edgesOf({ from, to }, { amount, unit, ms }, zone) {
  * @param {Options} options
  */
 async function readCounts(search, { field, every, zone, split, also, withEnds }, options) {
-  // The members of a group must not have the name of a field.
+  // Prefix the aggregates' names, so that they differ from the grouped fields.
   const mark = `${field}${split ?? ''}`.includes('#') ? '##' : '#';
   const ends = withEnds && { [`${mark}min`]: { $min: field }, [`${mark}max`]: { $max: field } };
   const by = [{ field, every, zone: zone.name }, ...(split === undefined ? [] : [split])];

@@ -18,7 +18,10 @@ const usual = {
   '': 'All time',
 };
 
-/** Puts the range into the address with its field, because another node may choose another default field. @param {KeysPage} page @param {string} field @param {string[]} ends */
+/**
+ * Puts the time range into the address. The field is included, because another node may choose another default field.
+ * @param {KeysPage} page @param {string} field @param {string[]} ends
+ */
 function showRange(page, field, ends) {
   const [from = '', to = '', time = ''] = [...ends, field].map(encodeURIComponent);
   location.assign(page.address({ from, to, time, after: '' }));

@@ -3,7 +3,7 @@ import { h } from './dom.js';
 import { fieldView } from './value.js';
 import { relativeTime } from './where.js';
 
-/** The years between these two moments have four digits. */
+/** The range of supported times, in which years have four digits. */
 const firstMs = -6.2e13;
 const lastMs = 2.534e14;
 export const dayMs = 86_400_000;
@@ -112,7 +112,7 @@ export function hasZonedDates(table, field) {
   return isTimeField(table, field) && !table?.dateFields?.includes(field);
 }
 
-/** The time that a value stands for, with all its digits. Returns undefined if it is none. @param {string} json @param {string} [type] of its field */
+/** Parses a JSON value as a time, without rounding. Returns undefined if it is not a time. @param {string} json @param {string} [type] of its field */
 export function timeOf(json, type = '') {
   const text = json.replace(/^"|"$/g, '');
   const digits = epochDigits[type];
@@ -147,7 +147,7 @@ export function cellView(json, field, { table, zone }) {
   return h('time', `${date} `, h('span.clock', time, h('span.muted', offset)));
 }
 
-/** Shows the time for today, and else the date. @param {number} ms @param {Zone} zone */
+/** Shows only the time of day if `ms` is today, and otherwise only the date. @param {number} ms @param {Zone} zone */
 export function shortTime(ms, zone) {
   const [date, time] = zone.parts(ms);
   return h('time', { title: zone.text(ms) }, zone.parts(Date.now())[0] === date ? time : date);

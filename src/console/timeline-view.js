@@ -79,7 +79,7 @@ function perText(step) {
   return amount === '1' ? `per ${unitNames[unit]}` : `per ${amount} ${unitNames[unit]}s`;
 }
 
-/** The rows of a bar in each color. @param {Chart} chart @param {Pick<Bar, 'rows' | 'parts'>} bar */
+/** Splits a bar's row count by color. @param {Chart} chart @param {Pick<Bar, 'rows' | 'parts'>} bar */
 function partsOf({ series }, { rows, parts }) {
   const named = series.map(({ json, color }, at) => ({ json, color, rows: Number(parts[at]) }));
   const other = Math.max(0, rows - named.reduce((sum, each) => sum + each.rows, 0));
@@ -135,7 +135,7 @@ function plot(page, field, chart) {
     let y = 100;
     return partsOf(chart, bar).flatMap(({ color, rows }) => {
       if (rows === 0) return [];
-      // A single error stays visible among thousands of other rows.
+      // The minimum height keeps one error visible among thousands of other rows.
       const height = Math.max(2, (100 * rows) / top);
       y -= height;
       return svg('rect', { fill: `var(--${color})`, x: share(bar.from) + gap / 2, width: width - gap, y, height });

@@ -75,7 +75,7 @@ export async function loadTimeline(page) {
   const question = questionOf(page);
   const isUpdate = question === own.question;
   own.isStale = isUpdate && own.isResting;
-  // Do not repeat a query that timed out after every change.
+  // If the query timed out, do not retry it on each change.
   if (own.isStale || (isUpdate && own.problem instanceof ApiError && own.problem.code === 'query_too_slow')) return;
   own.loading.abort();
   own.loading = new AbortController();
@@ -138,7 +138,7 @@ async function readChart(place, { field, span, zone, owners }, options) {
 /**
  * Picks the values to color. Errors come first even if they are rare, and are drawn next to the axis.
  * @param {{ json: string, rows: number }[]} top
- * @param {Map<string, string>} owners the value of each color, which it loses only when no color is left for a new value
+ * @param {Map<string, string>} owners maps colors to values. A color is reassigned only if none is free
  */
 export function seriesOf(top, owners) {
   const errors = top.filter(({ json }) => errorWords.test(json)).slice(0, errorColors.length);

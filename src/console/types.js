@@ -10,7 +10,7 @@ export const numberPattern = /^-?(0|[1-9]\d*)(\.\d+)?(e[-+]?\d+)?$/i;
 /** @type {Record<string, string>} */
 const typesByStart = { '"': 'text', '[': 'list', '{': 'object', t: 'boolean', f: 'boolean' };
 
-/** Returns '' if no row has a value. @param {Row[]} rows @param {string} name @param {QuotedNumbers} quotedNumbers */
+/** Returns a column's type, or '' if no row has a value in it. @param {Row[]} rows @param {string} name @param {QuotedNumbers} quotedNumbers */
 export function typeOf(rows, name, quotedNumbers) {
   const types = new Set(
     valuesOf(rows, name).map((json) => {
@@ -32,8 +32,8 @@ function isQuotedNumber(json = '') {
 }
 
 /**
- * A decimal and a postal code look alike in JSON, so the page asks the node whether one row's value compares as a number.
- * It asks by a watch of that key, because a query for a text field would examine the whole table. Returns whether it has found a number.
+ * Finds out which columns of quoted digits are numbers: a decimal and a postal code look alike in JSON. Returns whether it has found one.
+ * It asks the node whether one row's value compares as a number. It uses a watch of that key, because a query could examine the whole table.
  * @param {import('./api.js').Table} about
  * @param {{ rows: Row[], names: string[], quotedNumbers: QuotedNumbers, signal: AbortSignal }} shown
  */

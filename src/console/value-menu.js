@@ -1,4 +1,4 @@
-// The menu that a click on a value opens. It lies outside of the page, whose rows may move meanwhile.
+// The menu that a click on a value opens. It is not a child of the row, because the rows may move meanwhile.
 import { keyText } from './api.js';
 import { narrowed, valueCondition } from './conditions.js';
 import { button, h } from './dom.js';

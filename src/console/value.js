@@ -55,7 +55,7 @@ function cut(shown, length, maximum, unit) {
   ];
 }
 
-/** The parts of indented JSON. It is not parsed, so that long numbers keep their digits. @param {string} json */
+/** Splits JSON into tokens and adds indentation. It avoids `JSON.parse`, so that long numbers keep their digits. @param {string} json */
 function tokensOf(json) {
   let depth = 0;
   let last = '';

@@ -8,7 +8,7 @@ const operators = { '=': '$eq', '!=': '$ne', '<': '$lt', '<=': '$lte', '>': '$gt
 const listOperators = { '=': '$in', '!=': '$nin' };
 /** These operators of other languages are refused, because their second character would become part of the value. @type {Record<string, string>} */
 const foreignOperators = { '==': '=', '<>': '!=', '=<': '<=', '=>': '>=' };
-/** A condition begins with its field, so `~=5` compares the field `~`. */
+/** Matches an operator. A field name cannot be empty, so `~=5` means that the field `~` equals 5. */
 const operator = '==|<>|=<|=>|(?<!^)~=|[!^<>]=|[=<>]';
 const literal = /^(?:-?(?:0|[1-9]\d*)(?:\.\d+)?(?:[eE][-+]?\d+)?|true|false|null)$/;
 const quoted = String.raw`"(?:[^"\\]|\\.)*"`;
@@ -21,7 +21,7 @@ const word = new RegExp(
 const listed = new RegExp(String.raw`(?:^|,)\s*(?:(-?)(${quoted})\s*(?=,|$)|([^,]*))`, 'g');
 /** A time such as `now` or `now-1h`. */
 export const relativeTime = /^now(?:([-+]\d+)(s|mo|m|h|d|w|y))?$/;
-/** Each level of parentheses may use two of the 16 levels that a node allows. */
+/** Limits nested parentheses. Each pair may use two of the 16 levels that a node allows. */
 const depthMax = 6;
 const pastedTime = String.raw`\d{4}-\d\d-\d\d \d\d:\d\d[\d:.]*(?:Z|[-+][\d:]+)?`;
 const tokenValue = String.raw`${quoted}|\[(?:${quoted}|[^"])*?\]|${pastedTime}|(?:[^\s()]|\([^\s()]*\))*`;
@@ -116,7 +116,7 @@ export function expressionOf(text, refusal, adjust = (_, json) => json) {
   return group(0);
 }
 
-/** The parts of an expression that must all hold. With an `or` outside of parentheses, it has one part. @param {string} text */
+/** Splits an expression into the terms that must all hold. A top-level `or` makes it one term. @param {string} text */
 export function termsOf(text) {
   /** @type {string[]} */
   const terms = [];
@@ -150,7 +150,7 @@ export function withFixedTimes(text, fix) {
   return fixed;
 }
 
-/** Returns an expression that means what this filter meant in a link of an earlier release. @param {string} old */
+/** Converts a filter from a link of an earlier release to the current syntax. @param {string} old */
 export function translated(old) {
   const conditions = splitConditions(old);
   const attempt = (/** @type {(refusal: Refusal) => string} */ parse) => {
@@ -170,7 +170,10 @@ export function translated(old) {
   return spelled.join(' ');
 }
 
-/** Translates one condition to JSON. `now` is a time only if `adjust` is given, as expressions do. @param {string} condition @param {(why: string) => Error} refusal @param {Adjust} [adjust] */
+/**
+ * Translates one condition to JSON. `now` is a time only if `adjust` is given, which `expressionOf` always does.
+ * @param {string} condition @param {(why: string) => Error} refusal @param {Adjust} [adjust]
+ */
 function conditionOf(condition, refusal, adjust) {
   if (condition.startsWith('{')) {
     if (parses(condition)) return condition;

@@ -31,7 +31,7 @@ export interface FetchOptions {
 
 export type Fetch = (url: string, options: FetchOptions) => Promise<Response>;
 
-/** One result of the option `token`, which all requests share until the node refuses it. */
+/** A cached token. All requests share it until the node refuses it. */
 interface Login {
   readonly token: string | undefined;
   /** Until this time, a refusal may only mean that the node does not know the new token yet. */
@@ -40,7 +40,7 @@ interface Login {
 
 const firstPauseMs = 100;
 const longestPauseMs = 5_000;
-/** A node needs a moment to read its access file again, or to fetch an issuer's new key. */
+/** How long a renewed token is retried after a 401. A node needs a moment to reload its access file, or to fetch an issuer's new key. */
 const newTokenPatienceMs = 5_000;
 /** Caps `Retry-After`, because a timer cannot wait much longer. */
 const retryAfterMsMax = 2 ** 30;
@@ -65,7 +65,7 @@ export class Connection {
     return typeof this.#token === 'function';
   }
 
-  /** Sends the request, and repeats it only to renew a refused token. `read` gets the successful response. */
+  /** Sends a request, and returns what `read` makes of the successful response. It retries only after a 401, and only if `token` is a function. */
   async send<R>(request: HttpRequest, signal: AbortSignal, read: (response: Response) => Promise<R>): Promise<R> {
     const { method, path, body, isWrite, via = fetch } = request;
     for (let refusals = 0; ; refusals += 1) {
@@ -90,7 +90,7 @@ export class Connection {
       }
       // The body is sent as bytes, because `fetch` then adds no Content-Type, and a table of any format accepts it.
       const bytes = body === undefined ? null : new TextEncoder().encode(body);
-      // With `no-store`, Chromium repeats the preflight. So only a request whose response a cache might store gets that mode.
+      // Use `no-store` only for a GET whose response might be cached, because that mode makes Chromium repeat the CORS preflight.
       const cache = method === 'GET' && !this.#isCachingForbidden ? 'no-store' : 'default';
       const init = { method, headers, body: bytes, signal, cache, redirect: 'error' } as const;
       let error: DatabaseError;
@@ -157,7 +157,7 @@ async function errorOf(response: Response): Promise<DatabaseError> {
   return new DatabaseError({ code: 'response_unexpected', status, detail, retryAfterMs }, response);
 }
 
-/** Returns the milliseconds that `Retry-After` asks for, as seconds or as a date. */
+/** Converts a `Retry-After` header, which has seconds or a date, to milliseconds. Returns undefined if it is missing, invalid or in the past. */
 function pauseOf(field: string | null): number | undefined {
   const pauseMs = Number(field) * 1_000 || Date.parse(field!) - Date.now();
   return pauseMs > 0 ? Math.min(pauseMs, retryAfterMsMax) : undefined;
@@ -168,7 +168,7 @@ export function isTransient({ code, status }: DatabaseError): boolean {
   return code === 'unavailable' || [408, 429, 502, 503, 504].includes(status);
 }
 
-/** Waits longer after each failure, or until the signal aborts. The time is random, so that clients do not all return at once. */
+/** Sleeps with exponential backoff, or until the signal aborts. Random jitter keeps clients from all retrying at once. */
 export async function backOff(failures: number, signal: AbortSignal, atLeastMs = 0): Promise<void> {
   const pauseMs = atLeastMs + Math.min(firstPauseMs * 2 ** failures, longestPauseMs) * (0.5 + Math.random() / 2);
   let timer: ReturnType<typeof setTimeout> | undefined;
@@ -185,7 +185,7 @@ export function unlessAborted<R>(promise: Promise<R>, signal: AbortSignal): Prom
   });
 }
 
-/** Runs `work` with a signal that aborts with `outer`, or after `timeoutMs`. `restart` starts that time again. */
+/** Runs `work` with a signal that aborts when `outer` does, or after `timeoutMs`. `work` can call `restart` to reset the timeout. */
 export async function withTimeout<R>(
   timeoutMs: number,
   outer: AbortSignal | undefined,
@@ -208,7 +208,7 @@ export async function withTimeout<R>(
   }
 }
 
-/** Returns a function that removes the listener. */
+/** Calls `listener` when the signal aborts, or at once if it already has. Returns a function that removes the listener. */
 function onAbort(signal: AbortSignal | undefined, listener: () => void): () => void {
   if (signal?.aborted) listener();
   signal?.addEventListener('abort', listener);

@@ -27,7 +27,7 @@ export class ExactNumber {
 
 const stringOrNumber = /"[^"\\]*(?:\\.[^"\\]*)*"|-?\d[-+.\de]*/gi;
 
-/** Whether a number is too large to tell neighboring integers apart. From 1e21 on, JavaScript writes an exponent, so rounding is expected. */
+/** Whether a number looks like an exact integer but may have been rounded. From 1e21 on, JavaScript prints an exponent, so rounding is expected. */
 function isUnsafeInteger(number: number): boolean {
   return Math.abs(number) > Number.MAX_SAFE_INTEGER && Math.abs(number) < 1e21;
 }
@@ -41,7 +41,7 @@ export function parse(json: string): unknown {
   const value: unknown = JSON.parse(json);
   // A double holds every number of up to 15 digits without an exponent.
   if (!/\d[\d.]{15}|\de[-+\d]/i.test(json)) return value;
-  // The mark is random, so that no stored text can pose as a number.
+  // Replace each such number with a string that begins with a mark. The mark is random, so that no stored string is mistaken for a number.
   const mark = `#${Math.random()}#`;
   const marked = json.replace(stringOrNumber, (token) =>
     token[0] === '"' || (!isUnsafeInteger(+token) && significantDigits(token) === significantDigits(`${+token}`))
@@ -56,7 +56,7 @@ export function parse(json: string): unknown {
 
 /**
  * Like `JSON.stringify`, but throws a `TypeError` for a value that JSON would change. `path` names the value in the error. Members that are
- * undefined are left out, except within a query's `where` and `on`: a filter without them would match more.
+ * undefined are left out. Within a query's `where` and `on` they throw instead, because dropping a condition would match more rows.
  */
 export function stringify(value: unknown, path: string): string {
   if (typeof value === 'bigint' || value instanceof ExactNumber) return `${value}`;
@@ -68,7 +68,7 @@ export function stringify(value: unknown, path: string): string {
   }
   if (Array.isArray(value)) return `[${Array.from(value, (item, at) => stringify(item, `${path}[${at}]`))}]`;
   const json = (value as { toJSON?(): unknown } | undefined)?.toJSON?.();
-  // An invalid date returns null.
+  // `toJSON` returns null for an invalid date, which is refused below.
   if (json !== undefined && json !== null) return stringify(json, path);
   if (!isObject(value)) throw new TypeError(`${path} is ${String(value)}, which JSON cannot hold.`);
   const members = Object.entries(value)

@@ -3,7 +3,10 @@ import { DatabaseError, type Problem } from './error.ts';
 import { parse } from './json.ts';
 import { socketOrStream } from './socket.ts';
 
-/** If `willRetry` is true, the query continues, and its next result is delivered even if unchanged. Otherwise the query has ended. */
+/**
+ * Receives the errors of a live query. If `willRetry` is true, the query continues, and its next result is delivered even if unchanged. Otherwise the
+ * query has ended.
+ */
 export type LiveErrorListener = (error: DatabaseError, willRetry: boolean) => void;
 
 interface Subscription {
@@ -11,7 +14,7 @@ interface Subscription {
   readonly query: string;
   readonly onResult: (result: never) => void;
   readonly onError: LiveErrorListener;
-  /** The significant members of the last result, as JSON. They serve to skip a repeated result. */
+  /** The data of the last result, as JSON. A new result with the same data is not delivered. */
   last?: string;
 }
 
@@ -21,7 +24,7 @@ interface Line {
   readonly error?: Problem;
 }
 
-/** A stream that ends within this time counts as a failure even if it had results, because each new stream makes the node send them all again. */
+/** The backoff is reset only after a stream has lasted this long, even if it had results. Each new stream makes the node send all results again. */
 const steadyMs = 5_000;
 
 /** All live queries of a client. They share one stream. */
@@ -31,7 +34,7 @@ export class LiveQueries {
   readonly #subscriptions = new Set<Subscription>();
   readonly #via: Fetch;
   #running: AbortController | undefined;
-  /** The user has left the page. The browser may keep it for the back button, and would keep its connections too. */
+  /** Whether the user has left the page. The stream is closed then, because a page in the back/forward cache would keep its connection open. */
   #isPageLeft = false;
 
   constructor(connection: Connection, silenceMs: number) {
@@ -88,8 +91,9 @@ export class LiveQueries {
   }
 
   /**
-   * Reads the stream, and throws when it ends. If a renewable token may just have expired, it returns instead, so that the caller reconnects.
-   * Without `onLine`, this only finds out whether the node accepts the queries.
+   * Opens a stream for the queries, and calls `onLine` for each line. Throws when the stream ends. If the cause may be an expired token that can be
+   * renewed, it returns instead, so that the caller reconnects without reporting an error.
+   * Without `onLine`, it only tests whether the node accepts the queries.
    */
   #stream(subscriptions: readonly Subscription[], outer: AbortSignal, onLine?: (line: Line) => void): Promise<void> {
     const body = `{"queries":{${subscriptions.map(({ query }, name) => `"${name}":${query}`)}}}`;
@@ -126,7 +130,10 @@ export class LiveQueries {
       : status === 501 || (status < 500 && !isTransient(error));
   }
 
-  /** Ends the queries that the node refuses. One bad or surplus query fails the whole request, so this adds them one by one, oldest first. */
+  /**
+   * Finds and ends the queries that the node refuses. One invalid query, or one too many, fails the whole request. So this repeats the request with one
+   * more query each time, oldest first.
+   */
   async #endRefused(all: readonly Subscription[], signal: AbortSignal): Promise<void> {
     const accepted: Subscription[] = [];
     for (const subscription of all) {

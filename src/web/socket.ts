@@ -3,11 +3,12 @@ import type { Fetch, FetchOptions } from './connection.ts';
 const normalClosure = 1000;
 
 /**
- * Returns a `fetch` for live results. In a browser it prefers a WebSocket, because a stream would take one of the six connections that all
- * tabs together have to a host.
+ * Returns a `fetch` for live results. In a browser it prefers a WebSocket. A browser allows only six HTTP connections to a host for all tabs together,
+ * and an HTTP stream would occupy one of them.
  */
 export function socketOrStream(silenceMs: number): Fetch {
-  // Some proxies never answer a handshake, so the first wait is short. After many failures, browsers delay a handshake by up to 5 s.
+  // The first timeout is short, because some proxies never answer a WebSocket handshake.
+  // Later timeouts are longer, because browsers delay a handshake by up to 5 s after many failures.
   let openWithinMs = silenceMs / 10;
   let hasSocketWorked = false;
   let prefersStream = false;
@@ -27,7 +28,10 @@ export function socketOrStream(silenceMs: number): Fetch {
   };
 }
 
-/** Rejects unless the socket opens and the node's first message comes in time. That message is an empty line, or else the refusal. */
+/**
+ * Sends the request over a WebSocket, and returns the node's messages as a streamed `Response`. The first message is an empty line if the node accepts
+ * the request, and an error otherwise. Rejects if the socket does not open in time, or the first message is late.
+ */
 function fetchBySocket(
   url: string,
   { headers, body, signal }: FetchOptions,

@@ -17,7 +17,7 @@ import type {
   Writable,
 } from './types.ts';
 
-/** Text is the key as the node shows it, and bytes are sent as they are. Anything else is sent as JSON, such as `{ shop: 'north', item: 2 }`. */
+/** A row's key. A string is the key as the node shows it. Bytes are sent as they are. Anything else, such as `{ shop: 'north', item: 2 }`, is sent as JSON. */
 export type Key = string | Uint8Array | number | bigint | object;
 
 export interface ReadOptions {
@@ -27,7 +27,10 @@ export interface ReadOptions {
 }
 
 export interface DeleteOptions {
-  /** Write only if the key has no value, has one, or still has the version of this entry or write. */
+  /**
+   * The condition of the write. With `absent`, the key must have no value. With `present`, it must have one. With an entry or the result of a write, it
+   * must still have that version.
+   */
   readonly onlyIf?: 'absent' | 'present' | Version;
   readonly signal?: AbortSignal | undefined;
 }
@@ -54,9 +57,9 @@ export interface TableParts {
 export class Table<T, R = AnyRelated> {
   readonly #name: string | undefined;
   readonly #parts: TableParts;
-  /** The entry of `Bitacora-Position` after this client's last write, by partition. */
+  /** For each partition, the position after this client's last write, such as `0:42`. Reads send these in the header `Bitacora-Position`. */
   readonly #positions = new Map<number, string>();
-  /** For each key's URL parameter, a promise that settles when all writes to the key are done. */
+  /** The queue of writes: for each percent-encoded key, a promise that settles when all writes to the key are done. */
   readonly #writes = new Map<string, Promise<unknown>>();
 
   constructor(name: string | undefined, parts: TableParts) {
@@ -64,7 +67,7 @@ export class Table<T, R = AnyRelated> {
     this.#parts = parts;
   }
 
-  /** Resolves with undefined if the key has no value. */
+  /** Reads the row of a key. Resolves with undefined if the key has no value. */
   get<const I extends Include<T, R>>(
     key: Key,
     options: ReadOptions & { readonly include: I & Strict<I, Include<T, R>> },
@@ -138,7 +141,7 @@ export class Table<T, R = AnyRelated> {
     }
   }
 
-  /** Whether an included table lacked some of this client's writes. The consistency `session` covers only this table. */
+  /** Whether the response's included rows may lack some of this client's writes. That can happen because `session` consistency covers only this table. */
   #missesWrites({ positions = {} }: Partial<Positions>): boolean {
     return Object.entries(positions).some(([name, position]) => {
       const table = this.#parts.tables.get(name) as this | undefined;
@@ -165,7 +168,7 @@ export class Table<T, R = AnyRelated> {
     // Writes to one key wait for each other. Otherwise a retry, or another connection, could overtake a later one.
     const earlier = this.#writes.get(text);
     const writing = withTimeout(this.#parts.timeoutMs, signal, async (limited) => {
-      // If the time runs out here, `#call` sends nothing and says so.
+      // If this wait times out, `#call` sends nothing and throws `unavailable`.
       if (earlier !== undefined) await unlessAborted(earlier, limited).catch(() => {});
       const written = (await this.#call(() => request, limited)) as Written;
       this.#advance(`${written.partition}:${written.offset + 1}${topicSuffix(written)}`);
@@ -229,7 +232,10 @@ function topicSuffix({ topic }: Version): string {
   return topic ? `@${topic}` : '';
 }
 
-/** Percent-encodes a key, alike for a text and its bytes. `URLSearchParams` would silently replace a lone surrogate, and so name another key. */
+/**
+ * Percent-encodes a key. A string and its UTF-8 bytes give the same result. `URLSearchParams` is not used, because it would silently replace a lone
+ * surrogate, and so name another key.
+ */
 function keyParameter(key: Key): string {
   if (key instanceof Uint8Array) {
     const encode = (byte: number) =>

@@ -1,7 +1,7 @@
 // The types of rows, queries and results. None of this exists at run time.
 import type { ExactNumber } from './json.ts';
 
-/** A decimal or a large long of a schema. Rows have it as text; filters and groups treat it as a number. */
+/** A field whose schema type is a decimal or a large long. In rows it is a string, but filters and groups treat it as a number. */
 export type Decimal = `${number}`;
 
 /** The place of a value's record in the topic. */
@@ -14,7 +14,7 @@ export interface Version {
 
 export interface Entry<T> extends Version {
   readonly key: string;
-  /** This is present only if the key's bytes do not fit the table's format. To name such a key, decode it and pass the bytes. */
+  /** Present only if the key's bytes do not fit the table's format. `key` is then in base64. To use such a key, decode it and pass the bytes. */
   readonly keyEncoding?: 'base64';
   readonly value: T;
   readonly timestamp: number;
@@ -35,7 +35,7 @@ type Scalar = string | boolean | null | undefined | Date | Numeric;
 type Item<V> = V extends readonly (infer I)[] ? I : V;
 type IsDecimal<V> = string extends V ? false : Decimal extends V ? true : false;
 
-/** The values that a program may write for the type `V`. */
+/** Widens `V` to the values that a write accepts. For example, a `number` field also accepts a bigint, and a `string` field a `Date`. */
 export type Writable<V> = unknown extends V
   ? V
   : V extends Numeric
@@ -59,7 +59,7 @@ export type Patch<T> = unknown extends T
     ? Writable<T>
     : { readonly [K in keyof T]?: Patch<T[K]> | (undefined extends T[K] ? null : never) | undefined };
 
-/** The dotted names of all fields. Beyond five levels any name compiles, so that a type may contain itself. */
+/** The names of all fields of `T`, such as `address.city`. Below five levels any name is accepted, so that recursive types compile. */
 export type Field<T, Above extends unknown[] = []> = unknown extends T
   ? string
   : T extends Scalar
@@ -87,7 +87,7 @@ type At<T, F> = unknown extends T
           ? At<Head extends keyof T ? T[Head] : undefined, Rest>
           : undefined;
 
-/** A constant for a field: its whole value, an item of its array, or null, which also finds a missing field. */
+/** A value that a filter may compare a field with: the field's whole value, an item of its array, or null. Null also matches a missing field. */
 type Constant<V> = unknown extends V
   ? Scalar | readonly unknown[]
   : Writable<Exclude<V | Item<V>, undefined>> | NumbersFor<Item<V>> | null;
@@ -134,7 +134,7 @@ type Aggregate<T> =
   | { readonly $min: Field<T> }
   | { readonly $max: Field<T> };
 
-/** Groups by ranges: a length of time such as `1h`, with the zone in which days begin, or a width for numbers. */
+/** Groups a field by ranges. For times, `every` is a duration such as `1h`, and `zone` decides when days begin. For numbers, it is a width. */
 interface Every<T> {
   readonly field: Field<T>;
   readonly every: string | number;
@@ -149,8 +149,8 @@ interface Grouping<T> {
 type Sort<Name> = Name | `-${Name & string}`;
 
 /**
- * The default for the type parameter that declares included rows, such as `{ customer: Customer; lines: Line[] }`.
- * A row type may declare the next level in `$included`. This default allows any name.
+ * Allows includes of any name. It is the default for the type parameter that declares included rows, such as `{ customer: Customer; lines: Line[] }`.
+ * Such a row type may declare its own includes in `$included`.
  */
 export type AnyRelated = Record<string, unknown>;
 
@@ -166,7 +166,7 @@ type RelatedOf<Declared, Row = NonNullable<Item<Declared>>> = '$included' extend
     : NonNullable<Row['$included']>
   : AnyRelated;
 
-/** One row of another table, whose key is in a field of the parent `T`. */
+/** An include that finds one row of another table, whose key is in a field of the parent `T`. */
 interface ByKey<T> {
   readonly table: string;
   readonly key: Field<T> | { readonly [partOfKey: string]: Field<T> };
@@ -175,14 +175,14 @@ interface ByKey<T> {
   readonly limit?: undefined;
 }
 
-/** The rows of another table whose fields equal those of the parent `T`. */
+/** An include that finds the rows of another table whose fields equal those of the parent `T`. */
 interface ByFields<T, Row> {
   readonly table: string;
   readonly on: { readonly [F in Field<Row>]?: Field<T> };
   readonly key?: undefined;
 }
 
-/** A relation in the settings of the parent's table. */
+/** An include that uses a named relation from the settings of the parent's table. */
 interface ByName {
   readonly table?: undefined;
   readonly key?: undefined;
@@ -201,7 +201,7 @@ type NestedInclude<T, R> =
   | readonly (keyof R & string)[]
   | { readonly [N in keyof R]?: Join<T, RowOf<R[N]>, undefined> | undefined };
 
-/** The names of relations, such as `lines.product`, or an object of docs/INCLUDES.md. */
+/** The `include` of a read: a list of relation names, such as `lines.product`, or an object as docs/INCLUDES.md describes it. */
 export type Include<T, R = AnyRelated> =
   | readonly { [N in keyof R & string]: N | `${N}.${keyof RelatedOf<R[N]> & string}` }[keyof R & string][]
   | { readonly [N in keyof R]?: Join<T, RowOf<R[N]>, NestedInclude<RowOf<R[N]>, RelatedOf<R[N]>>> | undefined };
@@ -228,7 +228,10 @@ interface Unexpected<Name> {
 type Objects<A> = Exclude<A, Scalar | readonly unknown[]>;
 type Member<A, K> = A extends unknown ? (K extends keyof A ? A[K] : never) : never;
 
-/** Refuses the names in `Given` that `Allowed` lacks, at any depth. The compiler would do so only for a literal of a fixed type. */
+/**
+ * Makes it a compile error if `Given` has a property that `Allowed` lacks, at any depth. TypeScript's own check for excess properties does not apply to
+ * inferred type parameters.
+ */
 export type Strict<Given, Allowed> = unknown extends Allowed
   ? unknown
   : Given extends Scalar
@@ -304,7 +307,7 @@ type IncludedRow<Declared, J> = J extends { readonly include: infer I extends ob
   ? Selected<RowOf<Declared>, J> & { readonly $included: Included<RelatedOf<Declared>, I> }
   : Selected<RowOf<Declared>, J>;
 
-/** The result of one include: a row with `key`, and a list with `on`. For a named relation, its declared type decides. */
+/** The result of one include: a row or null if it has `key`, and a list if it has `on`. For a named relation, the declared type decides. */
 type Found<Declared, J, Row = IncludedRow<Declared, J>> = J extends undefined
   ? undefined
   : J extends { readonly key: string | object }
@@ -317,7 +320,7 @@ type Found<Declared, J, Row = IncludedRow<Declared, J>> = J extends undefined
           ? Row[]
           : Row | null;
 
-/** Converts the dotted names `N` to an object of includes. */
+/** Converts dotted names to an object of includes. For example, `lines.product` becomes `{ lines: { include: ['product'] } }`. */
 type Joins<N> = {
   [Name in N extends `${infer Head}.${string}` ? Head : N & string]: [Below<N, Name>] extends [never]
     ? object
@@ -332,7 +335,7 @@ type Included<R, I> = I extends readonly (infer N)[]
 /** The members that the include `I` adds to an entry. */
 export interface Including<R, I> {
   readonly included: Included<R, I>;
-  /** The lists that have more rows than their `limit`, such as `lines` or `lines.2.parts`. */
+  /** Names the included lists that were truncated at their `limit`, such as `lines` or `lines.2.parts`. */
   readonly cut?: readonly string[];
 }
 

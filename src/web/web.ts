@@ -12,7 +12,10 @@ export type { DeleteOptions, Key, ReadOptions, Table, WriteOptions, Written } fr
 export type { Decimal, Entry, Field, Hint, Include, Patch, Query, Result, Version, Where } from './types.ts';
 
 export interface Database {
-  /** Returns a table, or the node's default table without a name. `R` has the types of included rows: `{ customer: Customer; lines: Line[] }`. */
+  /**
+   * Returns the table with this name, or the node's default table if no name is given. `R` has the types of included rows, such as `{ customer:
+   * Customer; lines: Line[] }`.
+   */
   table<T extends object = Record<string, unknown>, R extends object = AnyRelated>(name?: string): Table<T, R>;
 }
 

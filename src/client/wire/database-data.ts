@@ -3,7 +3,10 @@
 export type ConsistencySymbol = 'LOCAL' | 'SESSION' | 'LINEARIZABLE';
 export type WaitSymbol = 'APPLIED' | 'LOGGED';
 
-/** In a response, a null `topic` means the topic with the table's name. In a request, '' means that, and null skips the check of the topic. */
+/**
+ * A position in a partition. In a response, `topic` is null if the topic has the table's name. In a request, `topic` is '' in that case, and null tells
+ * the node not to check the topic.
+ */
 export interface PositionData {
   readonly partition: number;
   readonly position: number;
@@ -35,7 +38,7 @@ export interface WrittenData {
   readonly topic: string | null;
 }
 
-/** An offset of -1 stands for any value. */
+/** The condition of a write. If `offset` is -1, only `exists` is checked, and any version matches. */
 export interface ConditionData {
   readonly exists: boolean;
   readonly partition: number;

@@ -16,14 +16,14 @@ export class FrameError extends Error {
 export interface Frame {
   /** A signed 32-bit number that the client chooses. The response has the same one. */
   readonly serial: number;
-  /** The message's buffers joined: a view of what `feed` was given, or a copy. */
+  /** The message's content. It shares memory with the chunk passed to `feed` if it arrived in one piece, and is a copy otherwise. */
   readonly body: Buffer;
 }
 
 /** A frame begins with its serial and its number of buffers, each a big-endian int32. */
 const headBytes = 8;
 const lengthBytes = 4;
-/** The limit on a message's buffers assumes this many bytes in each. Avro's own writers use buffers of 8 KiB. */
+/** A message may have about as many buffers as the largest message needs at this buffer size. Avro's own writers use buffers of 8 KiB. */
 const smallestBufferBytes = 1024;
 const firstBodyBytes = 4096;
 const nothing: Buffer = Buffer.alloc(0);
@@ -41,7 +41,7 @@ export function writeFrameHead(buffer: Buffer, at: number, serial: number, bodyB
 /**
  * Parses Avro's Netty framing: `serial:int32 count:int32 (length:int32 byte*)*`, big-endian (Avro's NettyTransportCodec; the
  * specification does not describe it). Feed it bytes as they arrive, and take frames one at a time, so that reading can pause
- * between them. It allocates memory for bytes that have arrived, never for bytes that are announced.
+ * between them. Its memory grows with the bytes that have arrived, and not with the length that a frame claims to have.
  */
 export class FrameReader {
   readonly #bodyBytesMax: number;
@@ -97,7 +97,7 @@ export class FrameReader {
       if (word === undefined) return this.#releaseInput();
       switch (this.#state) {
         case 'serial':
-          // Clients count up from 0, and get below it only after 2^31 calls.
+          // The first serial cannot be negative: clients count up from 0, and overflow only after 2^31 calls.
           if (this.#isFirst && word < 0) throw new FrameError('malformed', `a connection begins with serial ${word}`);
           this.#serial = word;
           this.#state = 'count';
@@ -138,7 +138,7 @@ export class FrameReader {
     this.#contentLeft = length;
   }
 
-  /** Returns whether the buffer's content is complete. */
+  /** Consumes as much of the current buffer as has arrived. Returns whether the buffer is complete. */
   #takeContent(): boolean {
     const isWhole = this.#input.length - this.#at >= this.#contentLeft;
     // Nearly every message is one buffer that arrives in one piece, and needs no copy.

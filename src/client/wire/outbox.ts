@@ -5,7 +5,7 @@ const slabBytes = 65_536;
 /** If less than this is left in a slab, a new one is allocated. */
 const freeBytesMin = 1_024;
 
-/** Writes values of one Avro type. avsc's types are encoders. */
+/** Encodes values of one Avro type. avsc's `Type` implements this interface. */
 export interface Encoder<T = unknown> {
   /** Returns the offset at which the value ends. If the buffer is too small, returns minus the number of missing bytes. */
   encode(value: T, buffer: Buffer, at: number): number;
@@ -19,7 +19,7 @@ type SocketWithHandle = Pick<Socket, 'writableLength'> & {
   readonly _handle?: { readonly writeQueueSize?: number } | null;
 };
 
-/** Memory into which connections write their messages one after the other, so that an idle connection holds none. */
+/** A write buffer to which messages are appended. Connections can share one, so that an idle connection needs no buffer of its own. */
 export class Slab {
   buffer: Buffer = Buffer.alloc(0);
   filled = 0;
@@ -27,7 +27,7 @@ export class Slab {
 
 /**
  * Collects messages and writes them to a socket together. Writing each by itself costs more than everything else about a message.
- * Connections share a slab: call `open`, `put` and `send` without a turn of the event loop in between.
+ * Connections may share a slab, so call `open`, `put` and `send` without a turn of the event loop in between.
  */
 export class Outbox {
   readonly #socket: Socket;
@@ -48,8 +48,9 @@ export class Outbox {
   }
 
   /**
-   * Bytes that the kernel has taken. `writableLength` falls only when a write is complete, which can take minutes for a large one on
-   * a slow line, so this reads the handle's queue, as node:net's idle timer does. Other streams count whole writes.
+   * The total number of bytes that the kernel has accepted. `writableLength` falls only when a whole write is complete, which can take minutes on a
+   * slow network. So this reads the queue of the socket's handle, as node:net's idle timer does. For a stream without those internal fields, only
+   * complete writes count.
    */
   get takenBytes(): number {
     const { bytesWritten, _bytesDispatched, _handle, writableLength } = this.#socket as SocketWithHandle;
@@ -85,7 +86,7 @@ export class Outbox {
     const piece = buffer.subarray(this.#start, filled);
     this.#start = filled;
     this.#sentBytes += piece.length;
-    // A piece that has to wait keeps its whole slab in memory, so a small one is copied.
+    // A slice that waits in the socket's queue keeps its whole slab in memory, so copy a small slice.
     const isWasteful = this.#socket.writableLength > 0 && 2 * piece.length < buffer.length;
     this.#socket.write(isWasteful ? copyOf(piece) : piece);
   }

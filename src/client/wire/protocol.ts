@@ -36,9 +36,9 @@ const depthMax = 32;
 /** Limits the length of names, because avsc splits and joins a name at each use. */
 const nameCharactersMax = 256;
 /**
- * The attributes needed to read what the other side writes. Aliases and defaults are not: they belong to the reader. avsc checks
- * each default against everything within its type, so that a chain of thirty records, each with two of the next, would keep it
- * busy for hours.
+ * The schema attributes that are kept in a protocol from the other side. All others are removed.
+ * Aliases and defaults are not needed, because only the reader's schema uses them. Defaults are also dangerous: avsc checks each one against all nested
+ * types. A chain of thirty records, each with two fields of the next, would keep it busy for hours.
  */
 const neededAttributes = new Set(
   'protocol namespace types messages request response errors one-way type name fields symbols size items values'.split(
@@ -46,7 +46,7 @@ const neededAttributes = new Set(
   ),
 );
 
-/** One of the protocols in `schemas/`, which `npm run schemas` generates from the `.avdl` files there. */
+/** Loads one of the protocols in `schemas/`, which `npm run schemas` generates from the `.avdl` files there. */
 export function ownProtocol(file: 'rpc.avpr' | 'database.avpr'): Protocol {
   const json = readFileSync(packageFile(`schemas/${file}`), 'utf8');
   const text = JSON.stringify(JSON.parse(json));
@@ -83,7 +83,7 @@ function protocolOf(text: string, hash: Buffer, json: unknown): Protocol {
   return { name: service.name, text, hash, messages: new Map(messages.map((message) => [message.name, message])) };
 }
 
-/** Removes what avsc need not see and bounds the rest, because a small schema can cause a lot of work. */
+/** Removes unneeded attributes from a protocol, and throws if it exceeds a limit. Even a small schema can cause avsc a lot of work. */
 function stripAndBound(protocol: unknown): void {
   let nodes = 0;
   let definitions = 0;
@@ -98,7 +98,7 @@ function stripAndBound(protocol: unknown): void {
     if (node === messages && !Array.isArray(node)) Object.keys(node).forEach(checkName);
     else if (!Array.isArray(node)) {
       for (const key of Object.keys(node)) if (!neededAttributes.has(key)) delete node[key];
-      // avsc also accepts types written in ways that Avro does not have, such as ["record"], so `type` is not reliable.
+      // avsc also accepts types written in ways that Avro does not have, such as ["record"], so detect definitions by their attributes, not by `type`.
       if (['fields', 'symbols', 'size', 'request'].some((key) => Object.hasOwn(node, key))) definitions += 1;
     }
     if (definitions > namedTypesMax) {
