@@ -3,8 +3,8 @@ const firstOpenMs = 1_000;
 const openMsMax = 30_000;
 
 /**
- * A circuit breaker (Nygard, "Release It!"): after several failures in a row a peer is left alone for a while, then asked once,
- * and left alone for twice as long if that fails too. Times are by a monotonic clock.
+ * A circuit breaker (Nygard, "Release It!"). After several failures in a row it opens, and the peer gets no requests for a while. Then one trial request
+ * is allowed. If that fails too, the pause doubles. All times come from a monotonic clock.
  */
 export class Breaker {
   #failures = 0;
@@ -17,7 +17,7 @@ export class Breaker {
     return this.#openMs === 0 || (nowMs >= this.#openUntilMs && !this.#isTrying);
   }
 
-  /** Returns whether the peer may be asked now, and if so expects a request. An open breaker allows only one trial request at a time. */
+  /** Call this before a request. Returns whether the request may be sent. An open breaker allows only one trial request at a time. */
   begins(nowMs: number): boolean {
     if (!this.allows(nowMs)) return false;
     this.#isTrying = this.#openMs > 0;

@@ -126,8 +126,8 @@ export class Cluster implements Service, Peers {
   }
 
   /**
-   * Waits until all other nodes have heard that this one is stopping. If it closed an idle connection just as one of them forwarded a
-   * write on it, that write's outcome would be unknown.
+   * Waits long enough for the other nodes' health checks to show that this node is stopping. Otherwise, this node might close an idle connection just as a
+   * peer forwards a write on it, and the outcome of that write would be unknown.
    */
   async awaitNoticed(): Promise<void> {
     const isHeard = [...this.#peers.values()].some(
@@ -142,8 +142,8 @@ export class Cluster implements Service, Peers {
   }
 
   /**
-   * Dials the address that other nodes use for this one. Run it when this node listens, and before it does anything that would disturb
-   * another node of the same id, such as joining that one's consumer group. Rejects with a `FatalError` if another node responds.
+   * Checks that this node's advertised address leads to this node. Rejects with a `FatalError` if another node responds there. Call it once this node
+   * listens, and before anything that would disturb another node with the same id, such as joining its consumer group.
    */
   async checkOwnAddress(): Promise<void> {
     const { self, clock, logger } = this.#options;
@@ -157,7 +157,7 @@ export class Cluster implements Service, Peers {
       );
     } catch (error) {
       if (error instanceof FatalError) throw error;
-      // The address may be meant for others only.
+      // This is only a warning, because the address may be reachable from other machines only.
       logger.warn(
         `this node cannot reach itself at ${this.ownUrl} (${(error as Error).message}), so other nodes probably cannot either: ` +
           'set NODENAME to a name or address of this machine that they can reach, and API_HOST to one that accepts it',
@@ -186,7 +186,8 @@ export class Cluster implements Service, Peers {
       (peer) => peer.canWrite(topic, partition) && this.#hasSameShardTotal(peer),
     );
     const ready = serving.filter(({ health }) => health?.ready);
-    // Peers that lag count if none is ready. Otherwise, nodes that all lag would take the partition from each other.
+    // If no peer is ready, the lagging peers are candidates. Otherwise, when all nodes lag, each would rank only itself and take the partition from the
+    // others.
     const able = ready.length > 0 ? ready : serving;
     const own = (this.#options.shard?.holds(partition) ?? true) ? (['self'] as const) : [];
     if (able.length === 0) return own;
@@ -206,7 +207,7 @@ export class Cluster implements Service, Peers {
     return undefined;
   }
 
-  /** Returns the peers that have the topic. The shards after this node's come first, so that not all nodes ask the same peer. */
+  /** Returns the peers that have the topic. They are sorted by shard, starting at this node's shard, so that not all nodes ask the same peer first. */
   holders(topic: string): readonly Holder[] {
     let holders = this.#holders.get(topic);
     if (holders === undefined) {
@@ -265,7 +266,7 @@ export class Cluster implements Service, Peers {
     return this.#options.membership.refusal !== undefined;
   }
 
-  /** The nodes that have announced themselves, but whose `standings` are missing or old: they do not respond, or this node ignores them. */
+  /** The ids of registered nodes whose table states are unknown or outdated. Such a node does not respond, or is ignored for another total in SHARD. */
   get unheard(): readonly string[] {
     if (this.#options.membership.registry === 'list') return [];
     return [...this.#peers.values()]
@@ -292,7 +293,7 @@ export class Cluster implements Service, Peers {
     return `node ${peers[0]!.id} has announced itself, but cannot be reached; check its NODENAME and the network`;
   }
 
-  /** Why this node does not use some of the others, as text for users. It is undefined if this node uses them all. */
+  /** Explains to users that a peer is ignored because its SHARD has another total. It is undefined if there is no such peer. */
   get objection(): string | undefined {
     const stranger = [...this.#peers.values()].find((peer) => !this.#hasSameShardTotal(peer));
     if (stranger === undefined) return undefined;

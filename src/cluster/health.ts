@@ -21,7 +21,7 @@ export interface Health {
   readonly readOnly: boolean;
   /** The topics that the node can be asked about. */
   readonly tables: ReadonlySet<string>;
-  /** The node's tables, by name. An old node does not report them, and each of its tables has the name of its topic. */
+  /** The node's tables, by name. An old node does not report this map. Its tables have the names of their topics. */
   readonly named?: ReadonlyMap<string, NamedTable> | undefined;
   /** The partitions that the node keeps, or undefined if it keeps whole tables. */
   readonly shard: Shard | undefined;
@@ -38,11 +38,11 @@ export interface NamedTable {
   readonly refuses?: 'read_only' | 'swap_in_progress' | undefined;
 }
 
-/** This leaves room for the longest host name with a port, and for more than a UUID. */
+/** The length limit of ids and names. The longest host name with a port fits, and so does a UUID. */
 const nameLengthMax = 300;
 const reasonLengthMax = 1_000;
 
-/** Returns undefined unless the text is a node's health report. Another program may have responded at the address. */
+/** Parses a node's health report. Returns undefined for any other text, because another program may have responded at the address. */
 export function parseHealth(text: string): Health | undefined {
   try {
     const fields = (JSON.parse(text) ?? {}) as Record<string, unknown>;

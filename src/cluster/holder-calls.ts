@@ -3,8 +3,8 @@ import type { Consistency } from '../table/consistency.ts';
 import type { HolderAnswer, HolderQuestion } from '../table/peers.ts';
 import { partitionsMax, type RawAnswer } from './peer-answer.ts';
 
-// Both ends of `POST /rpc/cluster/keys`, by which a node asks another for keys in partitions that it does not keep itself. The question is JSON. The
-// answer is a line of JSON, and then all values one after the other.
+// Encodes and parses the messages of `POST /rpc/cluster/keys`, by which a node reads from partitions that only other nodes keep. The request is JSON. The
+// response is one line of JSON, followed by the bytes of all values.
 
 type Fields = Readonly<Record<string, unknown>>;
 type Copy = HolderAnswer['copies'][number][number];
@@ -34,7 +34,7 @@ export function encodeQuestion(question: HolderQuestion): Buffer {
   return Buffer.from(text);
 }
 
-/** Returns undefined if no node would send this. */
+/** Parses the body of a request to a holder. Returns undefined if it is invalid. */
 export function parseQuestion(body: Fields): HolderQuestion | undefined {
   const { topic, partitions, level, positions = [], keys, withValues, range, meant, query, orders, example } = body;
   if (typeof topic !== 'string' || !isList(partitions, isCount) || partitions.length > partitionsMax) return undefined;
@@ -129,7 +129,7 @@ export function parseHeld(raw: RawAnswer, question: HolderQuestion): HolderAnswe
   const end = body.indexOf(lineEnd);
   try {
     const head = (JSON.parse(body.toString('utf8', 0, end < 0 ? undefined : end)) ?? {}) as Fields;
-    // This node has accepted the query, so the other one does not know a part of it.
+    // This node has already validated the query. So if the holder finds it invalid, the holder is too old for one of its features.
     if (question.query !== undefined && status === 400 && head.code === 'parameter_invalid') {
       const detail = `A node with a part of the table is too old for this query. Upgrade it. It says: ${head.detail}`;
       return new BitacoraError('partition_unavailable', detail.slice(0, 1_000));
@@ -157,7 +157,7 @@ function answerOf(head: Fields, values: Buffer, question: HolderQuestion): Holde
   if (!isCount(partitions) || partitions > partitionsMax || !isList(positions, isCount)) return undefined;
   if (positions.length !== question.partitions.length || !isList(copies, Array.isArray)) return undefined;
   if (!isList(owners, isOwner) || owners.length !== positions.length) return undefined;
-  // Without an answer to the first key, this node would ask again and again.
+  // The response must cover at least the first key, or this node would repeat the request forever.
   if (copies.length > question.keys.length || (copies.length === 0 && question.keys.length > 0)) return undefined;
   const keysMax = (question.range ?? question.query)?.limit ?? 0;
   if (!isList(keys, isText) || (question.meant === undefined && keys.length > keysMax)) return undefined;

@@ -28,10 +28,13 @@ export interface NodeFacts {
 
 const factsBytesMax = 1024 * 1024;
 const textLengthMax = 1_000;
-/** A reason may name the topic several times. */
+/** The length limit of `whyOldRecords`. It is higher than for other texts, because the reason may name the topic several times. */
 const reasonLengthMax = 4_000;
 
-/** Fetches a node's facts, with the result of `clockAhead`. Rejects with a `PeerRequestError`, also if the node is too old to have `/health/node`. */
+/**
+ * Fetches a node's facts, and estimates how far its clock is ahead of this machine's. Rejects with a `PeerRequestError`, also if the node is too old to
+ * have `/health/node`.
+ */
 export async function askFacts(
   http: PeerHttp,
   timeoutMs: number,
@@ -46,7 +49,7 @@ export async function askFacts(
   const answeredAtMs = Date.now();
   const facts = status === 200 ? parseFacts(body.toString()) : undefined;
   if (facts === undefined) throw new PeerRequestError('failed', `it has no /health/node (status ${status})`);
-  // The header has whole seconds.
+  // The header `Date` has only whole seconds, so the node's time may be up to 999 ms later.
   const shownMs = Date.parse(String(headers.date));
   return { ...facts, clockAheadMs: clockAhead([shownMs, shownMs + 999], [askedAtMs, answeredAtMs]) };
 }
@@ -77,7 +80,7 @@ export function parseFacts(text: string): NodeFacts | undefined {
     if (!reasons.every((each) => typeof each === 'string' && each.length <= reasonLengthMax)) return undefined;
     if (!counts.every((count) => Number.isSafeInteger(count) && count >= 0)) return undefined;
     if (!texts.every((each) => typeof each === 'string' && each.length <= textLengthMax)) return undefined;
-    // Settings list all tables, so only the size of the page limits them.
+    // Settings have no length limit of their own, because one may list all tables. Only the size of the response limits them.
     if (!Object.values(settings).every((each) => typeof each === 'string')) return undefined;
     // Control characters are refused, because these texts are printed on a terminal.
     if (/\p{Cc}/u.test([...texts, ...reasons, ...Object.entries(settings).flat(), ...Object.keys(tables)].join('')))

@@ -21,13 +21,13 @@ import {
 import type { RawAnswer } from './peer-answer.ts';
 import { fromJson, toJson } from './plain-data.ts';
 
-// Both ends of `POST /rpc/cluster`, by which a node forwards operations to the owner of a partition. Writes and their outcomes are arrays, as
-// release 0.1.0 has them. Other operations and their outcomes are objects.
+// Encodes and parses the messages of `POST /rpc/cluster`, by which a node forwards operations to the owner of a partition. Writes and their outcomes are
+// JSON arrays, as in release 0.1.0. Other operations and their outcomes are JSON objects.
 
 /** The value of `writeProtocol` in `/health/ready`. Release 0.1.0 does not report one. */
 export const writeProtocol = 2;
 
-/** Room for the longest error. */
+/** The bytes that a response may use for each outcome. The longest error fits. */
 const outcomeBytesMax = 2_048;
 const writesMax = 10_000;
 /** The most calls in one request. This is twice as many as a node sends at once. */
@@ -35,7 +35,7 @@ const callsMax = 2_000;
 
 type Fields = Readonly<Record<string, unknown>>;
 
-/** Returns the hash of the body in hex, as the path of the request has it. */
+/** Returns the SHA-256 of a request's body in hex, for the parameter `sha256` of its URL. */
 export function sha256(body: Buffer): string {
   return createHash('sha256').update(body).digest('hex');
 }
@@ -58,7 +58,7 @@ function encodeWrite(write: OwnedWrite): Fields {
   };
 }
 
-/** Returns undefined if no node would send this. */
+/** Parses the body of a request with forwarded operations. Returns undefined if it is invalid. */
 export function parseCalls(body: Fields): OwnerCall | undefined {
   const { topic, partition, groups, authors, ticket, timeoutMs } = body;
   if (typeof topic !== 'string' || !isCount(partition) || !isCount(timeoutMs)) return undefined;
@@ -148,7 +148,10 @@ export function encodeOutcomes({ calls }: OwnerCall, outcomes: readonly CallOutc
   return `${JSON.stringify({ outcomes: shown })}\n`;
 }
 
-/** Returns the size limit of the response. It includes `requestBytes` because outcomes repeat their keys, and room for a value in each result. */
+/**
+ * Returns the size limit of the response. The limit includes `requestBytes`, because outcomes repeat their keys. It also allows for a value in each
+ * result.
+ */
 export function outcomesBytesMax({ calls }: OwnerCall, requestBytes: number, valueBytesMax: number): number {
   const results = calls.filter(({ name }) => name !== writeName).length;
   return (
@@ -159,7 +162,10 @@ export function outcomesBytesMax({ calls }: OwnerCall, requestBytes: number, val
   );
 }
 
-/** The outcome of each call. A call counts as failed only if the peer says so; otherwise its outcome is unknown. */
+/**
+ * Parses the owner's response into an outcome for each call. A call counts as failed only if the owner says so. If the response is unusable, the outcome
+ * is unknown. Returns `unsent` if the node has refused the whole request.
+ */
 export function parseOutcomes(raw: RawAnswer, request: OwnerCall): readonly CallOutcome[] | 'unsent' {
   const { partition, calls } = request;
   const { status, headers, body } = raw;

@@ -10,7 +10,7 @@ import {
   topicIn,
 } from '../table/peers.ts';
 
-/** The limit on the note of a row, which must leave room for the other headers. */
+/** The length limit of a row's note, which is the metadata of a table with `keep: rows`. The note is sent as a header, and must leave room for the others. */
 const noteLengthMax = 32 * 1024;
 
 /** Returns the HTTP header lines for the result of a read: its partition and position, and the value's version. */
@@ -24,14 +24,20 @@ export function readingFields({ partition, position, found }: Reading, positions
   return fields;
 }
 
-/** Returns the headers of a response to `GET /rpc/cluster?key=`. They add all positions to `readingFields`, so that the peer can judge the answer. */
+/**
+ * Returns the headers of a response to `GET /rpc/cluster?key=`. They include the positions in all partitions, so that the peer can tell how current the
+ * answer is.
+ */
 export function answerFields(peeked: Peeked): string {
   const { positions, caughtUp, topic } = peeked;
   const all = positions.map((position, partition) => `${partition}:${position}`).join();
   return `${readingFields(peeked, all)}${noteField(peeked.found?.contentType)}Bitacora-Caught-Up: ${caughtUp}\r\nBitacora-Topic: ${printable(topic)}\r\n`;
 }
 
-/** Returns the header with the note of a kept row. Throws if the note is too long, because the peer would compare the row wrongly with only a part. */
+/**
+ * Returns the header line with a row's note, or an empty string if it has none. Throws if the note is too long, because a truncated note would make the
+ * peer compare the row wrongly.
+ */
 function noteField(stored: string | undefined): string {
   if (!isNote(stored)) return '';
   if (stored.length <= noteLengthMax)
@@ -69,7 +75,7 @@ export type Refusal =
   /** The response is not one that a node would send. */
   | 'malformed';
 
-/** Checks every field of a response to `GET /rpc/cluster?key=`: whatever answered may not be a node at all. */
+/** Parses a response to `GET /rpc/cluster?key=`, or returns why it is unusable. It validates every field, because the server may not be a node at all. */
 export function parseAnswer(raw: RawAnswer, asked: Omit<PeerQuestion, 'key'>): PeerAnswer | Refusal {
   const { status, headers, body } = raw;
   if (status >= 500 || isUnknownTable(raw)) return 'unavailable';
@@ -122,7 +128,7 @@ function parseValue(headers: RawAnswer['headers'], bytes: Buffer): StoredValue |
     timestampMs: Number(timestamp),
     expiresAtMs: expiresAt === undefined ? undefined : Number(expiresAt),
     contentType,
-    // Each caller gets bytes of its own.
+    // Return a copy, so that callers do not share a buffer.
     get value() {
       return Buffer.from(bytes);
     },

@@ -25,7 +25,7 @@ interface PeerRequestFacts {
 
 export class PeerRequestError extends Error {
   readonly fault: RequestFault;
-  /** The status and headers of a response that is `too_large`. They show whether a node responded. */
+  /** The status and headers of a response that is `too_large`. They show whether the server is a bitacora node. */
   readonly head: Omit<RawAnswer, 'body'> | undefined;
   /** Whether the peer may have received the request. */
   readonly isSent: boolean;
@@ -48,18 +48,18 @@ export interface PeerRequest {
   /** The time limit for the whole request: queue, connection, headers and body. */
   readonly timeoutMs: number;
   readonly bodyBytesMax: number;
-  /** Extra time for the response. A request that still waits for a connection at `timeoutMs` does not get it. */
+  /** Extra time for the response after `timeoutMs`. A request that is still in the queue at `timeoutMs` fails without this extra time. */
   readonly graceMs?: number;
   /** Rewrites a request that has waited for a connection, so that it can tell the peer how much time is left. */
   readonly afterWait?: (leftMs: number) => Pick<PeerRequest, 'path' | 'body' | 'authorization'>;
-  /** Header fields that tell the peer of the trace. */
+  /** The HTTP headers with which the peer continues the trace. */
   readonly trace?: Readonly<Record<string, string>> | undefined;
 }
 
 const waitingMax = 2_048;
-/** The headers need this much room, because a node lists its position in each partition there. */
+/** The size limit of a response's headers. It is large because a node lists its position in each partition there. */
 const headerBytesMax = 128 * 1024;
-/** This is shorter than the time for which a node keeps idle connections, so that the client closes first. */
+/** Idle connections are closed after this time. A node's server keeps them longer, so the client is the side that closes. */
 const idleTimeoutMs = 30_000;
 
 /** Returns the URL at which a node serves HTTP. `id` is its `host:port`. */
@@ -67,7 +67,7 @@ export function urlOf(id: string, tls = false): string {
   return `${tls ? 'https' : 'http'}://${id}`;
 }
 
-/** Sends each GET on a connection of its own. A node without peers asks only itself, and need not load undici for that. */
+/** Returns a simple client that opens a new connection for each GET. A node without peers only calls itself, and this saves it from loading undici. */
 export function singleRequests(url: string, clock: Clock): Pick<PeerHttp, 'send'> {
   return {
     async send({ path, accept, timeoutMs, bodyBytesMax }) {
@@ -79,12 +79,12 @@ export function singleRequests(url: string, clock: Clock): Pick<PeerHttp, 'send'
   };
 }
 
-// The rest of undici takes much longer to load.
+// Load only the class `Pool`, because all of undici takes much longer to load.
 const poolClass = packageOnDemand<typeof Pool>('undici/lib/dispatcher/pool.js');
 
-/** Keep-alive connections to one peer. Redirects are not followed, and responses are not judged here. */
+/** A pool of keep-alive connections to one peer. It follows no redirects, and leaves it to the caller to validate responses. */
 export class PeerHttp {
-  /** This many requests are under way at a time, and further ones wait. */
+  /** The limit on concurrent requests. Further requests wait in a queue. */
   readonly #connections = peerConnectionsMax();
   readonly #newPool: () => Pool;
   #pool: Pool | undefined;
@@ -187,13 +187,13 @@ export class PeerHttp {
   }
 }
 
-/** A timer that is this late shows that this node has stood still. */
+/** A timer that fires this late shows that this process was stalled. */
 const stalledMs = 100;
 const afterStallMsMax = 1_000;
 
 /**
- * Like `Clock.after`, but waits once more if this node has stood still. Timers run before sockets are read, so a node that wakes up would
- * blame the peer for a response that has long arrived, or for a request that has not left yet.
+ * Sets a timer, and extends it once if this process was stalled. Returns a function that cancels it. Node.js runs timers before it reads sockets. Without
+ * the extension, a node would report a timeout after a stall, although the response has arrived or the request was never sent.
  */
 function afterTimeout(clock: Clock, timeoutMs: number, callback: () => void): () => void {
   const dueMs = clock.monotonicMs() + timeoutMs;
@@ -242,7 +242,7 @@ class Exchange implements Dispatcher.DispatchHandler {
 
   onRequestStart(controller: Dispatcher.DispatchController): void {
     this.#controller = controller;
-    // Connecting took too long.
+    // The request has timed out while it was connecting.
     if (this.#isSettled) controller.abort(new PeerRequestError('timeout', 'too late'));
   }
 

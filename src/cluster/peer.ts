@@ -21,7 +21,7 @@ import { parseAnswer, type RawAnswer, type Refusal } from './peer-answer.ts';
 import { PeerHttp, PeerRequestError, type RequestFault, urlOf } from './peer-http.ts';
 import { signatureOf, signatureScheme } from './signature.ts';
 
-/** The peer's clock, in milliseconds since the epoch; NaN if the response has no date. */
+/** A health report with the time on the peer's clock. `dateMs` is in milliseconds since the epoch, or NaN if the response has no date. */
 type TimedHealth = Health & { readonly dateMs: number };
 
 /** Whether a peer responds. It is `misaddressed` if another node responds at its address, and `unknown` until the first check has ended. */
@@ -31,12 +31,12 @@ export type Reach = 'unknown' | 'reachable' | 'unreachable' | 'misaddressed';
 export type RequestOutcome = 'answered' | Refusal | RequestFault | 'breaker_open';
 
 export interface PeerOptions {
-  /** The time limit of each request for a key, from the queue to the last byte. A health check gets as long, and at least a second. */
+  /** The time limit of each request for a key, including its wait in the queue. Health checks have the same limit, but at least one second. */
   readonly timeoutMs: number;
   readonly valueBytesMax: number;
   /** Whether nodes speak TLS. */
   readonly tls: boolean | undefined;
-  /** CLUSTER_SECRET, with which questions for a key are signed. */
+  /** CLUSTER_SECRET, which signs the requests to the peer. Health checks are not signed. */
   readonly secret: string | undefined;
   readonly clock: Clock;
   readonly onOutcome: (outcome: RequestOutcome) => void;
@@ -49,17 +49,17 @@ export interface PeerOptions {
 /** Each kind of request has its own connections to a peer and its own queue, so that it never waits behind a slower kind. */
 type Lane = 'health' | 'lookups' | 'batches' | 'writes' | 'scans' | 'queries';
 
-/** A question for more keys is a batch. Queries and scans fetch their values in batches. */
+/** A request for more keys than this uses the lane `batches`. Queries and scans fetch their values in such batches. */
 const lookupKeysMax = 8;
 export const healthEveryMs = 2_000;
 const healthTimeoutMsMin = 1_000;
-/** The shortest pause between two health checks of a peer, however many requests wait for it. */
+/** `checkEarly` does nothing for this long after a health check, however many requests wait for the peer. */
 const healthPauseMsMin = 100;
-/** Extra time for a response that the peer sends at the deadline: the outcome of a write is unknown, or a query is too slow. */
+/** Extra time to receive an error that the peer sends at the deadline, such as `write_outcome_unknown` or `query_too_slow`. */
 const answerGraceMs = 1_000;
-/** Room for the problem document of a "not found". */
+/** The response to a look-up may always be this large, so that the JSON error of a "not found" fits. */
 const problemBytesMax = 16 * 1024;
-/** Room for the values that a node sends at once, and for the rest of a response about a thousand keys. */
+/** The size limit of a holder's response, not counting one more value. It covers the values and the metadata of a thousand keys. */
 const heldBytesMax = 16 * 1024 * 1024;
 const groupsBytesMax = 64 * 1024 * 1024;
 /** An empty shard, which stands in until the peer has reported which partitions it keeps. */
@@ -69,7 +69,7 @@ const emptyShard = new Shard(0, 1, 0);
 export class Peer implements AskedPeer, Holder {
   readonly id: string;
   reach: Reach = 'unknown';
-  /** The peer's last health report. `seenAtMs` is when it arrived, in milliseconds since the epoch. */
+  /** The peer's last health report. `seenAtMs` is the time of its arrival, in milliseconds since the epoch. */
   health: Health | undefined;
   seenAtMs: number | undefined;
   /** How far this node's clock is ahead of the peer's; NaN if unknown. */
@@ -78,7 +78,7 @@ export class Peer implements AskedPeer, Holder {
   readonly #lanes: Readonly<Record<Lane, PeerHttp>>;
   readonly #healthTimeoutMs: number;
   readonly #breaker = new Breaker();
-  /** The forwarded requests in progress. The key of each is the function that abandons it. */
+  /** The forwarded requests in progress. Each key of the map is a function that stops waiting for that request's response. */
   readonly #writes = new Map<() => void, Promise<unknown>>();
   #cancelCheck: () => void = () => {};
   /** When the last check ended; undefined while one is in progress, and before the first. */
@@ -96,8 +96,8 @@ export class Peer implements AskedPeer, Holder {
   }
 
   /**
-   * Whether the peer is not asked for keys, because it has failed again and again or fails its health checks. Two hundred dead peers would cost a
-   * fifth of a second for each missing key.
+   * Whether look-ups skip this peer, because its circuit breaker is open or it fails its health checks. Asking 200 dead peers would add 200 ms to each
+   * read of a missing key.
    */
   get isLeftAlone(): boolean {
     if (this.reach === 'unreachable' || this.reach === 'misaddressed') return true;
@@ -110,7 +110,7 @@ export class Peer implements AskedPeer, Holder {
     return this.reach === 'unknown' ? 1 : 0;
   }
 
-  /** Whether the peer can own a partition of the topic. It may be too far behind Kafka to be ready. */
+  /** Whether the peer can own this partition of the topic. The peer need not be ready: one that lags behind Kafka counts too. */
   canWrite(topic: string, partition: number): boolean {
     const { health } = this;
     const isServing = this.reach === 'reachable' && health?.state === 'serving' && health.tables.has(topic);
@@ -160,7 +160,7 @@ export class Peer implements AskedPeer, Holder {
     } catch (error) {
       const { fault = 'failed', head } = error instanceof PeerRequestError ? error : {};
       onOutcome(fault);
-      // A peer also works if its value is only too large for this node.
+      // If a node has sent a value that is too large for this one, the peer still works, so the breaker counts a success.
       const isNode = head !== undefined && typeof parseAnswer({ ...head, body: empty }, { topic }) === 'object';
       if (isNode) breaker.succeeded();
       // A full queue at this node is no failure of the peer.
@@ -169,7 +169,7 @@ export class Peer implements AskedPeer, Holder {
     }
   }
 
-  /** If the peer stops reporting its health, this node no longer waits for the response, and the outcome is unknown. */
+  /** Forwards operations to the peer. If the peer fails its health checks meanwhile, this stops waiting and reports the outcomes as unknown. */
   async write(call: OwnerCall): Promise<readonly CallOutcome[] | 'unsent'> {
     const { topic, timeoutMs } = call;
     const body = encodeCalls(call);
@@ -187,7 +187,7 @@ export class Peer implements AskedPeer, Holder {
       const isLeaving =
         outcomes !== 'unsent' &&
         outcomes.some((each) => each instanceof BitacoraError && each.code === 'shutting_down');
-      // The next health check would show the shutdown only up to two seconds later.
+      // Mark the peer as draining now, because the next health check may be two seconds away.
       if (isLeaving && this.health !== undefined) this.health = { ...this.health, state: 'draining', ready: false };
       return outcomes;
     } catch (error) {
@@ -218,7 +218,7 @@ export class Peer implements AskedPeer, Holder {
     }
   }
 
-  /** Returns the error for a query that ran out of time although the peer is well, and undefined after any other fault. */
+  /** Returns `query_too_slow` if a query to a reachable peer timed out or never left the queue. Returns undefined after any other fault. */
   #tooSlow({ fault, isSent }: PeerRequestError, timeoutMs: number): BitacoraError | undefined {
     if (this.reach !== 'reachable') return undefined;
     if (fault !== 'overloaded' && !(fault === 'timeout' && isSent)) return undefined;
@@ -231,7 +231,7 @@ export class Peer implements AskedPeer, Holder {
 
   #post(at: string, topic: string, body: Buffer, bodyBytesMax: number) {
     const { secret, clock } = this.#options;
-    // The node signs the path. With the hash in it, the signature covers the body too.
+    // The signature covers only the path, so the path includes a hash of the body.
     const path = `${at}?table=${topic.slice(topic.indexOf('/') + 1)}&sha256=${sha256(body)}`;
     const authorization = secret && `${signatureScheme} ${signatureOf({ to: this.id, path }, secret, clock.nowMs())}`;
     return { path, accept: 'application/json', authorization, body, bodyBytesMax };
@@ -249,14 +249,14 @@ export class Peer implements AskedPeer, Holder {
     void this.#check();
   }
 
-  /** Resolves when `health` and `reach` are from a question that was sent after the call. */
+  /** Refreshes `health` and `reach`. Resolves after a health check that began after this call. */
   async checkAnew(): Promise<void> {
     await this.#checking;
     if (this.#isClosed) return;
     await (this.#checkedAtMs === undefined && this.#checking !== undefined ? this.#checking : this.#check());
   }
 
-  /** Resolves when the forwarded requests in progress are over. A peer that leaves in good order still answers them. */
+  /** Resolves when the forwarded requests in progress have ended. A peer that shuts down gracefully still answers them. */
   async answered(): Promise<void> {
     await Promise.allSettled(this.#writes.values());
   }
@@ -298,7 +298,10 @@ export class Peer implements AskedPeer, Holder {
     if (!this.#isClosed) this.#cancelCheck = clock.after(healthEveryMs, () => void this.#check());
   }
 
-  /** One check may fail because a machine is busy, or an idle connection has ended. So only two in a row make a peer unreachable. */
+  /**
+   * Fetches the peer's health, and retries once unless the peer is already unreachable. A single request may fail just because a machine is busy, or
+   * because an idle connection was closed.
+   */
   async #askTwice(): Promise<TimedHealth> {
     try {
       return await askHealth(this.#lanes.health, this.#healthTimeoutMs);
@@ -334,7 +337,7 @@ export function percentEncode(bytes: Buffer): string {
   return text.replace(/[^\w.~-]/g, (character) => `%${character.charCodeAt(0).toString(16).padStart(2, '0')}`);
 }
 
-/** The response has the position of each partition of all tables. This is enough for some forty thousand. */
+/** The size limit of a health report. A report lists each partition of all tables, and about 40,000 partitions fit. */
 const healthBytesMax = 4 * 1024 * 1024;
 
 /** Fetches a node's health. Rejects with a `PeerRequestError`, also if the server is not a node. */

@@ -1,4 +1,5 @@
-// Arguments and results of operations as JSON. Bytes, big integers and undefined become objects with one member, whose name begins with `$`.
+// Converts the arguments and results of operations to JSON and back. JSON lacks buffers, bigints and undefined, so they become objects such as `{
+// "$integer": "12" }`.
 
 const depthMax = 16;
 
@@ -11,7 +12,7 @@ export function toJson(data: unknown): unknown {
   return Object.fromEntries(Object.entries(data).map(([name, member]) => [name, toJson(member)]));
 }
 
-/** Throws if the data is nested more deeply than any operation needs. */
+/** Restores the data that `toJson` has converted. Throws if it is nested more deeply than any operation needs. */
 export function fromJson(json: unknown, depth = 0): unknown {
   if (typeof json !== 'object' || json === null) return json;
   if (depth > depthMax) throw new RangeError('the data is nested too deeply');

@@ -1,24 +1,24 @@
 import { createHmac, timingSafeEqual } from 'node:crypto';
 
-/** How far the clocks of two nodes may be apart. It also limits how long somebody who has overheard a request can repeat it. */
+/** A signature is valid if its time is within this distance of the receiver's clock. That allows for clock skew, and limits replays of a request. */
 const ageMsMax = 5 * 60_000;
 
 /** The scheme of the header `Authorization` in which one node sends its signature to another. */
 export const signatureScheme = 'Bitacora-Node';
 
-/** The signed parts of a request. They include the recipient, so that it cannot replay the signature to other nodes. */
+/** The signed parts of a request. The recipient is one of them, so that a recipient cannot replay the request to other nodes. */
 export interface SignedRequest {
   /** The `host:port` of the node that is asked. */
   readonly to: string;
   readonly path: string;
 }
 
-/** Shows that the asking node knows CLUSTER_SECRET, without sending it. */
+/** Signs a request. The signature proves that the sender knows CLUSTER_SECRET, without revealing the secret. */
 export function signatureOf({ to, path }: SignedRequest, secret: string, atMs: number): string {
   return `${atMs}.${digestOf(`${atMs} ${to} ${path}`, secret)}`;
 }
 
-/** Shows that a node has written an entry of a registry. The first word keeps it from being the signature of a request. */
+/** Signs an entry of a registry. The signed text begins with "entry", so the result can never pass as the signature of a request. */
 export function entrySignature(entry: string, secret: string): string {
   return digestOf(`entry ${entry}`, secret);
 }

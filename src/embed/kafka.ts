@@ -20,7 +20,7 @@ export interface LogLines {
 }
 
 export interface KafkaOptions {
-  /** `host:port` of one or more brokers. They name the others. */
+  /** The `host:port` of one or more brokers. The other brokers are discovered through them. */
   readonly brokers: readonly string[];
   /** Turns TLS on. Pass `true`, or certificates in PEM format. */
   readonly tls?: TlsSettings | boolean | undefined;
@@ -32,7 +32,7 @@ export interface KafkaOptions {
   readonly rack?: string | undefined;
   /** Compresses the batches that are written. The default is `none`. */
   readonly compression?: Compression | undefined;
-  /** Records share a request only up to this size. The default is 1,000,000. */
+  /** Records are batched into one request up to this many bytes. The default is 1,000,000. */
   readonly requestBytesMax?: number | undefined;
   /** The longest time that a write waits for Kafka. */
   readonly writeTimeoutMs?: number;
@@ -90,7 +90,7 @@ export class Kafka {
 /** Opening fails if Kafka has not described the topic within this time. Reading the topic may take longer. */
 const connectWithinMs = 30_000;
 
-/** Keeps the process alive, even while Kafka is down, until the returned function is called. Calls `check` once, when Kafka should have answered. */
+/** Keeps the process alive, even while Kafka is down, until the returned function is called. Calls `check` once, after `connectWithinMs`. */
 export function whileOpen(check: () => void): () => void {
   const keeper = setInterval(() => {}, 2 ** 30);
   const cancel = systemClock.after(connectWithinMs, check);

@@ -53,17 +53,17 @@ export type LiveResult<Entry> = LiveEntries<Entry> | LiveGroups | { readonly cou
 export interface LiveParts<Entry> {
   readonly api: TableApi;
   readonly closing: AbortSignal;
-  /** Repeats the attempt while the table is being read. */
+  /** Calls `attempt`, and retries while the table is still reading its topic or sorting its keys. */
   whenReady(attempt: () => Promise<void>): Promise<void>;
-  /** Returns undefined if the table does not show the entry. */
+  /** Decodes a matching row. Returns undefined if the table skips the row, because its key or value cannot be decoded. */
   entryOf(match: QueryPage['entries'][number]): Entry | undefined;
 }
 
 const pageOptions = { lengthMax: Number.POSITIVE_INFINITY, showsKeys: false };
-/** All tables of a thread share this object, and so its time budget. It logs nothing, because errors go to the program. */
+/** Computes the live results of all tables in this thread, so they share one time budget. It logs nothing, because errors are thrown to the caller. */
 let results: LiveResults | undefined;
 
-/** Returns each result that differs from the one before. A loop that is slow gets only the latest. */
+/** Yields the result of a query, and then each result that differs from the previous one. A slow consumer gets only the latest. */
 export async function* liveResults<Entry>(
   parts: LiveParts<Entry>,
   options: LiveOptions,
@@ -81,11 +81,11 @@ export async function* liveResults<Entry>(
   let latest: LiveOutcome | undefined;
   const take = async (): Promise<void> => {
     if (hasEnded()) return;
-    // The library has all rights and never withdraws a table, so a subscription is not over before it is closed.
+    // The cast is safe. Only lost rights or a removed table end a subscription early, and neither happens in the library.
     latest = (subscription.take() as LiveOutcome | undefined) ?? latest;
     if (latest?.error !== undefined) throw latest.error;
   };
-  // A program that holds a result may never ask for the next one, and then `finally` does not run.
+  // Clean up on abort too. The caller may never resume the generator, and then `finally` does not run.
   const end = (): void => {
     for (const signal of signals) signal.removeEventListener('abort', end);
     subscription.close();
@@ -112,7 +112,7 @@ export async function* liveResults<Entry>(
   }
 }
 
-/** Throws `parameter_invalid`. */
+/** Converts the options of `live` into a query. Throws `parameter_invalid` if an option is invalid. */
 function queryOf(options: LiveOptions): Query {
   refuseIncludes(options);
   return checked(() => {

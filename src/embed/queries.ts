@@ -49,7 +49,7 @@ export interface ChangesOptions extends CountOptions {
 /** A list of indexes, each given by its field or fields. */
 export type Indexes = readonly (string | readonly string[])[];
 
-/** Throws `parameter_invalid` if an option is invalid. The returned limit applies to all pages together. */
+/** Validates the options of `find`, and converts them for `parseQuery`. Throws `parameter_invalid`. The returned limit is the total for all pages. */
 export function findTexts(options: FindOptions): QueryTexts & { readonly limit: number } {
   refuseIncludes(options);
   return checked(() => {
@@ -58,7 +58,7 @@ export function findTexts(options: FindOptions): QueryTexts & { readonly limit: 
   });
 }
 
-/** Throws `parameter_invalid` if an option is invalid. The returned limit applies to all pages together. */
+/** Validates the options of `groups`, and converts them for `parseQuery`. Throws `parameter_invalid`. The returned limit is the total for all pages. */
 export function groupTexts(options: GroupOptions): QueryTexts & { readonly limit: number } {
   refuseIncludes(options);
   return checked(() => {
@@ -67,7 +67,7 @@ export function groupTexts(options: GroupOptions): QueryTexts & { readonly limit
   });
 }
 
-/** Throws `parameter_invalid` if the argument is invalid. */
+/** Validates the options of `count`, and converts them for `parseQuery`. Throws `parameter_invalid`. */
 export function countTexts(options: CountOptions): QueryTexts {
   refuseIncludes(options);
   return checked(() => {
@@ -76,13 +76,13 @@ export function countTexts(options: CountOptions): QueryTexts {
   });
 }
 
-/** Throws `parameter_invalid` if the argument is invalid. */
+/** Validates the options of `changes`, and converts them for `parseQuery`. Throws `parameter_invalid`, but only warns of unknown options. */
 export function changesTexts(options: ChangesOptions): QueryTexts {
   warnOfOptions('changes', options, ['where', 'prefix', 'initial']);
   return checked(() => filterTexts(options));
 }
 
-/** Throws `parameter_invalid` if the argument is invalid. */
+/** Validates the option `indexes`, and returns each index as a list of fields. Throws `parameter_invalid`. */
 export function indexListOf(indexes: Indexes): IndexList {
   return checked(() => {
     if (!Array.isArray(indexes))
@@ -94,7 +94,7 @@ export function indexListOf(indexes: Indexes): IndexList {
   });
 }
 
-/** Throws `parameter_invalid` if the argument is invalid. */
+/** Validates and returns the option `columns`. Throws `parameter_invalid`. */
 export function columnListOf(columns: readonly string[]): readonly string[] {
   return checked(() => {
     const list = fieldNames('columns', columns);
@@ -104,7 +104,7 @@ export function columnListOf(columns: readonly string[]): readonly string[] {
   });
 }
 
-/** Throws `parameter_invalid` if the argument is invalid. */
+/** Validates and returns the option `types`. Throws `parameter_invalid`. */
 export function checkedTypes(types: TypeList): TypeList {
   return checked(() => {
     if (typeof types !== 'object' || Symbol.iterator in types)
@@ -144,7 +144,7 @@ function filterTexts({ where, prefix = '' }: CountOptions): QueryTexts {
   return { where: whereJson(where), prefix: Buffer.from(prefix as string) };
 }
 
-/** Turns a `TypeError` into `parameter_invalid`. */
+/** Calls `read` and returns its result. If it throws a `TypeError`, this throws `parameter_invalid` instead. */
 export function checked<T>(read: () => T): T {
   try {
     return read();

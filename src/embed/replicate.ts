@@ -13,7 +13,10 @@ import { asBuffer, type Format, json } from './value-formats.ts';
 
 /** State that changes only by commands. The same commands in the same order must lead to the same state everywhere. */
 export interface StateMachine<C, R> {
-  /** Returns what `propose` resolves with. If it throws, `propose` rejects with that, and the command must have changed nothing. */
+  /**
+   * Applies a command to the state. `propose` resolves with the result, or rejects with the error that this throws. If it throws, it must leave the state
+   * unchanged.
+   */
   apply(command: C, record: { readonly offset: number; readonly timestampMs: number }): R;
   /** Returns the whole state, for `restore`. It is needed only with `snapshotPath`. */
   snapshot?(): Uint8Array;
@@ -45,7 +48,7 @@ interface Proposal {
 
 interface SnapshotHeader {
   readonly topicId: string | undefined;
-  /** The landmarks that identify the topic. They are set only if there is no `topicId`. */
+  /** Describes some records by which the topic can be recognized. It is set only if Kafka provides no `topicId`. */
   readonly landmarks?: string | undefined;
   readonly position: number;
   readonly leaderEpoch: number;
@@ -56,8 +59,8 @@ const snapshotEveryMs = 60_000;
 const [memberIdBytes, idBytes] = [12, 16];
 
 /**
- * Keeps the state machine equal on all members: each applies every command of the topic in the same order. Resolves when this member has applied all
- * existing commands.
+ * Starts one member of a replicated state machine. All members apply the topic's commands in the same order, and so reach the same state. Resolves when
+ * this member has applied all existing commands.
  */
 export async function replicate<M extends Machine>(options: ReplicateOptions<M>): Promise<Replicated<M>> {
   return whenOpen(new Replicated(options));
@@ -79,7 +82,7 @@ export class Replicated<M extends Machine> extends Openable {
   #savedPosition = 0;
   #saving: Promise<void> = Promise.resolve();
   readonly #stopWaiting: () => void;
-  /** Resolves when all commands have been applied that the topic held. */
+  /** Resolves when this member has applied all commands that were in the topic at its start. */
   readonly opened: Promise<void>;
 
   constructor(options: ReplicateOptions<M>) {
@@ -130,8 +133,8 @@ export class Replicated<M extends Machine> extends Openable {
   }
 
   /**
-   * Writes the command, and resolves with what the machine returned for it, once it is applied here. After `write_outcome_unknown`, the command
-   * may be applied, now or later. With other errors, it never is.
+   * Writes the command to the topic, and waits until this member has applied it. Resolves with the result of the machine's `apply`, or rejects with its
+   * error. After `write_outcome_unknown`, the command may have been applied, or may be later. After any other error, it changes nothing.
    */
   async propose(command: CommandOf<M>): Promise<ResultOf<M>> {
     if (this.isClosed) throw new BitacoraError('shutting_down', 'This member was closed.');

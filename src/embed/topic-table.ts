@@ -59,7 +59,7 @@ import {
 
 export type { ChangesOptions };
 
-/** Where a write is in the topic. */
+/** The result of a write, with the partition and offset of its record. */
 export type Written = Omit<WrittenRecord, 'key'>;
 
 /** How much of the topic has been read since the start. */
@@ -74,7 +74,7 @@ interface TableOptions<V, K> {
   readonly value?: Format<V> | FormatOf<V>;
   /** By default, keys are text. */
   readonly key?: Format<K> | FormatOf<K>;
-  /** Returns a substitute for a value that is not in the format, or undefined to treat the key as missing. Without this function, reads throw. */
+  /** Called for a value that cannot be decoded. It returns a substitute, or undefined to treat the key as missing. Without this callback, such reads throw. */
   readonly onUndecodable?: (error: UndecodableError) => V | undefined;
   /** Creates the topic with this many partitions if it does not exist. */
   readonly createWithPartitions?: number;
@@ -84,7 +84,7 @@ interface TableOptions<V, K> {
   readonly types?: TypeList;
   /** The fields to index, such as `['ean', ['category', 'price']]`. Indexes make `find` and `count` fast, and never change results. */
   readonly indexes?: Indexes;
-  /** Fields whose columns are built before the table opens. Others are built by the first query that scans them. */
+  /** The fields to decode and cache for queries before the table opens. Any other field is cached by the first query that scans it. */
   readonly columns?: readonly string[];
   /** Keeps a snapshot in this file, so that the next start need not read the whole topic. */
   readonly snapshotPath?: string;
@@ -108,10 +108,10 @@ export type TableChange<V, K, Reason = 'deleted' | 'expired'> =
   | { readonly type: 'synced' }
   | { readonly type: 'reset' };
 
-/** With `where`, a key is also deleted if its value stops matching. */
+/** An event of `changes` with `where`. A key whose value stops matching gets a `delete` event with the reason `unmatched`. */
 type MatchChange<V, K> = TableChange<V, K, 'deleted' | 'expired' | 'unmatched'>;
 
-/** A value that is not in the format of the table. */
+/** The error for a stored value that the table's format cannot decode. */
 export class UndecodableError extends BitacoraError {
   readonly key: Buffer;
   readonly value: Buffer;
@@ -278,8 +278,8 @@ export class TopicTable<V, K = string> extends Openable {
   }
 
   /**
-   * The entries whose values match a filter, page by page. Each page is of one moment, so an entry whose sort fields change meanwhile may come
-   * twice, or not at all.
+   * Yields the entries whose values match a filter. They are read in pages, and each page shows the table at one moment. An entry whose sort fields change
+   * between two pages may be yielded twice, or not at all.
    */
   async *find(options: FindOptions = {}): AsyncGenerator<[K, Entry<V>], void> {
     const texts = findTexts(options);
@@ -304,7 +304,7 @@ export class TopicTable<V, K = string> extends Openable {
     return (await this.#query(parseQuery(countTexts(options)))).count!;
   }
 
-  /** The groups of the values that match a filter, page by page as in `find`. */
+  /** Groups the values that match a filter, and yields the groups. They are read in pages, and the table may change between two pages. */
   async *groups<By extends string = never, Values extends Aggregates = Record<never, never>>(
     options: GroupOptions<By, Values>,
   ): AsyncGenerator<Group<By, Values>, void> {
@@ -386,10 +386,11 @@ export class TopicTable<V, K = string> extends Openable {
   }
 
   /**
-   * Resolves when all in-sync replicas have the value and `get` returns it. After `write_outcome_unknown`, nobody knows whether Kafka has it.
+   * Writes a value. Resolves when all in-sync replicas have it and `get` returns it. After the error `write_outcome_unknown`, Kafka may or may not have
+   * it.
    */
   async put(key: K, value: V, { ttlMs, ...others }: { readonly ttlMs?: number } = {}): Promise<Written> {
-    // The client's `put` takes conditions, and ignoring one here would overwrite a value.
+    // Refuse unknown options. The HTTP client's `put` takes conditions, and silently ignoring one here could overwrite a value.
     const unknown = Object.entries(others).find(([, option]) => option !== undefined)?.[0];
     if (unknown !== undefined) {
       throw new BitacoraError('parameter_unknown', `A table's put has no option "${unknown}"; it takes only ttlMs.`);
@@ -408,16 +409,16 @@ export class TopicTable<V, K = string> extends Openable {
     const text = this.#byValue?.textOf(key);
     const given = text === undefined ? asBuffer(await this.#key.encode(key)) : { text };
     this.#checkOpen();
-    // Unlike the other doors, this one takes any time to live, such as what is left until a deadline that has passed.
+    // Unlike a node's APIs, this accepts any finite time to live. It may be negative, for example if it was computed from a deadline that has passed.
     const expiresAtMs =
       ttlMs === undefined ? undefined : Math.max(1, Date.now() + Math.min(Math.ceil(ttlMs), ttlMsMax));
     const { key: _, ...written } = await this.#api.writes.one({ key: given, value, expiresAtMs }, 'applied');
     return written;
   }
 
-  /** Not part of the public interface. Resolves when memory has all that the partition held at the call. */
+  /** Not part of the public interface. Resolves when the table has applied all records that the partition had at the time of the call. */
   async reach(partition: number): Promise<void> {
-    // After a commit, the last stable offset follows some milliseconds later.
+    // Use the high watermarks, because the last stable offset lags a few milliseconds behind a commit.
     const ends = await this.#log.highWatermarks();
     const positions = new Map([[partition, ends[partition] ?? 0]]);
     await this.#api.reads.read(anyKey, { level: 'session', positions });
@@ -442,7 +443,7 @@ export class TopicTable<V, K = string> extends Openable {
       const { progress } = this.#table.status();
       if (progress !== undefined) onProgress?.(progress);
     }
-    // A snapshot has values whose schemas were never asked for in this process.
+    // Values from a snapshot have not passed through `prepare`, so their schemas must be fetched now.
     if (this.#options.snapshotPath !== undefined) await this.#prepareStored();
     const { keys, columns } = this.#table;
     await this.#whenReady(async () => keys.finder?.ready(true));
@@ -484,7 +485,7 @@ export class TopicTable<V, K = string> extends Openable {
   fresh(key: K): Entry<V> | undefined {
     const bytes = this.#bytesOf(key);
     if (bytes === undefined) return undefined;
-    // Without peers and consistency, there is nothing to wait for.
+    // This read is synchronous, because it asks no peers and demands no consistency level.
     const { found } = this.#api.reads.read(bytes) as { found: StoredValue | undefined };
     return found && this.#entryOf(bytes, found);
   }

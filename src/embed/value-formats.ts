@@ -26,11 +26,11 @@ export interface Format<T> {
   encode(value: T): Uint8Array | Promise<Uint8Array>;
   /** Throws if the bytes are not in this format. `contentType` is the record's content type. */
   decode(bytes: Buffer, contentType?: string): T;
-  /** Gets what `decode` needs for these bytes, if that takes time. Called once for each record, before `decode`. */
+  /** Fetches anything that `decode` needs for these bytes, such as a schema. It is called for each record before `decode`, and may be called again. */
   prepare?(bytes: Buffer, contentType?: string): Promise<unknown> | undefined;
 }
 
-/** How a table finds the keys of a format by their values. */
+/** Lets a table look up keys by their decoded values instead of their bytes, so that all spellings of a key match. */
 export interface KeysByValue<T> {
   readonly format: TableFormat;
   textOf(key: T): Buffer;
@@ -45,7 +45,10 @@ export function keysByValue<T>(format: Format<T>): KeysByValue<T> | undefined {
 
 const encodedByTable = new WeakSet<object>();
 
-/** Converts a value for a write. A table with schemas gets JSON, because it chooses the record's type and headers from its other values. */
+/**
+ * Encodes a value for a write. With a schema registry, it returns JSON for the table to encode, because the table chooses the record's type and headers
+ * from its existing values.
+ */
 export async function givenValue<T>(format: Format<T>, value: T): Promise<Write['value']> {
   return encodedByTable.has(format)
     ? { text: Buffer.from(jsonOf(value)), form: 'json' }
@@ -54,11 +57,14 @@ export async function givenValue<T>(format: Format<T>, value: T): Promise<Write[
 
 const queried = new WeakMap<object, StoredFormat>();
 
-/** Returns the format by which queries read the values. Throws `parameter_invalid` if a format with `prepare` is to have indexes or `columns`. */
+/**
+ * Returns the format that queries use to read the values. `buildsAtStart` says whether the table has `indexes` or `columns`. If it does, a user's own
+ * format with `prepare` causes `parameter_invalid`.
+ */
 export function queriedAs<T>(format: Format<T>, buildsAtStart: boolean): StoredFormat {
   const known = queried.get(format);
   if (known !== undefined) return known;
-  // An index or column would miss the values that it has met before they could be decoded.
+  // An index or column would miss the values that it reads before `prepare` has made them decodable.
   if (buildsAtStart && format.prepare !== undefined) {
     throw new BitacoraError(
       'parameter_invalid',
@@ -68,7 +74,7 @@ export function queriedAs<T>(format: Format<T>, buildsAtStart: boolean): StoredF
   return decodedBy((buffer, view, contentType) => decodedJson(format.decode(buffer, contentType), view));
 }
 
-/** Builds a stored format from `read`, which returns a value's JSON as it is shown or queried, like a `Codec`, or throws. */
+/** Builds a stored format from a decoder. `read` returns a value's JSON, either for responses (`shown`) or for queries (`queried`). It may throw. */
 function decodedBy(
   read: (buffer: Buffer, view: 'shown' | 'queried', contentType: string | undefined) => string | undefined,
 ): StoredFormat {
@@ -80,7 +86,7 @@ function decodedBy(
   };
 }
 
-/** Returns the format by which `$search` reads keys that the table finds by their bytes. It sees them as `format` decodes them. */
+/** Returns the key format for a table that looks up keys by their bytes. With it, `$search` sees each key as `format` decodes it. */
 export function searchedAs<T>(format: Format<T>): StoredFormat {
   if (format === bytes || format === string) return plain.key;
   const members = (latin1: string): string => {
@@ -90,7 +96,7 @@ export function searchedAs<T>(format: Format<T>): StoredFormat {
   return { ...plain.key, members };
 }
 
-/** A format that depends on the topic. */
+/** A function that creates a format for the keys or the values of a certain topic. */
 export type FormatOf<T> = (place: FormatPlace) => Format<T>;
 
 export interface FormatPlace {
@@ -133,7 +139,7 @@ export const string: Format<string> = {
 
 queried.set(bytes, plain.value).set(string, plain.value);
 
-/** JSON. Nobody checks that a value really is a `T`. A number that JavaScript would round is read as a string with all its digits. */
+/** Returns the JSON format. It does not check that a value is a `T`. A number that JavaScript would round is decoded as a string with all its digits. */
 export function json<T>(): Format<T> {
   const encode = (value: T): Buffer => Buffer.from(jsonOf(value));
   const format: Format<T> = { encode, decode: (buffer) => parseExactly(string.decode(buffer)) as T };
@@ -193,8 +199,8 @@ export function registry<T>(connection: RegistryOptions): FormatOf<T> {
 }
 
 /**
- * A format that needs no registry, by its name in docs/FORMATS.md, such as `msgpack`. Values are their JSON, and keys are text.
- * `avro/NAME` and `protobuf/NAME` name a type in the file or folder `schemaPath`.
+ * Returns a format by its name in docs/FORMATS.md, such as `msgpack`. These formats need no registry. Values are given and returned in their JSON form,
+ * and keys as text. `avro/NAME` and `protobuf/NAME` name a type in the file or folder `schemaPath`.
  */
 export function formatNamed<T>(
   name: EncodingName | FileFormatName,
@@ -226,7 +232,7 @@ export function formatNamed<T>(
   };
 }
 
-/** A decoded key is text, as over HTTP. */
+/** Converts a key to the text that an HTTP client would send: a string as it is, and anything else as JSON. */
 function keyText(key: unknown): Buffer {
   return asBuffer(string.encode(typeof key === 'string' ? key : jsonOf(key)) as Buffer);
 }

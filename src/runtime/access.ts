@@ -16,11 +16,14 @@ export interface Grant {
   readonly table: string | undefined;
   /** The prefix that keys must have, with one character for each byte. */
   readonly prefix: string;
-  /** In a `JwtLine`, the prefix goes on with these claims, each followed by the bytes `after`. */
+  /**
+   * In a `JwtLine`, the claims whose values are appended to `prefix`, each followed by its `after`. For example, `{sub}:` has the name `sub` and `:` after
+   * it.
+   */
   readonly claims?: readonly { readonly name: string; readonly after: string }[];
 }
 
-/** One line of the access file. A name may have several, to replace its token without an interruption. */
+/** One line of the access file. Several lines may have the same name, so that a token can be replaced without an interruption. */
 export interface Entry {
   readonly name: string;
   /** Identifies the client: the `hashOf` its token, or the `certificateKey` of its certificate. */
@@ -33,7 +36,7 @@ export interface Entry {
   readonly lack?: string | undefined;
 }
 
-/** A line that gives its rights to each JWT that meets the condition. No token has its key. */
+/** A line of the access file that gives its rights to each JWT that meets the condition. Its `key` is a placeholder that matches no token. */
 export interface JwtLine extends Entry {
   readonly condition: Condition;
 }
@@ -67,7 +70,7 @@ const names = /^[\w.@-]{1,64}$/;
  * look-up by hash need not take constant time either: a part of the hash reveals nothing about the token.
  */
 export function hashOf(token: string | Buffer): string {
-  // `hash` takes almost twice as long if it has to encode a JWT itself.
+  // Convert a string to a buffer first, because `hash` takes almost twice as long if it gets a JWT as a string.
   return `sha256:${hash('sha256', typeof token === 'string' ? Buffer.from(token) : token)}`;
 }
 
@@ -191,7 +194,7 @@ export function prefixesOf({ grants }: Pick<Entry, 'grants'>, right: Right, topi
     .map(({ prefix }) => prefix);
 }
 
-/** SQL uses the resources of the whole node, so the administrator of a prefix does not get it. */
+/** Whether a grant includes the right. `admin` includes all rights, but `admin` for a key prefix lacks `sql`, because SQL uses the whole node's resources. */
 function includes(grant: Grant, right: Right): boolean {
   return grant.right === right || (grant.right === 'admin' && (right !== 'sql' || grant.prefix === ''));
 }
@@ -214,7 +217,7 @@ export function maySql(entry: Entry, table: string): boolean {
   return prefixesOf(entry, 'sql', table).length > 0 && prefixesOf(entry, 'read', table).length > 0;
 }
 
-/** Returns a text that is equal only for entries that see the same rows in SQL. It is empty without any right `sql`. */
+/** Returns a fingerprint of an entry's rights in SQL: entries with the same fingerprint see the same rows. It is empty if the entry has no right `sql`. */
 export function sqlRightsOf({ grants }: Entry): string {
   const [sql, read] = (['sql', 'read'] as const).map((right) => {
     const own = grants.filter((grant) => includes(grant, right)).map(({ table = '*', prefix }) => `${table}/${prefix}`);
@@ -260,7 +263,10 @@ export class AccessList implements Service {
     this.#file.stop();
   }
 
-  /** Looks up the current rights, so call it for each request, even on a connection that stays open. */
+  /**
+   * Returns the entry with this key, provided that it has `name` if one is given. Rights can change, so call this for each request, even on an open
+   * connection.
+   */
   find(key: string, name?: string): Entry | undefined {
     const entry = this.#entries.get(key);
     return name === undefined || name === entry?.name ? entry : undefined;

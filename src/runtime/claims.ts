@@ -5,8 +5,8 @@ export type Claims = Readonly<Record<string, unknown>>;
 export type ClaimValue = string | number | boolean;
 
 /**
- * Returns the claim of this name, or undefined. Dots lead into objects, as in `realm_access.roles`. A name may also have dots of its own, as
- * in `https://example.com/company`, and the longest one that exists counts.
+ * Returns the claim with this name, or undefined. A dot selects a nested member, as in `realm_access.roles`. A member's own name may contain dots too, as
+ * in `https://example.com/company`. If several members match, the one with the longest name wins.
  */
 export function claimOf(claims: unknown, name: string): unknown {
   if (typeof claims !== 'object' || claims === null || Array.isArray(claims)) return undefined;
@@ -24,7 +24,7 @@ export function isClaimValue(value: unknown): value is ClaimValue {
   return typeof value === 'string' || typeof value === 'boolean';
 }
 
-/** Says what a token has in place of a usable claim, without its value. */
+/** Describes a claim for an error message, such as "missing" or "a list". The description never includes the claim's value. */
 export function kindOfClaim(value: unknown): string {
   if (value === undefined) return 'missing';
   if (value === null) return 'null';

@@ -20,7 +20,7 @@ interface Answer {
   readonly fields: Readonly<Record<string, unknown>>;
 }
 
-/** A response may have other tokens beside the one that is used. */
+/** The size limit of a response. It allows for several tokens, because a response may have others besides the access token. */
 const responseBytesMax = 4 * tokenBytesMax;
 const unstatedLifetimeMs = 5 * 60_000;
 /** The error codes of RFC 6749, section 5.2. No other text of a response is shown, because it may quote the request. */
@@ -47,7 +47,7 @@ async function requestToken(client: ClientCredentials, clock: Clock, signal: Abo
   const encoded = `${encodeURIComponent(username)}:${encodeURIComponent(password)}`;
   const literal = `${username}:${password}`;
   let answer = await post(client, encoded, signal);
-  // The RFC has the id and the secret URL-encoded, but some servers do not decode them.
+  // The RFC requires the id and the secret to be URL-encoded. Some servers do not decode them, so retry without the encoding.
   if (isRefusal(answer) && literal !== encoded) answer = await post(client, literal, signal);
   const { access_token: value, expires_in: seconds, error } = answer.fields;
   if (answer.status !== 200) {
@@ -80,7 +80,7 @@ function fieldsOf(body: string): Answer['fields'] {
   try {
     return JSON.parse(body) ?? {};
   } catch {
-    // The parser's message would quote the body.
+    // Drop the parser's error, because its message would quote the body, which may contain a token.
     return {};
   }
 }

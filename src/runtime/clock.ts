@@ -10,13 +10,13 @@ export interface Clock {
    */
   after(delayMs: number, callback: () => void): () => void;
   /**
-   * Adds `units` to the work done so far, and returns all work as milliseconds. A unit is the work on one byte of a row. Tests count work, so that a
-   * busy machine changes no query's path. Without this method, work is measured by `monotonicMs`.
+   * A simulated clock for work, for tests. It adds `units` to the work done so far, and returns the total as milliseconds. A unit is the work on one byte
+   * of a row. This makes queries behave the same on a busy machine. Without this method, work is measured by `monotonicMs`.
    */
   workMs?(units: number): number;
 }
 
-/** Adds `units` of work, and returns the time by which slices of work and pages of results are limited. */
+/** Returns the time that limits slices of work and pages of results. That is the monotonic time, unless a test's clock counts the `units` of work instead. */
 export function workMs(clock: Clock, units = 0): number {
   return clock.workMs === undefined ? clock.monotonicMs() : clock.workMs(units);
 }
@@ -38,7 +38,7 @@ export class DeadlineTimer {
   #setForMs = Number.POSITIVE_INFINITY;
   #cancel: () => void = () => {};
 
-  /** `expire` ends what is due by `nowMs`, and returns the next deadline, or Infinity if there is none. Times are monotonic. */
+  /** The callback `expire` handles all deadlines up to `nowMs`. It returns the next deadline, or Infinity if there is none. Times are monotonic. */
   constructor(clock: Clock, expire: (nowMs: number) => number) {
     this.#clock = clock;
     this.#expire = expire;
@@ -77,8 +77,8 @@ export function pause(clock: Clock, delayMs: number, signal?: AbortSignal): Prom
 }
 
 /**
- * Resolves like `promise`, or with undefined as soon as `signal` aborts. Unlike `Promise.race` with a promise that
- * outlives it, it leaks nothing.
+ * Resolves like `promise`, or with undefined as soon as `signal` aborts. Use it instead of `Promise.race` with a long-lived promise, which leaks memory at
+ * each call.
  */
 export function unlessAborted<T>(promise: Promise<T>, signal: AbortSignal): Promise<T | undefined> {
   return new Promise((resolve, reject) => {
@@ -124,8 +124,8 @@ export class Backoff {
 }
 
 /**
- * Returns the least amount by which another machine's clock is ahead of this one's. It compares the time that the machine showed with the period of
- * the request. The result is 0 if the clocks may agree, and negative if the other clock is behind.
+ * Estimates how far another machine's clock is ahead of this one's. The first range is the time that the machine reported. The second is the start and end
+ * of the request, by this machine's clock. Returns the gap between the ranges: 0 if they overlap, and negative if the other clock is behind.
  */
 export function clockAhead(
   [shownFromMs, shownToMs]: readonly [number, number],

@@ -2,5 +2,5 @@ import { createRequire } from 'node:module';
 
 const require = createRequire(import.meta.url);
 
-// An import would first search the package's long loader for its exports, in each thread. That takes three times as long as to run it.
+// Use `require`, because `import` would first scan the package's large loader file for exports, in each thread. That takes three times as long as running it.
 export const { crc32c } = require('@node-rs/crc32') as typeof import('@node-rs/crc32');

@@ -7,8 +7,8 @@ const filesShare = 4;
 const filesLeast = 64;
 
 /**
- * Leaves enough descriptors for files: a log that cannot open its files is worse than a rejected client. `limit` is
- * undefined if unknown.
+ * Returns `connectionsMax`, lowered if needed to leave enough descriptors for files. Rejecting a client is better than a broker that cannot open its log
+ * files. `limit` is the process's limit on descriptors, or undefined if it is unknown.
  */
 export function connectionsWithin(limit: number | undefined, connectionsMax: number): number {
   if (limit === undefined) return connectionsMax;
@@ -33,14 +33,17 @@ export function brokerConnectionsMax(): number {
 }
 
 /**
- * Returns how many connections to one other node each kind of request may have. Five kinds use many, and their descriptors come out of
- * those for files, so a low limit leaves the five kinds 30 connections together.
+ * Returns the size of each connection pool to a peer, from 6 to 32. A peer has five busy pools, one for each kind of request. They use descriptors that
+ * are reserved for files, so a low descriptor limit gives them only 30 connections together.
  */
 export function peerConnectionsMax(): number {
   return Math.min(32, Math.max(6, Math.floor((descriptorLimit() ?? Number.POSITIVE_INFINITY) / 256)));
 }
 
-/** Makes the server drop new connections while all servers of this thread together use the fraction `part` of the node's share. */
+/**
+ * Makes the server drop new connections when too many are open. The connections of all servers in this thread count together. The limit is the node's
+ * share of the descriptors, multiplied by `part`.
+ */
 export function limitConnections(server: Server, part = 1): void {
   const connectionsMax = Math.floor(shareOf('node') * part);
   server.prependListener('connection', (socket: Socket) => {

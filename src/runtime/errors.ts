@@ -365,7 +365,7 @@ interface ErrorFacts {
 export class BitacoraError extends Error {
   readonly code: ErrorCode;
   readonly detail: string;
-  /** With `position_unknown`, the current ends of the partitions in which the session's position lies beyond the end. */
+  /** Set with `position_unknown`. It has the current end of each partition for which the session's position was too high. */
   readonly ends: ReadonlyMap<number, number> | undefined;
   /** With `condition_failed`, the key's current version, or undefined if the key has no value. */
   readonly current: { readonly partition: number; readonly offset: number } | undefined;
@@ -384,7 +384,7 @@ export function hasCode<Code extends ErrorCode>(error: unknown, code: Code): err
   return error instanceof BitacoraError && error.code === code;
 }
 
-/** Returns the `BitacoraError` that the work throws in place of its result. A bug still throws. */
+/** Calls `work` and returns its result. If it throws a `BitacoraError`, that error is returned instead. Any other error is rethrown. */
 export function orError<T>(work: () => T): T | BitacoraError {
   try {
     return work();
@@ -399,7 +399,7 @@ export function knownError(error: unknown): BitacoraError {
   throw error;
 }
 
-/** Returns the result, unless it is an error. */
+/** Returns `result`, or throws it if it is a `BitacoraError`. */
 export function orThrow<T>(result: T | BitacoraError): T {
   if (result instanceof BitacoraError) throw result;
   return result;

@@ -13,9 +13,9 @@ export interface FileWatcher {
 const checkEveryMs = 1_000;
 
 /**
- * Files that options name, read again when they change. They are read every second, because editors and Kubernetes put another file in place
- * of the old one, which events of the file system miss. A change counts when two reads in a row find it: the first may come while a file is
- * being written, or between two files that belong together.
+ * Reads the files that options name, and reloads them when they change. It polls every second, because editors and Kubernetes replace a file with a new
+ * one, which file system events miss. A change counts only when two reads in a row agree. The first read may see a half-written file, or an update of only
+ * one of two related files.
  */
 export class WatchedFiles {
   readonly #paths: ReadonlyArray<readonly [env: string, path: string]>;
@@ -24,7 +24,7 @@ export class WatchedFiles {
   #cancel: () => void = () => {};
   #isStopped = false;
 
-  /** `paths` has the files by the environment variables that name them. Throws a `FatalError` if one cannot be read, or is empty. */
+  /** `paths` maps the name of each option to its file. Throws a `FatalError` if a file cannot be read, or if it is empty and `mayBeEmpty` is false. */
   constructor(paths: Readonly<Record<string, string>>, { mayBeEmpty = false } = {}) {
     this.#paths = Object.entries(paths);
     this.#decode = mayBeEmpty ? (_env, _path, bytes) => decodeLoosely(bytes) : optionText;

@@ -6,7 +6,10 @@ import { setTimeout as sleep } from 'node:timers/promises';
 /** The pauses between the attempts to rename a file that is in use. */
 const renamePausesMs = [10, 20, 40, 80, 150, 300, 600, 800];
 
-/** Forces new, changed and removed names in a folder to the disk. Windows and some shared folders cannot, and do it in their own time. */
+/**
+ * Flushes a folder's entries to disk, so that created, renamed and deleted files survive a crash. It does nothing on Windows and on those shared folders
+ * that do not support this.
+ */
 export async function syncFolder(path: string, disk: Pick<typeof files, 'open'> = files): Promise<void> {
   try {
     const handle = await disk.open(path, 'r');
@@ -40,8 +43,8 @@ export function moveSync(from: string, to: string, rename = renameSync): void {
 }
 
 /**
- * Returns the pause before the next attempt, or throws the error unless another attempt may succeed. Windows refuses to replace an open file, and to
- * rename a folder with one. Virus scanners open each new file for a moment.
+ * Returns the pause before a failed rename is retried, or throws the error if it is not worth a retry. Windows refuses to replace an open file, or to
+ * rename a folder that contains one. That is often temporary, because virus scanners open each new file for a moment.
  */
 function pauseMsAfter(error: unknown, attempt: number): number {
   const isInUse = process.platform === 'win32' && hasCode(error, 'EPERM', 'EACCES', 'EBUSY');
@@ -51,8 +54,8 @@ function pauseMsAfter(error: unknown, attempt: number): number {
 }
 
 /**
- * Gives a file a second name, and rejects with EEXIST if that is taken. FAT and many shared folders have no hard links, so the file is
- * copied there. Others may then see it incomplete.
+ * Creates a hard link, and rejects with EEXIST if `to` exists. FAT and many shared folders have no hard links, so the file is copied there. Other
+ * processes may then see an incomplete copy.
  */
 export async function linkOrCopy(from: string, to: string): Promise<void> {
   try {

@@ -2,7 +2,7 @@ import { setFlagsFromString } from 'node:v8';
 import { runInNewContext } from 'node:vm';
 import type { Clock } from './clock.ts';
 
-/** The collection waits, because requests in progress still hold the memory, and more may be freed soon. */
+/** The delay before the garbage collection. Requests in progress still hold the memory at first, and more memory may be freed soon. */
 const delayMs = 1_000;
 
 let collect: (() => void) | undefined;

@@ -17,7 +17,7 @@ export interface Service {
   stop(): Promise<void>;
 }
 
-/** How long `Services.stop` waits, counted from its call. It then goes on, and leaves the rest to the end of the process. */
+/** The time limits of `Services.stop`, all counted from its call. When a limit has passed, it stops waiting for that service, and moves on to the next. */
 export interface StopLimits {
   readonly clock: Clock;
   /** The limit for a service that is still starting. */

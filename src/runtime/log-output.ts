@@ -92,7 +92,7 @@ export class LogOutput {
 
 const outputs = new Map<'stdout' | 'stderr', LogOutput>();
 
-/** The process has one output for each stream, so that lines do not mix. Only the main thread may call this. */
+/** Returns the shared `LogOutput` of stdout or stderr. There is only one for each stream, so that lines do not mix. Only the main thread may call this. */
 export function standardOutput(name: 'stdout' | 'stderr' = 'stdout'): LogOutput {
   const known = outputs.get(name);
   if (known !== undefined) return known;
@@ -110,12 +110,12 @@ export function droppedLogLines(): number {
 }
 
 /**
- * Opens a terminal or pipe again where the system allows it. Node.js blocks on terminals, and another process that shares
- * a pipe can make it blocking.
+ * Returns a non-blocking descriptor for a terminal or pipe, by reopening it on Linux. Returns `fd` itself if that is not possible. Node.js blocks on
+ * writes to a terminal, and another process that shares a pipe can switch it to blocking mode.
  */
 function nonBlocking(fd: number): number {
   try {
-    // After an ordinary stat of a pipe, Node.js resolves no symbolic links for the next import, which breaks a linked node_modules.
+    // `bigint` avoids a bug: after an ordinary stat of a pipe, Node.js resolves no symbolic links for the next import, which breaks a linked node_modules.
     if (process.platform !== 'linux' || !(isatty(fd) || fstatSync(fd, { bigint: true }).isFIFO())) return fd;
     return openSync(`/proc/self/fd/${fd}`, constants.O_WRONLY | constants.O_NONBLOCK | constants.O_NOCTTY);
   } catch {

@@ -34,7 +34,7 @@ export function jsonLogger(level: LogLevel, write: (json: string) => void): Logg
 export function createLogger(level: LogLevel, options: { terminal: boolean }): Logger {
   if (level === 'silent') return loggerTo();
   const lines = new RepeatedLines(logWriter(options), systemClock);
-  // The output's own listener must come later, since it writes the last lines.
+  // Prepend this listener, so that it runs before the exit listener of `LogOutput`, which writes the last lines.
   process.prependListener('exit', () => lines.flush());
   const logger = jsonLogger(level, (json) => lines.write(json));
   standardOutput().onResumed = (dropped) =>
@@ -49,7 +49,10 @@ export function logWriter(options: { terminal: boolean }): (json: string) => voi
   return (json) => output.write(format(json));
 }
 
-/** Both formats escape control characters, since messages and fields may quote users' keys, values and names. */
+/**
+ * Returns a function that formats a JSON log line: colored for a terminal, and otherwise as JSON. Both formats escape control characters, because messages
+ * and fields may quote users' keys, values and names.
+ */
 export function logFormat({ terminal }: { terminal: boolean }): (json: string) => string {
   if (!terminal) return (json) => `${printable(json.trimEnd())}\n`;
   // The library is loaded on demand, so that only a start at a terminal waits for it.

@@ -1,15 +1,18 @@
 import { setTimeout as sleep } from 'node:timers/promises';
 import { nextTurn } from './turns.ts';
 
-// Scripts and transactions cannot be cut into steps. Once they have filled a turn of the event loop, they all pause for a "rest", and the process
-// serves other requests. One turn would be too short a rest, because a new connection or a write takes several.
+// Scripts and transactions cannot be cut into steps. Once they have used `busyMsMax` in one turn of the event loop, further ones wait for a short time,
+// called a "rest". The process serves other requests meanwhile. A rest lasts several turns, because a new connection or a write needs more than one.
 
 const busyMsMax = 40;
-/** The length of a rest, as a part of the work before it. */
+/** The length of a rest, as a fraction of the time that the work before it took. */
 const restPart = 0.1;
-/** Rests have a limit, because work seems to take very long if the process was frozen meanwhile. */
+/** The longest rest. Without a limit, a process that was frozen during its work would rest for very long. */
 const restMsMax = 100;
-/** A write takes several round trips to Kafka, which do not fit into a rest. So after a script of this length, writes get as much time as it has taken. */
+/**
+ * After a script that takes this long, further scripts pause for the same time, up to `writesTurnMsMax`, if writes may be in progress. A normal rest is
+ * too short for a write, which takes several round trips to Kafka.
+ */
 const slowScriptMs = 200;
 const writesTurnMsMax = 1_000;
 
@@ -35,12 +38,12 @@ export function isResting(): boolean {
 /** Resolves when the caller may begin its work, in the order of the calls. Returns undefined if it may begin now. */
 export function afterRest(): Promise<void> | undefined {
   if (rest === undefined) return undefined;
-  // The turn lets the caller before this one do its work, which may begin another rest.
+  // Wait one turn first, so that the previous caller can do its work. That work may begin another rest.
   lastInLine = lastInLine.then(nextTurn).then(() => rest);
   return lastInLine;
 }
 
-/** Does the work at once, and counts its time. */
+/** Runs `work` at once, and counts its duration toward the next rest. */
 export function asLongWork<Result>(work: () => Result): Result {
   const beganMs = performance.now();
   try {
@@ -50,7 +53,7 @@ export function asLongWork<Result>(work: () => Result): Result {
   }
 }
 
-/** Like `asLongWork`, for a script that writes nothing. It waits for the end of a rest, and of the turn of writes. */
+/** Runs a read-only script, and counts its duration toward the next rest. It first waits for the end of a rest, and of a pause for writes. */
 export function whenRested<Result>(script: () => Result): Result | Promise<Result> {
   if (rest === undefined && afterWrites() === undefined) return runScript(script);
   lastScript = lastScript.then(nextTurn).then(afterRest).then(afterWrites);

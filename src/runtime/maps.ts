@@ -1,4 +1,4 @@
-/** Returns the value of the key, which `make` adds if the map has none. */
+/** Returns the key's value. If the map has none, it calls `make`, and stores and returns the result. */
 export function getOrAdd<K, V>(
   map: Pick<Map<K, V>, 'get'> & { set(key: K, value: V): unknown },
   key: K,

@@ -7,10 +7,13 @@ const prometheus = packageOnDemand<typeof import('prom-client')>('prom-client');
 
 type Sample = { readonly labels: Record<string, string>; readonly value: number };
 
-/** The current value of a metric: one number, one for each value of its only label, or one for each set of label values. */
+/**
+ * The current value of a metric. It is a number if there are no labels, an object by label value if there is one label, or a list of samples with their
+ * labels.
+ */
 export type Samples = number | Readonly<Record<string, number>> | Sample[];
 
-/** The name ends in its unit, or in `_total` for a counter. */
+/** The definition of a gauge or counter. The name ends in its unit, or in `_total` for a counter. */
 type Definition = [name: string, help: string, read: () => Samples, ...labelNames: string[]];
 
 export interface HistogramOptions {

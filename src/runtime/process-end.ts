@@ -1,7 +1,7 @@
 import { setTimeout as sleep } from 'node:timers/promises';
 import { standardOutput } from './log-output.ts';
 
-/** With the wait for the last log lines, a process ends within 15 s of a signal. Kubernetes kills it after 30 s. */
+/** The time limit for stopping. Even with the final flush of the log, a process ends within 15 s of a signal. Kubernetes kills it after 30 s. */
 const endWithinMs = 14_000;
 const lookEveryMs = 20;
 
@@ -17,7 +17,7 @@ export function limitStopping(timeoutMs = endWithinMs): NodeJS.Timeout {
   }, timeoutMs).unref();
 }
 
-/** Exits once no call to the system is under way. Call `limitStopping` first, because such a call may never return. */
+/** Exits once no file operation or DNS look-up is pending. Call `limitStopping` first, because such an operation may never finish. */
 export async function exitWhenIdle(code: number): Promise<void> {
   while (waitsForSystem()) await sleep(lookEveryMs);
   process.exit(code);

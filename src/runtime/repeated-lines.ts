@@ -24,13 +24,14 @@ const quietMs = 500;
 const waitMsMax = 3_000;
 /** Up to this many tables get a line each. */
 const separateMax = 2;
-/** With more names than this, the field `tables` or `topics` has them all. */
+/** A merged line names at most this many tables or topics in its message. If there are more, its field `tables` or `topics` lists them all. */
 const namedMax = 20;
 const topicPattern = /\b[Tt]opic "([\w.-]+)"/;
 
 /**
- * Joins log lines that say the same about many tables or topics into one line that names them. A warning about a table waits a moment
- * for others like it. Other lines wait only from the third table on, or behind a line of their table. Errors never wait.
+ * Merges log lines that say the same about many tables or topics into one line that names them. A warning about a table is always held back briefly, in
+ * case similar ones follow. Other lines are held back only if two tables or topics have already logged the same, or if an earlier line about the same
+ * table is held. Errors are never held back.
  */
 export class RepeatedLines {
   readonly #write: (json: string) => void;
@@ -70,7 +71,7 @@ export class RepeatedLines {
     const { level, time, msg, table, ...fields } = line;
     if ((level !== info && level !== warn) || typeof msg !== 'string') return false;
     const topic = topicPattern.exec(msg)?.[1];
-    // The Kafka client knows no tables, and reports outages for each topic.
+    // Lines of the Kafka client have no `table`, so its reports of outages are merged by the topic in their message.
     const name = typeof table === 'string' ? table : level === warn || msg.startsWith('reading ') ? topic : undefined;
     if (name === undefined) return false;
     const text = topic === undefined ? msg : withoutTopic(msg, topic);

@@ -3,8 +3,8 @@ const controls = /[\p{Cc}\p{Bidi_Control}\p{Zl}\p{Zp}]/gu;
 const shortEscapes: Readonly<Record<string, string>> = { '\n': '\\n', '\r': '\\r', '\t': '\\t' };
 
 /**
- * Returns `text` as one line that a terminal shows and does not obey. The escapes are those of JSON, and a backslash
- * stays as it is, so a line of JSON remains JSON with the same meaning.
+ * Escapes control characters and line breaks, so that `text` is safe to print on a terminal. It uses the escapes of JSON and leaves backslashes unchanged,
+ * so a line of JSON keeps its meaning.
  */
 export function printable(text: string): string {
   return text.replace(

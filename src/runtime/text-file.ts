@@ -64,7 +64,7 @@ function checkUtf8(bytes: Buffer): void {
   throw new TextError(`line ${line} is not UTF-8 (it may be Windows-1252 or Latin-1): save the text as UTF-8`);
 }
 
-/** `firstLine` is the number of the line with which the bytes begin. */
+/** Converts UTF-16 to UTF-8, or throws a `TextError` that names the invalid line. `firstLine` is the number of the line at which the bytes begin. */
 function fromUtf16(bytes: Buffer, encoding: Encoding, firstLine: number): Buffer {
   const units = bytes.subarray(0, bytes.length - (bytes.length % 2));
   const text = (encoding === 'utf-16be' ? Buffer.from(units).swap16() : units).toString('utf16le');
@@ -80,7 +80,10 @@ function lineFeedsIn(bytes: Buffer): number {
   return count;
 }
 
-/** Converts a stream from UTF-16 to UTF-8 as it arrives, and removes its BOM. Bytes of any other stream pass unchecked. */
+/**
+ * Converts a stream to UTF-8 as it arrives. UTF-16 is validated and converted, and any other bytes pass unchecked. A leading BOM is always removed, also
+ * that of UTF-8.
+ */
 export class Utf8Converter {
   readonly #mayBeBinary: boolean;
   #encoding: Encoding | undefined;
@@ -112,21 +115,21 @@ export class Utf8Converter {
     return converted;
   }
 
-  /** Whether more bytes are needed to tell the encoding. It asks for as few as it can, so that a typed line does not wait for the next one. */
+  /** Whether more bytes are needed to detect the encoding. It needs as few as possible, so that a line typed at a terminal is not held back until the next. */
   #isTooShort(start: Buffer): boolean {
     if (!this.#mayBeBinary && start.length < 2) return true;
     return marks.some(([, mark]) => start.length < mark.length && start.equals(mark.subarray(0, start.length)));
   }
 }
 
-/** The length of UTF-16 without half a unit, or half a surrogate pair, at its end. */
+/** Returns how many of these UTF-16 bytes form whole characters. It excludes half a code unit, or half a surrogate pair, at the end. */
 function wholeCharacterBytes(bytes: Buffer, encoding: Encoding): number {
   const end = bytes.length - (bytes.length % 2);
   const highByte = bytes[encoding === 'utf-16be' ? end - 2 : end - 1] ?? 0;
   return highByte >= 0xd8 && highByte <= 0xdb ? end - 2 : end;
 }
 
-/** A line of UTF-8 without the CR of a CRLF, and without the BOM that it has where two files were joined. */
+/** Removes a trailing CR and a leading BOM from a line of UTF-8. A BOM can occur on any line if files were concatenated. */
 export function bareLine(line: Buffer): Buffer {
   const start = line[0] === 0xef && line[1] === 0xbb && line[2] === 0xbf ? 3 : 0;
   const end = line.at(-1) === 0x0d ? line.length - 1 : line.length;

@@ -32,9 +32,9 @@ interface Held {
   readonly expiresAtMs: number;
 }
 
-/** The time limit for getting a token. It is shorter than that of a login at Kafka, so that the error names the cause. */
+/** The time limit for getting a token. It is shorter than the timeout of a login at Kafka, so that users see this error and not a general timeout. */
 const timeoutMs = 7_000;
-/** A caller waits this long for a renewal if there is a valid token, or if the last renewal has failed. */
+/** The longest wait of `get` for a renewal if it has a fallback: a token that is still valid, or the error of the last renewal. */
 const patienceMs = 500;
 const renewalGapMs = 1_000;
 const retryFirstMs = 250;
@@ -58,7 +58,7 @@ export class TokenSource {
   #notBeforeMs = Number.NEGATIVE_INFINITY;
   #cancelTimer: () => void = () => {};
 
-  /** `name` completes "no token from ...". */
+  /** `name` identifies the source in messages, as in "no token from NAME". */
   constructor(name: string, fetch: TokenFunction, clock: Clock) {
     this.#name = name;
     this.#fetch = fetch;
@@ -85,7 +85,10 @@ export class TokenSource {
     if (this.#held?.value === value) this.#held = { ...this.#held, renewAtMs: Number.NEGATIVE_INFINITY };
   }
 
-  /** Renews in the background from the first `get` on, and logs one line when that fails and one when it works again. Returns a function that stops. */
+  /**
+   * Keeps renewing the token in the background, once `get` has fetched the first one. It logs one line when renewals begin to fail, and one when they work
+   * again. Returns a function that stops the renewals.
+   */
   keepFresh(logger: Logger): () => void {
     const keeper = { logger };
     this.#keepers.push(keeper);
@@ -102,7 +105,7 @@ export class TokenSource {
     return held !== undefined && this.#clock.nowMs() < held.expiresAtMs ? held.value : undefined;
   }
 
-  /** Never rejects. */
+  /** Fetches a new token, or joins the fetch in progress. It never rejects, and stores an error in `#failure` instead. */
   #renew(): Promise<void> {
     this.#renewal ??= this.#ask()
       .then(

@@ -10,7 +10,10 @@ export interface TraceSettings {
   readonly fields: readonly string[];
   /** 'none', or the lowest level of OpenTelemetry's own messages that is logged. */
   readonly logLevel: (typeof logLevels)[number];
-  /** The variables that OpenTelemetry's library reads itself, in the form that it understands. An undefined one must be unset. */
+  /**
+   * The environment variables that OpenTelemetry's library reads itself, normalized for it. Remove a variable from the environment if it is undefined
+   * here.
+   */
   readonly variables: Readonly<Record<string, string | undefined>>;
 }
 
@@ -41,8 +44,8 @@ const integers = {
 };
 
 /**
- * Returns undefined if tracing is off. As the specification demands, an empty variable is unset, and a value that cannot be used is ignored with a
- * warning: these variables are often set for all programs of a cluster at once.
+ * Reads the tracing settings from OpenTelemetry's variables. Returns undefined if tracing is off. As the specification demands, an empty variable counts
+ * as unset, and an invalid one only causes a warning. These variables are often set for all programs of a cluster at once.
  */
 export function traceSettings(
   endpoints: TraceEndpoints,
@@ -95,7 +98,10 @@ function urlOf(endpoints: TraceEndpoints, fallback: string | undefined, warn: (l
   return base?.href;
 }
 
-/** Normalizes the variables for the library, which accepts negative numbers, knows only lower case, and does not read a timeout of 0 as "no limit". */
+/**
+ * Normalizes the variables that the library reads itself. The library would accept negative numbers, reject upper case, and not treat a timeout of 0 as
+ * "no limit".
+ */
 function libraryVariables(given: Variables): TraceSettings['variables'] {
   const sampler = given.choice('OTEL_TRACES_SAMPLER', samplers);
   const ratio = sampler?.endsWith('ratio') ? (given.ratio('OTEL_TRACES_SAMPLER_ARG') ?? 1) : undefined;
@@ -119,7 +125,7 @@ function libraryVariables(given: Variables): TraceSettings['variables'] {
   };
 }
 
-/** Each method returns undefined for a variable that is unset, empty or ignored. */
+/** Reads and validates environment variables. Each method returns undefined if the variable is unset, empty or invalid, and warns if it is invalid. */
 class Variables {
   readonly #environment: NodeJS.ProcessEnv;
   readonly #warn: (line: string) => void;

@@ -12,14 +12,17 @@ export function nextTurn(): Promise<void> {
   return new Promise(enqueue);
 }
 
-/** Works like `nextTurn`, but all callers together take one place in the queue. So no other task waits for a slice of each running query. */
+/**
+ * Resolves in a later turn of the event loop, for queries. All queries together take one place in the queue of `nextTurn`. So another task waits for one
+ * slice of one query, however many queries are running.
+ */
 export function nextQueryTurn(): Promise<void> {
   return new Promise((resolve) => {
     if (waitingQueries.push(resolve) === 1) enqueue(giveQueryTurn);
   });
 }
 
-/** Whether a task will take its turn before an immediate that is set now. */
+/** Whether any task is waiting for a turn. If so, one of them runs before a callback that is passed to `setImmediate` now. */
 export function isTurnDue(): boolean {
   return waiting.length > 0;
 }
@@ -45,10 +48,10 @@ function giveQueryTurn(): void {
 /** How long one task may keep the event loop from others. */
 export const turnMs = 5;
 
-/** The work of a step that has no size in bytes, such as one round of a loop. */
+/** The units of work to count for a step that has no size in bytes, such as one iteration of a loop. */
 export const stepUnits = 1_024;
 
-/** The work that fits into one slice, which begins now. See `Clock.workMs`. */
+/** A time budget for one slice of work, which starts when the object is created. A test's clock may count units of work instead of time. */
 export class WorkBudget {
   readonly #clock: Clock;
   readonly #endMs: number;
@@ -65,8 +68,8 @@ export class WorkBudget {
 }
 
 /**
- * Returns a function to await in each round of a loop over a client's input, so that long work yields to other tasks. Pass the node's clock if
- * yielding changes more than the order of work.
+ * Returns a function to await in each iteration of a long loop, such as one over a client's input. It yields to other tasks after each `turnMs` of work.
+ * Pass the node's clock if yielding affects more than the order of work, so that tests control when it happens.
  */
 export function paced(clock = systemClock): () => Promise<void> | undefined {
   let budget = new WorkBudget(clock);

@@ -3,11 +3,11 @@ import { BitacoraError, FatalError } from './errors.ts';
 import type { Logger } from './logger.ts';
 import { getOrAdd } from './maps.ts';
 
-/** The kinds of places that a user can occupy: running queries, or live results and watches. */
+/** The activities of which a user may have only a limited number at a time: running queries, or live results and watches. */
 export type Place = 'queries' | 'live';
 type Kind = 'requests' | Place;
 
-/** The limits that lines of the access file name. `none` is infinity. */
+/** The limits from lines of the access file. The value `none` is stored as Infinity. */
 export type Limits = Readonly<Partial<Record<Kind, number>>>;
 
 /** These members of an `Entry` decide its limits. */
@@ -19,7 +19,7 @@ interface User {
 
 const limitForm = 'limit:requests=N, limit:queries=N or limit:live=N, where N is at least 1, or none';
 
-/** These limits leave room for ten tabs with 32 live results each. */
+/** The default limits for a JWT. They allow ten browser tabs with 32 live results each. */
 const loginLimits: Limits = { requests: 200, queries: 32, live: 400 };
 const secondMs = 1_000;
 /** The log reports a user's refusals at most once in this time, and the node looks for idle users this often. */
@@ -47,7 +47,7 @@ export function parseLimits(words: readonly string[]): Limits {
   return limits;
 }
 
-/** Joins the limits of the lines that match one JWT. A line that does not name a limit has no say in it. */
+/** Returns the highest limit of each kind among the lines that match one JWT. A line that does not set a limit is ignored for that limit. */
 export function highestLimits(lines: readonly { readonly limits?: Limits }[]): Limits {
   const highest: Partial<Record<Kind, number>> = {};
   for (const { limits = {} } of lines) {
@@ -56,7 +56,7 @@ export function highestLimits(lines: readonly { readonly limits?: Limits }[]): L
   return highest;
 }
 
-/** Returns undefined if the entry has no such limit. Only JWTs have defaults. */
+/** Returns a user's limit of this kind, or undefined if there is none. Only JWTs have default limits. */
 export function limitOf({ limits, login }: User, kind: Kind): number | undefined {
   const limit = limits?.[kind] ?? (login && loginLimits[kind]);
   return limit === Number.POSITIVE_INFINITY ? undefined : limit;
@@ -71,7 +71,7 @@ interface Usage extends Record<Place, number> {
   quietUntilMs: number;
 }
 
-/** Counts what each user takes of one node. All tokens of one name share the counts, so a new token does not reset them. */
+/** Enforces each user's limits at one node. All tokens with the same user name share the counts, so a new token does not reset them. */
 export class UserLimits {
   readonly #clock: Clock;
   readonly #logger: Logger;
@@ -96,7 +96,10 @@ export class UserLimits {
     usage.owedMs += secondMs / limit;
   }
 
-  /** Takes a place, or throws `too_many_requests`. The returned function frees the place, and may be called again. Returns undefined without a limit. */
+  /**
+   * Counts one more running query or live result, or throws `too_many_requests`. Returns a function that releases it, and that is safe to call twice.
+   * Returns undefined if the user has no such limit.
+   */
   hold(entry: User, place: Place): (() => void) | undefined {
     const limit = limitOf(entry, place);
     if (limit === undefined) return undefined;
@@ -154,7 +157,7 @@ export class UserLimits {
   }
 }
 
-/** Whether one more request is within the limit. The requests of a whole second may come at once. The small addend allows for the rounding of their shares. */
+/** Whether one more request is within the limit. A whole second's requests may come in one burst. The 1e-6 allows for floating-point rounding. */
 function fits({ owedMs }: Usage, limit: number): boolean {
   return owedMs + secondMs / limit <= secondMs + 1e-6;
 }

@@ -4,7 +4,7 @@ import type { Membership, Self } from './membership.ts';
 /** Returns a membership that keeps `members` up to date, or undefined once `signal` has aborted. It does not reject. */
 export type ChooseMembership = (self: Self, members: MemberSet, signal: AbortSignal) => Promise<Membership | undefined>;
 
-/** Finds members in a topic that is only known once Kafka has answered. Until then, the node is not registered. */
+/** A membership whose topic is chosen only after Kafka has answered. Until then, the node is not registered. */
 export class DeferredMembership implements Membership {
   readonly registry = 'topic';
   readonly members = new MemberSet();

@@ -1,12 +1,15 @@
 import { canonicalHostPort } from '../../runtime/host-port.ts';
 
-/** The limit is above the size of any cluster. It keeps whoever can write to a registry from making a node dial the whole network. */
+/**
+ * The most peers that a node tracks, which is more than any cluster has. Without a limit, anybody who can write to the registry could make a node connect
+ * to the whole network.
+ */
 export const membersMax = 256;
 
 /** Reports that another node has joined or left. */
 export type MembershipEvent = { readonly kind: 'joined' | 'left'; readonly id: string };
 
-/** The other nodes as a registry names them: checks its entries, and tells listeners what has changed. */
+/** The set of other nodes that a registry lists. It validates the registry's entries, and notifies listeners of changes. */
 export class MemberSet {
   /** Whether the registry has named the members at least once. */
   isListed = false;
@@ -29,8 +32,8 @@ export class MemberSet {
   }
 
   /**
-   * Makes `entries` the members, except `ownId`. `invalidCount` counts further entries that name no node. If there are too many members,
-   * the known ones stay.
+   * Replaces the members with `entries`, leaving out `ownId`. `invalidCount` is the number of entries that the caller has already rejected. If there are
+   * more than `membersMax` entries, existing members take priority.
    */
   replace(entries: Iterable<string>, ownId: string, invalidCount = 0): void {
     const before = this.#ids;

@@ -2,7 +2,7 @@ import type { MemberSet } from './member-set.ts';
 
 /** This node as it announces itself to a registry. */
 export interface Self {
-  /** `host:port` under which other nodes reach its HTTP API: the node's id, unique in the cluster. */
+  /** The node's id, which is unique in the cluster. It is the `host:port` at which other nodes reach the node's HTTP API. */
   readonly id: string;
   /** `host:port` of its Avro socket, if it has one. */
   readonly socket?: string;
@@ -23,7 +23,7 @@ export interface Membership {
   /** Whether this node is in the registry, as far as it knows, so that others find it. */
   readonly isRegistered: boolean;
 
-  /** The registry's refusal of this node, as text for users. It is undefined if no refusal is known. */
+  /** Why the registry refuses this node, as text for users. It is undefined if no refusal is known. */
   readonly refusal?: string | undefined;
 
   /** Whether a quota may delay this node's announcements. A registry without quotas leaves this out. */
@@ -33,15 +33,15 @@ export interface Membership {
   excuse?(id: string): void;
 
   /**
-   * Announces this node and begins to watch the others, in the background: resolves at once, and retries until `leave` if the registry
-   * is not available. If another node has the same id, the implementation's `onFatal` is called.
+   * Registers this node and starts to watch the others. It resolves at once, and works in the background. While the registry is unavailable, it retries
+   * until `leave` is called. If another node has the same id, the implementation calls its `onFatal`.
    */
   join(self: Self): Promise<void>;
 
-  /** Takes this node out of the registry, if that responds soon, so that others stop asking it. */
+  /** Removes this node from the registry, so that others stop sending it requests. It gives up if the registry does not respond soon. */
   withdraw(): Promise<void>;
 
-  /** Withdraws, and ends everything. */
+  /** Removes this node from the registry, and stops watching the other nodes. */
   leave(): Promise<void>;
 }
 

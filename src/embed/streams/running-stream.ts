@@ -124,7 +124,7 @@ export class RunningStream extends Openable {
     const description = await input.describe();
     if (description === undefined) throw missing(source.topic);
     const { partitions } = description;
-    // Keys, headers and errors are added to the values.
+    // Allow larger records than the source topic does, because the stream adds keys, headers and error messages.
     const maxMessageBytes = description.maxMessageBytes + 64 * 1024;
     const bound = (topic: string, format: Plan['source']['format']) =>
       formatOf(format, { topic, part: 'value', logger });
@@ -138,13 +138,13 @@ export class RunningStream extends Openable {
       const results = bound(target, table.format);
       const found = await client.topic(target).describe();
       const isNew = found === undefined;
-      // A result that vanishes would be computed again from nothing, so no option allows retention here.
+      // The table's topic must not have retention. If Kafka deleted a result, the key would start again from the initial value.
       const whyUnfit = found && unfit(found, { retention: { isAllowed: false } });
       if (whyUnfit !== undefined) throw new BitacoraError('topic_unusable', whyUnfit);
       this.#table = await openTable({ kafka, topic: target, value: results, createWithPartitions: partitions });
       const between = client.topic(topic);
       this.#tidying = setInterval(() => void this.#tidy(topic), tidyEveryMs).unref();
-      // Partitions may be added to the table later. They stay empty.
+      // An existing repartition topic keeps its number of partitions. So partitions that are added to the table later stay empty.
       route.partitions = await this.#create(topic, await this.#partitionsOf(target), maxMessageBytes);
       await this.#checkPosition(route, isNew);
       this.#stages.set(topic, {
@@ -167,7 +167,7 @@ export class RunningStream extends Openable {
     if (this.#options.onError === 'dead-letter') {
       await this.#create(this.#deadLetterTopic, 1, maxMessageBytes);
     }
-    // Programs that only open tables need no kafkajs.
+    // Import this on demand, so that programs that only open tables do not load kafkajs.
     const { GroupMember } = await import('./group-member.ts');
     this.#member = new GroupMember({
       connection,
@@ -211,7 +211,10 @@ export class RunningStream extends Openable {
     return this.#partitionsOf(topic);
   }
 
-  /** Throws if the table has results but the group has no position, or the reverse for a new table. Records would then count twice, or not at all. */
+  /**
+   * Checks that the table fits the consumer group's position. Throws if the table has results but the group has no position, because records would be
+   * counted twice. Also throws if the table is new but the group has a position, because earlier records would be skipped.
+   */
   async #checkPosition(route: RouteOptions['target'], isTableNew: boolean): Promise<void> {
     const { target } = this.#plan;
     const hasResults = this.#table!.size > 0;

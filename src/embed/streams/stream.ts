@@ -5,8 +5,8 @@ import type { AnyFormat, Fn, Plan, Source, Step, StreamRecord, TablePlan } from 
 import { RunningStream, type RunStreamOptions } from './running-stream.ts';
 
 /**
- * Reads a topic from its first record on. Nothing happens until the result is run: see `Topology`. The functions are called for one record after
- * the other and must not wait, so they cannot be asynchronous.
+ * Begins the definition of a stream that reads a topic from its first record. Nothing is read until you call `Topology.run`. The callbacks of a stream are
+ * called for one record at a time, and must be synchronous.
  */
 export function stream<V = Buffer>(topic: string, value?: Format<V> | FormatOf<V>): Stream<V> {
   return new Stream({ topic, format: (value ?? bytes) as AnyFormat, steps: [] });
@@ -35,7 +35,7 @@ export class Stream<V> {
     return this.#then<W>('flatMap', change, format ?? json<W>());
   }
 
-  /** Brings values with the same key together, through a topic of its own. */
+  /** Groups the values by the key that the callback returns. The values pass through an internal topic, which puts equal keys into one partition. */
   groupBy(key: (value: V, record: StreamRecord) => string): Groups<V> {
     return new Groups(this.#source, key as Fn);
   }
@@ -102,7 +102,7 @@ export class Topology {
     return `${this.#plan.source.topic}-to-${this.#plan.target}`;
   }
 
-  /** Resolves when this process takes part. Rejects if a topic is missing or unusable. */
+  /** Starts the stream. Resolves when this process has joined the stream's consumer group. Rejects if a topic is missing or unusable. */
   async run(options: RunStreamOptions): Promise<RunningStream> {
     return whenOpen(new RunningStream(this.name, this.#plan, options));
   }

@@ -55,24 +55,24 @@ interface ReadRecord extends SourceRecord {
 /** A function of the user has thrown, or a value cannot be decoded. */
 class RecordError extends Error {}
 
-/** Reading pauses while more records than this are uncommitted. */
+/** Reading pauses until the next commit if more than this many records are uncommitted. */
 const uncommittedMax = 20_000;
 const uncommittedBytesMax = 32 * 1024 * 1024;
 /** The longest error message in the headers of a dead letter. */
 const errorLengthMax = 1_000;
-/** The pause after another process has fenced this one. The group usually reassigns the partition sooner. If it does not, this process tries again. */
+/** The wait before a retry after another process has fenced this one. Usually the consumer group reassigns the partition before this time is over. */
 const fencedPauseMs = 15_000;
-/** Offsets without a record, such as markers of transactions, are committed after this time, unless a record follows first. */
+/** The delay before a position is committed that has only skipped offsets without records, such as transaction markers. A new record commits it sooner. */
 const gapCommitMs = 1_000;
 
-/** Does the work for one partition, each record exactly once, however often processes fail or take over from each other. */
+/** Processes one partition of a stream. The results of each record are committed exactly once, even if processes fail or take over from each other. */
 export class Task {
   readonly topic: string;
   readonly partition: number;
   readonly #options: TaskOptions;
   readonly #deadLetters: Outbox;
   #wake = new AbortController();
-  /** Whether the group has confirmed this task's partition since the writer's last `begin` or commit. */
+  /** Whether the consumer group has assigned the partition to this process again since the writer's last `begin` or commit. */
   #isConfirmed = false;
   #fail: (error: unknown) => void = () => {};
   #hasFailed = false;
@@ -104,7 +104,7 @@ export class Task {
     this.#wake = new AbortController();
   }
 
-  /** Resolves after the signal, when everything read is committed. Rejects with the error for which the whole stream has to stop. */
+  /** Processes records until `signal` aborts, and then commits what it has read. Rejects if an error must stop the whole stream. */
   run(signal: AbortSignal): Promise<void> {
     return this.#run(signal).finally(() => this.#options.writer.close());
   }
@@ -126,7 +126,7 @@ export class Task {
         this.#isStuck = fault instanceof RecordError;
         this.reason = wasFenced ? `another process has ${name}` : fault.message;
         logger.warn(`${this.reason}${wasFenced ? '' : '; trying again'}`);
-        // After a freeze, the partition may have gone to another process and come back.
+        // Retry soon if the group has confirmed the partition. While this process was frozen, the partition may have moved to another process and back.
         const waitMs = wasFenced && !this.#isConfirmed ? fencedPauseMs : this.#backoff.nextMs();
         await pause(clock, waitMs, AbortSignal.any([signal, this.#wake.signal]));
       }
@@ -141,7 +141,7 @@ export class Task {
     await work.begin();
     this.#deadLetters.clear();
     [this.#uncommitted, this.#uncommittedBytes] = [0, 0];
-    // The same record will most likely fail again, so a health check must not pass before a commit.
+    // If the task resumes at a record that has failed, it will probably fail again. So keep `reason`, and the stream is not ready until a commit succeeds.
     if (!this.#isStuck || offset !== this.committed) this.reason = undefined;
     this.position = offset;
     this.committed = offset;
@@ -239,7 +239,7 @@ export class Task {
     }
   }
 
-  /** Resolves when all records are committed, including those that are read meanwhile, or when a commit has failed. */
+  /** Starts a commit if one is needed. Resolves when all records are committed, including those that are read meanwhile, or when a commit has failed. */
   #committed(): Promise<void> {
     if (this.#committing === undefined && this.#uncommitted > 0 && !this.#hasFailed) this.#committing = this.#commit();
     return this.#committing ?? Promise.resolve();

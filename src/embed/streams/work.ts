@@ -128,14 +128,14 @@ export interface FoldOptions {
   readonly plan: TablePlan;
   readonly table: TopicTable<unknown>;
   readonly partition: number;
-  /** Whether the fold gets a copy of the result. A function that throws may already have changed a part of it. */
+  /** Whether the user's function gets a copy of the previous result. The original then stays intact if the function changes its argument and throws. */
   readonly keepsFailedResults: boolean;
 }
 
-/** Beyond these limits, the cached results are dropped. The table has them too. */
+/** Beyond these limits, the results are committed and the cache is cleared. They can then be read from the table. */
 const [resultsMax, resultBytesMax] = [500_000, 128 * 1024 * 1024];
 
-/** Folds the values of each key into its result in the table. The partitions of both topics correspond. */
+/** Reduces the values of each key to one result in the table. Each input partition writes to the table's partition with the same number. */
 export class Fold implements Work {
   readonly format: Format<unknown>;
   readonly #options: FoldOptions;

@@ -2,7 +2,7 @@ import type { Condition, Entry, Grant, JwtLine, Login } from '../access.ts';
 import { type Claims, claimOf, isClaimValue, kindOfClaim } from '../claims.ts';
 import { highestLimits } from '../user-limits.ts';
 
-/** Matches the first character of UTF-8 bytes, or else the first byte. */
+/** Matches the first UTF-8 character in a string of bytes, or the first byte if they are not valid UTF-8. */
 const firstCharacter = /^(?:[\xc2-\xdf][\x80-\xbf]|[\xe0-\xef][\x80-\xbf]{2}|[\xf0-\xf4][\x80-\xbf]{3}|.)/s;
 
 /** Returns the entry of a JWT, which has the rights of all lines that its claims match. */
@@ -21,7 +21,7 @@ export function entryOfLogin(key: string, login: Login, lines: readonly JwtLine[
       return [];
     }),
   );
-  // Nodes of all releases write an author with one byte for each character, so only ASCII keeps users apart.
+  // Percent-encode the name to ASCII. Nodes of all releases store a write's author with one byte for each character, so other names could collide.
   const user = String(claims.sub).replace(/[^ -$&-~]+/g, encodeURIComponent);
   // The name of a line in the access file has no slash, so the name of a JWT's user never equals one.
   return { name: `${issuer}/${user}`, key, grants, limits: highestLimits(matching), login, lack };
@@ -54,10 +54,13 @@ function matches(claims: Claims, { claim, value }: Condition): boolean {
     .some((item) => (value === undefined ? item !== false && item !== '' : String(item) === value));
 }
 
-/** Returns a claim's value and `after` as a part of a key prefix. Returns undefined if the value is unusable, or could match another value's keys. */
+/**
+ * Builds a part of a key prefix: the claim's value, followed by the separator `after`. Returns undefined if the value is unusable, or if the prefix could
+ * match another user's keys. For example, the value `a:b` with the separator `:` would match keys of user `a`.
+ */
 function prefixPartOf(value: unknown, after: string): string | undefined {
   const text = Number.isSafeInteger(value) ? String(value) : value;
-  // All lone surrogates have the same bytes in UTF-8.
+  // Lone surrogates are refused. They all have the same bytes in UTF-8, so different values would get the same prefix.
   if (typeof text !== 'string' || text === '' || /\p{Cs}/u.test(text)) return undefined;
   const bytes = Buffer.from(text).toString('latin1');
   const [separator] = firstCharacter.exec(after)!;

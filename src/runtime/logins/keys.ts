@@ -9,20 +9,20 @@ import { type IssuerSettings, maySupplyKeys } from './settings.ts';
 
 export type PublicKey = Readonly<JsonWebKey & { kid?: string }>;
 
-/** A key that the issuer has withdrawn works for this long at most, while the issuer answers. */
+/** The keys are fetched this often. So a withdrawn key is accepted for at most this long, provided that the issuer is reachable. */
 const refreshEveryMs = 5 * 60_000;
 /** Tokens with unknown keys cause at most one fetch in this time. */
 const cooldownMs = 5_000;
 const fetchTimeoutMs = 5_000;
 const responseBytesMax = 256 * 1024;
 
-/** The public keys of one issuer, from its file or by OIDC discovery. They stay while the issuer is down. */
+/** The public keys of one issuer, from its file or by OIDC discovery. The known keys remain in use while the issuer is down. */
 export class IssuerKeys {
-  /** Holds the keys by their JSON, which stays the same when they are read again. */
+  /** The keys, indexed by their JSON text. That text still identifies a key after the keys are reloaded. */
   all: ReadonlyMap<string, PublicKey> = new Map();
   /** Whether the last fetch has failed. The issuer may then have keys that `all` lacks. */
   hasFailed = false;
-  /** The console fetches its tokens here, which some providers have on another host than the issuer. */
+  /** The issuer's token endpoint, from which the console gets its tokens. Some providers have it on another host than the issuer. */
   tokenUrl = '';
   readonly #settings: IssuerSettings;
   readonly #clock: Clock;
@@ -76,8 +76,8 @@ export class IssuerKeys {
   }
 
   /**
-   * Fetches the keys because no known key fits a token. During the cooldown after such a fetch, it waits for the next fetch only if the token's key
-   * `mayBeNew` and the issuer answers. It never rejects.
+   * Fetches the keys again, for a token that no known key fits. A cooldown follows each such fetch. A call during the cooldown returns at once, unless
+   * `mayBeNew` is true and the last fetch succeeded. In that case, it waits for the cooldown to end, and then fetches. Never rejects.
    */
   async lookForNew(mayBeNew: boolean): Promise<void> {
     const cooling = this.#cooling.running;
@@ -134,7 +134,7 @@ function keysIn(text: string): Map<string, PublicKey> {
   throw new Error('expected a JWKS with public keys, or public keys in PEM format');
 }
 
-/** Leaves out secrets and keys of unknown types, as RFC 7517 asks. */
+/** Parses a JWKS, and returns its public signing keys. It drops private fields, and ignores keys of unknown types, as RFC 7517 asks. */
 function keysOfSet(text: string): Map<string, PublicKey> {
   try {
     const listed = JSON.parse(text).keys as JsonWebKey[];

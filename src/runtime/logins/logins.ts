@@ -8,15 +8,15 @@ import { IssuerKeys } from './keys.ts';
 import type { IssuerSettings } from './settings.ts';
 import { expiredToken, type Issuer, invalidToken, jwtBytesMax, type Signed, verifyJwt } from './verify.ts';
 
-/** A token or a certificate that a client has shown. A connection keeps this object, and with it the outcome of `verify`. */
+/** A token or certificate that a client has presented. A connection keeps this object, so it also keeps the result of `verify`. */
 export interface Token {
   /** The key of the token's entry in the access file, if it has one. */
   readonly key: string;
-  /** If it is set, the entry must have this name. A JWT works under any name. */
+  /** The user name that the client gave, if any. The token's entry must then have this name. A JWT is accepted with any name. */
   readonly name?: string | undefined;
   /** Holds the token itself, if it may be a JWT. */
   readonly jwt?: string;
-  /** The result of the verification, for `Logins` only. It keeps the login of a connection or a stream when the cache drops it. */
+  /** The result of verifying the JWT, which only `Logins` uses. It keeps a connection or stream logged in even if the JWT is evicted from the cache. */
   outcome?: Verified | BitacoraError | undefined;
 }
 
@@ -36,17 +36,17 @@ interface Verified extends Signed {
   made?: { readonly lines: readonly JwtLine[]; readonly entry: Entry };
 }
 
-/** This is room for about 18,000 tokens of 1 KiB. */
+/** The default size of the cache of verified JWTs. About 18,000 tokens of 1 KiB fit. */
 const cacheBytesPreset = 64 * 1024 * 1024;
 const bytesBesideClaims = 1_500;
 const checkEveryMs = 1_000;
-/** Further requests with unknown keys get 503 at once, so that strangers cannot fill the memory. */
+/** The most requests that may wait for a verification. Beyond that, a JWT with an unknown key gets 503 at once, so that strangers cannot fill the memory. */
 const waitingMax = 1_000;
 
 export function tokenOf(secret: string | Buffer, name?: string): Token {
   const key = hashOf(secret);
   const text = typeof secret === 'string' ? secret : secret.toString('latin1', 0, jwtBytesMax + 1);
-  // In base64, every JSON object begins with this letter.
+  // A JWT begins with a JSON object in base64, so its first letter is "e".
   return text.startsWith('e') && text.includes('.') ? { key, name, jwt: text, outcome: undefined } : { key, name };
 }
 
@@ -83,8 +83,8 @@ export class Logins {
   }
 
   /**
-   * Ends the logins of issuers that have left or changed. Throws a `FatalError`, and changes nothing, if a file of keys cannot be used or if
-   * `changeRest` throws one.
+   * Replaces the issuers. Logins from a removed or changed issuer become invalid. `changeRest` applies the caller's other changes first. Throws a
+   * `FatalError`, and changes nothing, if a file of keys cannot be used or if `changeRest` throws one.
    */
   changeIssuers(settings: readonly IssuerSettings[], changeRest?: () => void): void {
     const trustOf = ({ name, url, audience, keysFile, allowHttp }: IssuerSettings): string =>
@@ -101,7 +101,10 @@ export class Logins {
     this.#warnOfIdleLines();
   }
 
-  /** Await this before `find`. Returns undefined unless the token is a JWT that has to be verified. It never rejects. */
+  /**
+   * Verifies a JWT, and stores the result in `token.outcome`. Await it before calling `find`. Returns undefined if there is nothing to verify. Never
+   * rejects.
+   */
   verify(token: Token): Promise<void> | undefined {
     const { key, jwt } = token;
     if (jwt === undefined || this.#issuers.length === 0 || this.find(token) !== undefined) return undefined;
@@ -118,7 +121,7 @@ export class Logins {
     });
   }
 
-  /** Looks up the current rights, so call it for each request, even on a connection that stays open. */
+  /** Returns the token's entry, or undefined if the token is not valid. Rights can change, so call this for each request, even on an open connection. */
   find(token: Token): Entry | undefined {
     const { list } = this.#options;
     const listed = list.find(token.key, token.name);
@@ -135,7 +138,7 @@ export class Logins {
     return verified.made.entry;
   }
 
-  /** Says why `find` has no entry for the token. */
+  /** Returns the error for a token that `find` has rejected. */
   refusalOf(token: Token): BitacoraError {
     const { outcome } = token;
     if (this.#issuers.length > 0 && token.jwt === undefined && token.key.startsWith('sha256:')) {
@@ -150,11 +153,11 @@ export class Logins {
     return hasExpired ? expiredToken() : invalidToken('This node no longer trusts its issuer or its key.');
   }
 
-  /** Calls `onEnd` when the JWT expires or loses its issuer or key, but never at once. The returned function cancels that. */
+  /** Calls `onEnd` when the JWT expires, or when its issuer or key is no longer trusted. The call is never synchronous. Returns a function that cancels it. */
   whenEnded(token: Token, onEnd: (error: BitacoraError) => void): () => void {
     const { clock } = this.#options;
     let cancel: () => void;
-    // A single timer would miss a step of the system's clock.
+    // Check every second, because a single timer for the expiry would miss a jump of the system clock.
     const checkLater = (entry: Entry | undefined): void => {
       const leftMs = entry === undefined ? 0 : (entry.login?.expiresAtMs ?? Number.POSITIVE_INFINITY) - clock.nowMs();
       cancel = clock.after(Math.max(1, Math.min(checkEveryMs, leftMs)), () => {
@@ -191,7 +194,10 @@ export class Logins {
     return verified;
   }
 
-  /** Warns of access lines whose issuer or table is missing. They are not refused, because ACCESS_FILE and CONFIG_FILE change one after the other. */
+  /**
+   * Warns of lines in ACCESS_FILE that name an unknown issuer or table. That is no error, because ACCESS_FILE and CONFIG_FILE cannot change at the same
+   * moment.
+   */
   #warnOfIdleLines(): void {
     const { list, names, logger } = this.#options;
     for (const warning of warningsOf(list.jwtLines, this.#issuers, names?.())) logger.warn(warning);

@@ -7,7 +7,7 @@ import { withCommas } from '../with-commas.ts';
 import type { IssuerKeys } from './keys.ts';
 import type { IssuerSettings } from './settings.ts';
 
-/** Every port has room for a JWT of this size. */
+/** The size limit of a JWT. All protocols of a node accept a token of this size. */
 export const jwtBytesMax = 16 * 1024;
 /** The issuer's clock may be ahead by this much. */
 const skewMs = 60_000;
@@ -31,7 +31,10 @@ export interface Signed {
   readonly signer: string;
 }
 
-/** Verifies a JWT. Rejects with `login_required` or `issuer_unavailable`. No error quotes the token. Without `mayWait`, it awaits no fetch of keys. */
+/**
+ * Verifies a JWT. Rejects with `login_required` or `issuer_unavailable`, and never quotes the token. If `mayWait` is false, it uses only the keys that are
+ * already known, and does not wait for a fetch.
+ */
 export async function verifyJwt(
   jwt: string,
   issuers: readonly Issuer[],
@@ -47,7 +50,7 @@ export async function verifyJwt(
   } catch {
     throw invalidToken('It is not a signed JWT.');
   }
-  // With "b64", the signature would cover other claims than those that were decoded here.
+  // Refuse "crit", because it can enable the extension "b64". The signature would then cover other claims than those that were decoded here.
   if (!algorithms.includes(header.alg!) || 'crit' in header) {
     throw invalidToken(`A JWT must have no "crit", and be signed with one of ${algorithms.join(', ')}.`);
   }
@@ -69,10 +72,10 @@ export async function verifyJwt(
     return undefined;
   };
   const isKnown = header.kid !== undefined && [...keys.all.values()].some(({ kid }) => kid === header.kid);
-  // The last fetch would have found the key of an older token, even if the issuer's clock is behind.
+  // Only a recently issued token can have a new key. The last fetch would have found the key of an older token, even if the issuer's clock is behind.
   const mayBeNew = !isKnown && Number(claims.iat ?? Number.POSITIVE_INFINITY) * 1_000 > clock.nowMs() - 2 * skewMs;
   let signer = await findSigner();
-  // A fetch that is under way may have begun before the issuer had the key.
+  // Wait for a fetch in progress. If that does not find the key, fetch again, because it may have begun before the issuer published the key.
   if (mayWait) signer ??= (await keys.fetched?.then(findSigner)) ?? (await keys.lookForNew(mayBeNew).then(findSigner));
   if (signer !== undefined) return { login, keys, signer };
   if (isKnown || (mayWait && !keys.hasFailed)) throw invalidToken('No key of its issuer has signed it.');
@@ -103,13 +106,13 @@ function loginOf(claims: Claims, { name, audience }: IssuerSettings, nowMs: numb
   return { issuer: name, claims, expiresAtMs };
 }
 
-/** Anybody can send a token with any claims, so the log gets only their beginning. */
+/** Quotes a claim for the log. It truncates the claim, because anybody can send a token with claims of any length. */
 function quoted(claim: unknown): string {
   const texts = [claim].flat().filter(isClaimValue);
   return texts.length === 0 ? 'none' : JSON.stringify(texts.join(', ').slice(0, 120));
 }
 
-/** The client gets `reason`. Only the log gets `cause`. */
+/** Returns the error for an invalid token. The client sees `reason`, while `cause` appears only in the log. */
 export function invalidToken(reason: string, cause?: string): BitacoraError {
   return new BitacoraError('login_required', `The token is not valid. ${reason}`, { cause });
 }

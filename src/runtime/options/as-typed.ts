@@ -16,15 +16,18 @@ function isQuoted(text: string): boolean {
   return /^("[^"]*"|'[^']*')$/.test(text);
 }
 
-/** Returns the path as it is, unless it is missing and its tidied form exists. In that form, `~` stands for the home folder. */
+/**
+ * Returns the path that the user meant. That is `path` itself, unless it does not exist and a cleaned-up form does. The cleaned-up form has no surrounding
+ * quotes or white space, and has a leading `~` expanded to the home folder.
+ */
 export function existingPath(path: string): string {
   const meant = tidied(path).replace(/^~(?=$|[\\/])/, homedir);
   return meant !== path && !existsSync(path) && existsSync(meant) ? meant : path;
 }
 
 /**
- * Whether a value that is no secret may have one in it by mistake, and so must not be shown: a login or a query in an address, a private key
- * in place of its path, or the next line of a file, which has run into this one.
+ * Whether an ordinary setting may contain a secret by mistake, and so must not be shown. Examples are a URL with a login or a query, a private key in
+ * place of its path, and a line of a file that was joined with the next line.
  */
 export function mayHaveSecret(text: string): boolean {
   const follows = (first: string, then: string): boolean =>
@@ -42,7 +45,7 @@ export function shownValue(text: string): string {
   return mayHaveSecret(text) ? '(hidden)' : JSON.stringify(text);
 }
 
-/** Names what the text probably has by mistake, without showing the text. */
+/** Lists the probable mistakes in a setting, such as "quotes around it", for a warning. The result never includes the text itself. */
 export function oddities(text: string, isPath: boolean): string[] {
   const found: ReadonlyArray<readonly [boolean, string]> = [
     [isQuoted(text.trim()), 'quotes around it'],

@@ -6,7 +6,7 @@ import { type FileVariable, parseValue, suggestion } from './read-options.ts';
 import { variablePrefix } from './variable-names.ts';
 import type { YamlValue } from './yaml-file.ts';
 
-/** Options by their names in a file, which are their variables in camel case. A secret has a second entry, for its file. */
+/** Indexes options by their names in a configuration file, such as `apiPort` for `API_PORT`. A secret gets a second entry, whose name ends in `File`. */
 export function byFileName(options: readonly Option[]): ReadonlyMap<string, Option> {
   const all = options.flatMap((option) => {
     const inFile = { env: `${option.env}_FILE`, type: filePath, help: `File with the value of ${option.env}.` };
@@ -39,7 +39,10 @@ export function takesPairs({ placeholder }: OptionType<unknown>): boolean {
   return placeholder.startsWith('NAME=VALUE');
 }
 
-/** Checks an entry of a file in `folder`, and returns what the option's variable would have to be. Throws a `FatalError`. */
+/**
+ * Validates an entry of a configuration file, and converts it to the text of the option's variable. Relative paths start at `folder`. Throws a
+ * `FatalError`.
+ */
 export function variableOf(option: Option, entry: YamlValue, folder: string): FileVariable {
   const typed = textOf(option.type, entry);
   const isPath = option.type.isPath && typed !== '' && !typed.includes(pemStart);

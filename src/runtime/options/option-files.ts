@@ -22,7 +22,10 @@ export function recordingReads<T>(files: FileContents, make: () => T): T {
   }
 }
 
-/** Reads the text file that an option names. PEM may stand in place of the path. Throws a `FatalError`, also if the file is empty. */
+/**
+ * Reads the text file that an option names. If `path` is itself PEM text, it is returned as it is. Throws a `FatalError` if the file is unreadable or
+ * empty.
+ */
 export function readOptionFile(env: string, path: string): string {
   return path.includes(pemStart) ? path : optionText(env, path, readOptionBytes(env, path));
 }
@@ -43,7 +46,7 @@ export function readOptionBytes(env: string, path: string): Buffer {
   }
 }
 
-/** Refuses an empty file, because an empty secret or list of authorities would silently turn a check off. */
+/** Decodes the file that an option names. Throws a `FatalError` if it is empty, because an empty secret or CA list would silently turn a check off. */
 export function optionText(env: string, path: string, bytes: Buffer): string {
   const text = decodeLoosely(bytes);
   if (text.trim() !== '') return text;

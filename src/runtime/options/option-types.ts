@@ -27,8 +27,9 @@ export interface Option<T = unknown> {
    */
   readonly env?: string;
   /**
-   * Set if other programs use a variable of this name, and an earlier release ignored it. Without the prefix, an invalid value gets a warning and
-   * counts as unset. Do not set this for an option that guards access or data, unless its type has `choices`, which reveal a typo.
+   * Set this if other programs use a variable of the same name, and an earlier release of bitacora ignored it. An invalid value in the variable without
+   * the prefix then only causes a warning, and counts as unset. Do not set this for an option that guards access or data, because a typo would turn the
+   * guard off. A type with `choices` is an exception, because a near miss of a choice is still an error.
    */
   readonly hasCommonName?: true;
   /** The flag without its dashes, if it is not the option's name in kebab case. */
@@ -49,14 +50,14 @@ export interface Option<T = unknown> {
   readonly secret?: true;
   /** Errors do not show the value, because it may contain a password by mistake. They never show a `secret` either. */
   readonly hidden?: true;
-  /** The option names a file with settings for other options. Flags and variables win over those. Throws a `FatalError`. */
+  /** Set if the option names a file with settings for other options. It reads that file, or throws a `FatalError`. Flags and variables override the file. */
   readonly readSettings?: (path: string) => SettingsFile;
 }
 
 export interface SettingsFile {
   /** The file's settings, by the variables of their options. */
   readonly settings: ReadonlyMap<string, FileSetting>;
-  /** Names the settings that no option stands for. */
+  /** The names of the file's settings that correspond to no option. */
   readonly ignored: readonly string[];
 }
 
@@ -84,10 +85,10 @@ export const filePath: OptionType<string> = {
   parse: (value) => (isEmptyAsTyped(value) ? undefined : existingPath(value)),
 };
 
-/** The path is taken as typed. The folder need not exist, so a missing one does not show that a tidied path was meant. */
+/** The path of a folder, used exactly as typed. Quotes are not removed as for a missing file, because the folder need not exist yet. */
 export const folderPath: OptionType<string> = { ...text(/^.+$/s, 'path of a folder', 'FOLDER'), isPath: true };
 
-/** No server accepts a NUL in a password. A file with one is UTF-16. */
+/** A password: any text without NUL. No server accepts that character, and it usually means that the password's file is in UTF-16. */
 export const password: OptionType<string> = text(/^[^\0]+$/, 'non-empty text');
 
 /** Whether the value is empty, or is only the quotes of `NAME=""` or the carriage return of a file from Windows. */
@@ -143,7 +144,7 @@ export const httpUrl: OptionType<string> = {
       : undefined,
 };
 
-/** One of several nodes, counted from 0. A name may come before the number, as in the names of a StatefulSet's pods. */
+/** Parses `INDEX/TOTAL`, such as `0/3`. The index counts from 0. It may follow a name, as in `bitacora-1/3`, so the name of a StatefulSet's pod works. */
 export const nodeOfSeveral: OptionType<{ readonly index: number; readonly total: number }> = {
   label: 'a node and how many there are, from 0/3 to 2/3; bitacora-1/3 is 1/3',
   placeholder: 'I/N',
@@ -170,7 +171,7 @@ export function listOf<T>(value: string, parse: (entry: string) => T | undefined
   return entries.includes(undefined) ? undefined : (entries as T[]);
 }
 
-/** The pattern of a topic's name. It allows "." and "..", because Helm cannot read a look-ahead in a JSON Schema. */
+/** The pattern of a topic's name. It allows the invalid names "." and "..": excluding them needs a look-ahead, which Helm cannot read in a JSON Schema. */
 export const topicPattern = '^[A-Za-z0-9._-]{1,241}$';
 
 export const topicName: OptionType<string> = text(
@@ -247,7 +248,7 @@ export type SecurityProtocol = (typeof securityProtocols)[number];
 
 const securityProtocol = oneOf(...securityProtocols);
 
-/** Splits `SASL_SSL://host:port`. If what comes before the address is no protocol, it stays in the address. */
+/** Splits `SASL_SSL://host:port` into protocol and address. If the entry does not begin with a known protocol, all of it is returned as the address. */
 export function splitProtocol(entry: string): { protocol: SecurityProtocol | undefined; address: string } {
   const [, name = '', rest = ''] = /^(\w+):\/\/(.*)$/.exec(entry) ?? [];
   const protocol = securityProtocol.parse(name);

@@ -47,7 +47,7 @@ export interface ReadOptions<O> {
   readonly variables: NodeJS.ProcessEnv;
   /** Where each value comes from, by the name of its option. Defaults are absent. */
   readonly sources: ReadonlyMap<string, string>;
-  /** The variables of the options that a flag or a variable sets. */
+  /** The variable names of the options that were set by a flag or in the environment, rather than by a file or a default. */
   readonly given: ReadonlySet<string>;
 }
 
@@ -63,7 +63,7 @@ export function readPositionals(options: Options, argv: readonly string[]): read
   return readFlags(options, argv).positionals;
 }
 
-/** Reads one of the options, before the others can be read. `source` is its flag or its variable. */
+/** Reads a single option that is needed before the others can be read. Returns its value and the flag or variable that set it, or undefined if it is unset. */
 export function readOption(
   options: Options,
   name: string,
@@ -78,9 +78,9 @@ export function readOption(
 }
 
 /**
- * Reads options from flags, environment and `file`, which win in that order. A variable with the prefix wins over one without, and an empty
- * one counts as unset. Throws one line that says what is wrong and what was expected: a `UsageError` about a flag, a `FatalError` about a
- * variable.
+ * Reads options from the flags, the environment and `file`, in that order of precedence. A variable with the prefix `BITACORA_` overrides one without it.
+ * An empty variable counts as unset. An invalid flag throws a `UsageError`, and an invalid variable a `FatalError`. The message is one line that says what
+ * is wrong and what was expected.
  */
 export function readOptions<const O extends Options>(
   options: O,
@@ -158,7 +158,7 @@ function inSettingsFile(
   for (const [env, setting] of settings) {
     const [name, option] = unset.find(([, each]) => each.env === env) ?? [];
     if (name !== undefined && option !== undefined) {
-      // A line of the file may have run into the next one, which has a secret.
+      // Hide the value in errors. Its line may have been joined with the next one by mistake, and that line may have a secret.
       values[name] = parseValue(
         { ...option, hidden: true },
         { source: `${setting.name} in ${source}`, texts: [setting.text] },
@@ -182,7 +182,7 @@ export function secretPlaces({ env }: Option): string {
 interface Setting {
   /** The flag or variable that has set the option. */
   readonly source: string;
-  /** The possible readings of the text, the most literal one first. */
+  /** The candidate texts to parse, starting with the most literal one. */
   readonly texts: readonly [string, ...string[]];
 }
 
@@ -245,7 +245,7 @@ function secretIn(source: string, path: string, warnings: string[]): Setting {
   const bytes = readOptionBytes(source, found);
   warnings.push(...warningsAbout(source, found, true));
   const decoded = optionText(source, found, bytes).replace(/^[\r\n]+|[\r\n]+$/g, '');
-  // Other nodes may sign with the same file. So the first choice for the secret is the whole file without its last line break.
+  // Try the file's exact text first, without its last line break. Other nodes may sign with the same file, and all must derive the same secret from it.
   return { source: `the text in ${source}`, texts: [bytes.toString('utf8').replace(/\r?\n$/, ''), decoded] };
 }
 
@@ -295,7 +295,7 @@ export function withoutDashedValues(options: Options, argv: readonly string[]): 
   return argv.filter((word, at) => word.startsWith('--') || !flags.includes(argv[at - 1] ?? ''));
 }
 
-/** Parses a setting. The first valid reading counts, so tidying never changes a value that can be used as it is. */
+/** Parses a setting, or throws if it is invalid. It tries the literal text before the tidied one, so a value that is valid as typed is never changed. */
 export function parseValue(
   { type, env, secret, hidden }: Option,
   { source, texts }: Setting,
@@ -305,7 +305,7 @@ export function parseValue(
   for (const text of [...texts, tidy]) {
     const value = type.parse(text);
     if (value === undefined) continue;
-    // Flags without a variable carry data, such as a key, which may be any text.
+    // Warn only for options that have a variable. The other flags carry data, such as a key, in which quotes or spaces may be intended.
     if (value === text && env !== undefined) warnings.push(...warningsAbout(source, text, type.isPath === true));
     return value;
   }

@@ -10,7 +10,7 @@ export interface RenewalLog {
 
 const checkEveryMs = 1_000;
 
-/** A value that is made from files that options name, and is made again when they change. If that fails, the previous value stays. */
+/** A value that is built from files, such as certificates, and is rebuilt when they change. If rebuilding fails, the previous value stays in use. */
 export class Renewed<T> {
   readonly #name: string;
   readonly #make: (previous: T | undefined) => T;
@@ -20,7 +20,10 @@ export class Renewed<T> {
   #isChecked = false;
   #fault: string | undefined;
 
-  /** `name` is a plural, such as "credentials for Kafka". `make` reads through option-files.ts. Throws if the first call of `make` does. */
+  /**
+   * `name` describes the value in log lines, as a plural such as "credentials for Kafka". `make` builds the value. It must read its files through
+   * option-files.ts, which records the files to watch. The constructor throws if the first call of `make` does.
+   */
   constructor(name: string, make: (previous: T | undefined) => T, log: RenewalLog) {
     this.#name = name;
     this.#make = make;
@@ -28,7 +31,10 @@ export class Renewed<T> {
     this.#value = recordingReads(this.#files, () => make(undefined));
   }
 
-  /** Reads the files, but only once in a synchronous run of code, so that a certificate and its key come from the same value. */
+  /**
+   * Returns the value, after rebuilding it if the files have changed. The files are checked only once in a synchronous run of code. So a caller that reads
+   * a certificate and then its key gets a matching pair.
+   */
   get current(): T {
     if (this.#isChecked) return this.#value;
     this.#isChecked = true;
@@ -40,8 +46,8 @@ export class Renewed<T> {
   }
 
   /**
-   * Also checks every second, so that a fault is logged before the value is needed. A change counts when two checks in a row find it,
-   * because the first may come between two files that belong together.
+   * Starts to check the files every second, so that an error is logged before the value is needed. A change counts only when two checks in a row find it,
+   * because the first check may come when only one of two related files has been updated.
    */
   watch(clock: Clock): void {
     const check = async (hadChanged: boolean): Promise<void> => {

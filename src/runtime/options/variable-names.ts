@@ -16,13 +16,13 @@ export function variablesOf(env: string, { secret }: Pick<Option, 'secret'>): st
 export function nameIn(environment: NodeJS.ProcessEnv, env: string, option: Pick<Option, 'secret'> = {}): string {
   const isSet = (name: string): boolean => {
     const text = environment[name] ?? '';
-    // For a service named bitacora-api, Kubernetes gives each pod BITACORA_API_PORT=tcp://10.0.0.1:80.
+    // Ignore the variables that Kubernetes generates. For a service named bitacora-api, it gives each pod BITACORA_API_PORT=tcp://10.0.0.1:80.
     return !isEmptyAsTyped(text) && !(name.endsWith('_PORT') && /^(tcp|udp|sctp):\/\//.test(text));
   };
   return variablesOf(prefixed(env), option).some(isSet) ? prefixed(env) : env;
 }
 
-/** Says that a variable with a common name is left to other programs. `reason` is a sentence without its period. */
+/** Returns the warning that an invalid variable is ignored, because it may be meant for another program. `reason` is a sentence without its period. */
 export function foreignWarning(env: string, reason: string): string {
   return `${reason}. ${env} is ignored, because it may be meant for another program. If it is meant for bitacora, correct it and name it ${prefixed(env)}`;
 }

@@ -10,7 +10,7 @@ const repeatedCharactersMax = 4 * fileCharactersMax;
 
 const quoteIt = 'put the value in single quotes';
 
-/** These replace the library's messages where those quote the file, which may have secrets, or do not say what to do. */
+/** Replacements for some error messages of the YAML library. The originals either quote the file, which may contain secrets, or do not say what to do. */
 const faults: Partial<Record<Yaml.ErrorCode, string>> = {
   BAD_DQ_ESCAPE: `a backslash in double quotes begins an escape: ${quoteIt}`,
   BAD_SCALAR_START: `YAML reserves the first character of this value: ${quoteIt}`,
@@ -26,12 +26,12 @@ interface Parsed {
   readonly yaml: typeof Yaml;
   /** The node that each alias stands for. */
   readonly targets: ReadonlyMap<Yaml.Alias, Yaml.Node | undefined>;
-  /** The size of all that has been read through aliases. */
+  /** The total number of characters that aliases have expanded to so far. */
   repeatedCharacters: number;
   placeOf(offset: number): string;
 }
 
-/** Parses YAML, of which JSON is a part. Throws a `FatalError` that names the line. */
+/** Parses YAML or JSON. Throws a `FatalError` that names the line. */
 export function parseYaml(path: string, text: string): YamlValue {
   if (text.length > fileCharactersMax) throw new FatalError(`${path} is larger than 1 MiB: is it the right file?`);
   // The library is loaded on demand, so that a start without a file does not wait for it.
@@ -64,7 +64,7 @@ function aliasTargets(yaml: typeof Yaml, document: Yaml.Document): Parsed['targe
   return targets;
 }
 
-/** A value in a file. Its methods throw a `FatalError` that names the line if the value is of another kind. */
+/** A value in a YAML file. `text`, `items` and `entries` throw a `FatalError` that names the line if the value is not of the kind that they read. */
 export class YamlValue {
   readonly name: string;
   /** Where the value stands, such as `bitacora.yaml, line 3`. */
@@ -86,7 +86,7 @@ export class YamlValue {
     return node.type === 'PLAIN' && /^(|~|null)$/.test(String(node.value ?? '')) ? 'nothing' : 'text';
   }
 
-  /** Whether a single value is written so that it can only be text. */
+  /** Whether a scalar is quoted or written as a block, which marks it as a string. */
   get isQuoted(): boolean {
     return (this.#node as Yaml.Scalar).type !== 'PLAIN';
   }
@@ -109,8 +109,8 @@ export class YamlValue {
   }
 
   /**
-   * Returns the entries of a map in the order of the file. With `apart`, the limit on what aliases repeat applies to each entry separately, so any
-   * number of entries may share an anchor.
+   * Returns the entries of a map in the order of the file. Aliases may expand to only 4 MiB in total. With `apart`, each entry gets that limit for itself,
+   * so any number of entries may share an anchor.
    */
   entries({ apart = false } = {}): YamlValue[] {
     this.#expect('map', 'entries of the form "name: value"');
@@ -119,7 +119,7 @@ export class YamlValue {
       if (!this.#parsed.yaml.isScalar(key)) throw this.fault(`${this.name} has an entry whose name is not text`);
       const parsed = apart ? { ...this.#parsed, repeatedCharacters: 0 } : this.#parsed;
       const entry = new YamlValue(parsed, String(key.value ?? ''), value, key.range[0]);
-      // If a name has run into its value, the error shows only its start, because the rest may be a secret.
+      // Detect a name that is joined to its value, as in `password:abc`. The error shows only the name, because the rest may be a secret.
       const [, joined] = (mayHaveSecret(entry.name) ? /^([\w.-]*)/ : /^(\w*)[:=]/).exec(entry.name) ?? [];
       if (joined !== undefined) throw entry.fault(`write a colon and a space after "${joined}"`);
       if (entry.name === '<<') throw entry.fault('merging with << is not supported: write the settings out');

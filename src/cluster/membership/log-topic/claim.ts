@@ -1,17 +1,17 @@
 import type { Heartbeat } from './heartbeat.ts';
 
 /**
- * - `waiting`: another instance used the id and may still be alive.
- * - `taken`: another node is alive under the id and was there first.
+ * Whether this node may use its id. It is `claimed` if it may. It is `waiting` while an instance that used the id before may still be alive. It is `taken`
+ * if another live node had the id first.
  */
 export type ClaimState = 'waiting' | 'claimed' | 'taken';
 
 /**
- * Decides whether a node may use its id. The last heartbeat under the id may be from this node's own former process, which was killed; then no more
- * arrive. It takes two more heartbeats to prove that another node is alive, because one may have been on its way when the former process ended.
+ * Decides whether a node may use its id. The last heartbeat under the id may come from this node's previous process, which was killed. In that case, no
+ * more heartbeats arrive. Only two more prove that another node is alive, because one may have been in flight when the previous process ended.
  *
- * Two nodes that start at the same moment both claim the id. The one with the older first heartbeat keeps it, once it is heard twice: a single
- * record, late or forged, must not end a node that is alive.
+ * Two nodes that start at the same moment both claim the id. The node whose first heartbeat is older keeps it. The other node gives up only after two of
+ * the winner's heartbeats, because a single late or forged record must not stop a live node.
  */
 export class Claim {
   state: ClaimState = 'waiting';
@@ -30,7 +30,7 @@ export class Claim {
     this.#waitMs = waitMs;
   }
 
-  /** `own` is the last heartbeat under the id, `elapsedMs` the time since the last call. */
+  /** Updates `state`. `own` is the last heartbeat under this node's id, from any instance. `elapsedMs` is the time since the last call. */
   observe(own: Heartbeat | undefined, elapsedMs: number): void {
     const foreign = own?.instance === this.#instance ? undefined : own;
     if (this.state === 'waiting') this.#wait(foreign, elapsedMs);
@@ -61,7 +61,7 @@ export class Claim {
   #compare(foreign: Heartbeat): void {
     // A heartbeat from before this node's own first one is from an instance that is gone.
     if (this.since === undefined || foreign.offset <= this.since) return;
-    // A `since` that is not before the heartbeat itself is forged.
+    // A genuine `since` is below the offset of its own heartbeat. Any other is forged.
     const isOlder = foreign.since !== undefined && foreign.since < foreign.offset && foreign.since < this.since;
     if (!isOlder) return;
     if (this.#rival?.instance === foreign.instance && this.#rival.offset !== foreign.offset) this.state = 'taken';

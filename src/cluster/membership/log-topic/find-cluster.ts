@@ -33,8 +33,8 @@ interface Sighting {
 const failuresBeforeWarning = 5;
 
 /**
- * Returns the names whose members' topics have heartbeats, the best first. It asks until Kafka answers, since a guess could split a cluster. Returns
- * undefined if `signal` aborts.
+ * Finds the existing clusters among `search.names`: those whose members' topic has heartbeats. The best match comes first. It retries until Kafka answers,
+ * because a guess could split a cluster. Returns undefined if `signal` aborts.
  */
 export async function findClusters(search: ClusterSearch, signal: AbortSignal): Promise<string[] | undefined> {
   const { clock, logger } = search;
@@ -52,7 +52,10 @@ export async function findClusters(search: ClusterSearch, signal: AbortSignal): 
   return undefined;
 }
 
-/** Nodes that were killed leave heartbeats behind. So among several clusters, those that run come first, and then this node's last one. */
+/**
+ * Returns the clusters that have heartbeats, starting with the one that this node was last in. Killed nodes leave their heartbeats behind. So if there are
+ * several clusters and some still get new heartbeats, only those are returned.
+ */
 async function ranked(search: ClusterSearch, signal: AbortSignal): Promise<string[]> {
   // Kafka leaves out the topics that this user may not see.
   const topics = new Set(await search.kafka.topicNames());

@@ -15,13 +15,16 @@ export interface Heartbeat {
 export interface Signing {
   /** CLUSTER_SECRET. */
   readonly secret: string;
-  /** Names topic and cluster, so that a heartbeat counts in one topic only. */
+  /** Identifies the topic and its Kafka cluster. It is signed too, so that a heartbeat is valid in only one topic. */
   readonly topic: string;
 }
 
 const valueLengthMax = 4_096;
 
-/** `read` is the position up to which the node has read the topic. It tells, without clocks, that a signed heartbeat is not an old one. */
+/**
+ * Serializes a heartbeat. A signed one includes `read`, the position up to which the node has read the topic. Readers use that position to detect a
+ * replayed heartbeat without relying on clocks.
+ */
 export function formatHeartbeat(
   { id, instance, socket }: Self,
   since: number | undefined,
@@ -33,8 +36,8 @@ export function formatHeartbeat(
 }
 
 /**
- * Returns undefined if the record is not a heartbeat, since anybody with access to the topic can write anything. With `signing`, it also returns
- * undefined unless the signature is valid, and `replayed` if the signer had not read the topic up to `freshFrom`.
+ * Parses a heartbeat. Returns undefined for any other record, since anybody with access to the topic can write anything. With `signing`, it also returns
+ * undefined if the signature is invalid. It returns `replayed` if the sender's position is below `freshFrom`, or beyond the record itself.
  */
 export function parseHeartbeat(
   key: string,
@@ -51,7 +54,7 @@ export function parseHeartbeat(
     if (since !== undefined && (!Number.isSafeInteger(since) || (since as number) < 0)) return undefined;
     if (signing !== undefined) {
       if (typeof signature !== 'string' || !isSame(signature, signatureOf(id, fields, signing))) return undefined;
-      // A position that the topic had not reached is from a topic that was deleted.
+      // A position beyond the record's own offset must come from an earlier topic of this name, which was deleted.
       if (!((read as number) >= signing.freshFrom && (read as number) <= offset)) return 'replayed';
     }
     return { id, instance, since: since as number | undefined, offset };
@@ -60,7 +63,7 @@ export function parseHeartbeat(
   }
 }
 
-/** Everything in the heartbeat but the signature itself is signed. JSON keeps the order of the fields. */
+/** Signs all fields of a heartbeat except `signature`. JSON keeps the order of fields, so the sender and the reader sign the same text. */
 function signatureOf(id: string, fields: object, { secret, topic }: Signing): string {
   return entrySignature(`${topic} ${id} ${JSON.stringify(fields)}`, secret);
 }

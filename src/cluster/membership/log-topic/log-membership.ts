@@ -30,24 +30,25 @@ export const heartbeatEveryMs = 1_000;
 const lookEveryMs = 250;
 const expireAfterMs = 5_000;
 const claimWaitMs = 3 * heartbeatEveryMs;
-/** A node that was killed is remembered for this long; every node that starts takes it for alive for a few seconds. */
+/** The entry of a silent node, such as a killed one, is removed after this time. Until then, each starting node treats it as alive for a few seconds. */
 const forgetAfterMs = 600_000;
 const nodesMax = 1_000;
-/** These two limits keep a flooded topic from filling memory. Further ignored entries are not counted, and overlong keys are cut. */
+/** These two limits keep a flooded topic from filling memory. Ignored entries beyond `ignoredMax` are not counted, and longer keys are truncated. */
 const ignoredMax = 10_000;
 const keyLengthMax = 300;
-/** Limits the tombstones after each heartbeat, so that the entries of many dead nodes do not delay this node's heartbeats. */
+/** The most entries of dead nodes that this node deletes after one heartbeat. Deleting more at once could delay its next heartbeat. */
 const removedAtOnceMax = 16;
 const leaveWithinMs = 1_000;
 
 /**
- * Finds members by their heartbeats in a compacted topic. The key is a node's id, the value is JSON, and a node that leaves writes a tombstone. A
- * node is alive while its heartbeats arrive. Their timestamps are ignored, because its clock may be hours off.
+ * Finds members by their heartbeats in a compacted topic. The key is a node's id, the value is JSON, and a node that leaves writes a tombstone. A node is
+ * alive while its heartbeats arrive. Timestamps are ignored, because a node's clock may be hours off.
  *
- * With CLUSTER_SECRET, heartbeats are signed, and each says how far its node had read the topic. This node ignores a heartbeat whose position is
- * below its own position of up to ten seconds ago, or of its start. So a replayed heartbeat cannot end a node. It can only keep a departed node
- * listed for ten more seconds, or make a starting node take it for alive for five. Tombstones cannot be signed. A forged one hides a node until its
- * next heartbeat, a second later.
+ * With CLUSTER_SECRET, heartbeats are signed, and each includes the position up to which its sender had read the topic. This node compares that with a
+ * position of its own, from up to ten seconds ago or from its start, and ignores a heartbeat with a lower one. So a replayed heartbeat cannot stop a node.
+ * At worst, a departed node stays listed for ten more seconds, or a starting node lists it for five seconds.
+ *
+ * Tombstones cannot be signed. A forged tombstone hides a node until its next heartbeat, a second later.
  */
 export class LogMembership implements Membership {
   readonly registry = 'topic';
@@ -59,7 +60,7 @@ export class LogMembership implements Membership {
   #own: Heartbeat | undefined;
   /** The keys whose last record is not a heartbeat, or lacks a valid signature. */
   readonly #ignored = new Set<string>();
-  /** Signed heartbeats count if their node had read the topic up to here. */
+  /** A signed heartbeat is ignored as a replay unless its sender had read the topic up to this position. */
   #freshFrom = 0;
   /** The position that becomes the next `#freshFrom`, and when it was noted. */
   #mark: { readonly position: number; readonly atMs: number } | undefined;
@@ -67,7 +68,7 @@ export class LogMembership implements Membership {
   readonly #stopping = new AbortController();
   #self: Self | undefined;
   #claim: Claim | undefined;
-  /** When the last heartbeat of any node, and of this node, arrived, by the monotonic clock. */
+  /** The monotonic times at which the last heartbeat arrived: from any node, and from this node itself. */
   #heardAtMs = Number.NEGATIVE_INFINITY;
   #ownHeardAtMs = Number.NEGATIVE_INFINITY;
   /** The nodes that have been silent for longer than `forgetAfterMs`. Their entries are to be removed. */
@@ -104,7 +105,7 @@ export class LogMembership implements Membership {
         },
       },
       clock,
-      // The table's own follower reports what happens to Kafka.
+      // This follower logs nothing, because the table's follower already logs outages of Kafka.
       logger: logger.child({}, { level: 'silent' }),
     });
   }
@@ -200,7 +201,7 @@ export class LogMembership implements Membership {
     while (!signal.aborted) {
       await pause(clock, lookEveryMs, signal);
       const nowMs = clock.monotonicMs();
-      // A process that was stopped for a while has heard nobody, but the others were not silent.
+      // Cap the elapsed time. If this process was frozen, it read no heartbeats, and that must not count as silence of the other nodes.
       const elapsedMs = Math.min(nowMs - lookedAtMs, 2 * lookEveryMs);
       lookedAtMs = nowMs;
       const { lineage, refusal } = this.#follower;
@@ -208,7 +209,7 @@ export class LogMembership implements Membership {
       if (signal.aborted || refusal !== undefined || !lineage?.hasCaughtUp) continue;
       this.#complain(undefined);
       this.#warnOfIgnored();
-      // The heartbeats of any node show that Kafka works. A node that may not write must also notice who is gone.
+      // Silence counts only while Kafka works. Any node's heartbeat proves that, so a node that may not write heartbeats also notices who is gone.
       const areHeartbeatsArriving = nowMs - this.#heardAtMs < 3 * heartbeatEveryMs;
       for (const id of this.#roster.pass(areHeartbeatsArriving ? elapsedMs : 0)) if (id !== self.id) this.#dead.add(id);
       this.members.replace(this.#roster.alive(), self.id, this.#ignored.size);
@@ -234,7 +235,7 @@ export class LogMembership implements Membership {
           this.#heartbeatRefusal = undefined;
           await this.#removeDead(self);
         } catch (error) {
-          // An outage of Kafka is logged by whoever reads the table's topic.
+          // Only a refusal is logged here. The reader of the table's topic logs outages of Kafka.
           const isRefused = error instanceof BitacoraError && error.code === 'log_rejected';
           if (isRefused && this.#heartbeatRefusal === undefined) {
             this.#heartbeatRefusal = error.detail;
@@ -253,8 +254,8 @@ export class LogMembership implements Membership {
   }
 
   /**
-   * Removes entries of nodes that have been silent for long, so that a node that starts does not take them for alive. The node with
-   * the lowest id does it for all. A node that comes back nevertheless is found by its next heartbeat.
+   * Deletes the entries of nodes that have long been silent, so that a starting node does not treat them as alive. Only the node with the lowest id writes
+   * these tombstones. If a deleted node comes back, its next heartbeat lists it again.
    */
   async #removeDead(self: Self): Promise<void> {
     const isFirst = [...this.members.ids].every((id) => self.id < id);
@@ -269,7 +270,7 @@ export class LogMembership implements Membership {
     return (await this.#options.log.append(record)).offset;
   }
 
-  /** Writes a tombstone under this node's id, after the heartbeat that may be on its way. */
+  /** Waits for a heartbeat that is being written, and then writes a tombstone under this node's id. */
   async #sayGoodbye(): Promise<void> {
     await this.#beating;
     if (this.#claim?.state !== 'claimed' || this.#claim.since === undefined) return;

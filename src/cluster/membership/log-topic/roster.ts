@@ -8,8 +8,8 @@ export interface RosterLimits {
 }
 
 /**
- * Knows who is alive by when heartbeats arrive, whatever other nodes' clocks say. A node is silent while heartbeats of others arrive
- * and its own do not. While none arrive at all, Kafka is down and nobody counts as silent.
+ * Tracks which nodes are alive. It uses the arrival times of heartbeats, and ignores the clocks of other nodes. A node's silence counts only while other
+ * heartbeats arrive. If none arrive at all, Kafka is assumed to be down, and no node expires.
  */
 export class Roster {
   readonly #limits: RosterLimits;
@@ -39,7 +39,10 @@ export class Roster {
     return this.#silentMs.has(id);
   }
 
-  /** Adds `elapsedMs`, a time in which heartbeats arrived, to the silence of each node. Returns the nodes that are forgotten now. */
+  /**
+   * Adds `elapsedMs` to the silence of each node. Pass only time during which heartbeats arrived. Removes and returns the nodes that have now been silent
+   * for longer than `forgetAfterMs`.
+   */
   pass(elapsedMs: number): readonly string[] {
     const forgotten: string[] = [];
     for (const [id, silentMs] of this.#silentMs) {

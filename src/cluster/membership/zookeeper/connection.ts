@@ -2,11 +2,11 @@ import { connect, type Socket } from 'node:net';
 import type { Clock } from '../../../runtime/clock.ts';
 
 /*
- * ZooKeeper's protocol, as far as membership needs it: a session, nodes that live with it, and watches. Each message is a length and
- * that many bytes; a reply has the number of its request, and replies come in the order of the requests. A watch fires once.
+ * Implements the parts of ZooKeeper's protocol that membership needs: sessions, ephemeral nodes and watches. Each message begins with its length. A reply
+ * has the number of its request, and replies come in the order of the requests. A watch fires only once.
  */
 
-/** This is four times ZooKeeper's own limit (jute.maxbuffer), and leaves room for 100,000 members. */
+/** The size limit of an incoming message. It is four times ZooKeeper's own limit (jute.maxbuffer), and enough for 100,000 members. */
 const messageBytesMax = 4 * 1024 * 1024;
 /** The size of a reply's header: request number, transaction and error. The server sends no shorter message. */
 const headerBytes = 16;
@@ -42,7 +42,7 @@ export class ZookeeperError extends Error {
 /** A node of ZooKeeper's tree. */
 export interface Node {
   readonly data: string;
-  /** The id of the session that the node lives with; all zeros for none. */
+  /** The id of the session that owns this ephemeral node. It is all zeros for a persistent node. */
   readonly owner: Buffer;
 }
 
@@ -62,7 +62,7 @@ export interface ConnectionOptions {
   /** The session to resume; a new one by default. */
   readonly session?: Session | undefined;
   readonly clock: Clock;
-  /** Ends the attempt to open. */
+  /** Aborts the attempt to connect. */
   readonly signal: AbortSignal;
 }
 
@@ -115,7 +115,7 @@ export class Connection {
     this.#awaitServer();
   }
 
-  /** Resolves to undefined if the session to resume has expired. */
+  /** Connects, and starts or resumes a session. Resolves to undefined if the session to resume has expired. */
   static async open(options: ConnectionOptions): Promise<Connection | undefined> {
     const { session, signal } = options;
     signal.throwIfAborted();
@@ -133,7 +133,7 @@ export class Connection {
     throw hasExpired ? new Error('the server gives no session') : connection.#failure;
   }
 
-  /** Aborts when nothing more can be asked: the connection has ended, or is about to be closed. */
+  /** A signal that aborts when the connection takes no more requests, because it has ended or is being closed. */
   get over(): AbortSignal {
     return this.#over.signal;
   }
@@ -191,7 +191,7 @@ export class Connection {
     await this.#gone;
   }
 
-  /** Ends the connection but not the session. Resolves when nothing is left of it. */
+  /** Closes the connection, but leaves the session alive. Resolves when the socket is closed. */
   async destroy(): Promise<void> {
     this.#end(new Error('given up'));
     await this.#gone;
@@ -246,7 +246,7 @@ export class Connection {
     }
   }
 
-  /** The first message grants a session, or says with a timeout of 0 that it has expired. */
+  /** Parses the server's first message, which grants a session. A timeout of 0 in it means that the session has expired. */
   #begin(fields: Fields): void {
     fields.int();
     const timeoutMs = Math.max(0, fields.int());
@@ -262,7 +262,7 @@ export class Connection {
     const xid = fields.int();
     fields.take(8);
     const error = fields.int();
-    // After the request that closes the session, nobody waits for anything.
+    // Ignore replies to pings. Once the session is being closed, ignore all messages, because no request or watch is pending.
     if (xid === xids.ping || this.over.aborted) return;
     if (xid === xids.notification) {
       const kinds = changes[fields.int()];
@@ -323,10 +323,10 @@ export function isRefusal(error: unknown, ...codes: number[]): error is Zookeepe
   return error instanceof ZookeeperError && codes.includes(error.code);
 }
 
-/** The server sent what no ZooKeeper sends. */
+/** The server sent a message that violates ZooKeeper's protocol. */
 class BadMessage extends Error {}
 
-/** Reads a message after its length, field by field, and throws where a field would end beyond it. */
+/** Reads the fields of a message in order, starting after its length prefix. Throws if a field extends beyond the message. */
 class Fields {
   readonly #message: Buffer;
   #at = 4;

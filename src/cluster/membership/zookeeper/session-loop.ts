@@ -14,7 +14,7 @@ export interface SessionLoopOptions {
   readonly logger: Logger;
 }
 
-/** Keeps one session open over any number of connections, for as long as the servers let it live. */
+/** Keeps a ZooKeeper session open. It reconnects when a connection ends, and starts a new session if the old one has expired. */
 export class SessionLoop {
   connection: Connection | undefined;
   readonly #options: SessionLoopOptions;
@@ -27,7 +27,7 @@ export class SessionLoop {
     this.#options = options;
   }
 
-  /** Whether `id` is that of this node's previous session. */
+  /** Whether `id` identifies this node's previous session. */
   isFormer(id: Buffer): boolean {
     return this.#formerId?.equals(id) ?? false;
   }
@@ -44,7 +44,7 @@ export class SessionLoop {
     const { hosts, sessionTimeoutMs, clock, logger } = this.#options;
     // Leaves time to try every server before the session expires.
     const openTimeoutMs = (sessionTimeoutMs * 2) / 3 / hosts.length;
-    // A session outlives its connection only if the next one comes in time, so the delays stay well below its timeout.
+    // The session expires unless this node reconnects in time, so the retry delays stay well below the session timeout.
     const capMs = Math.min(retryCapMs, sessionTimeoutMs / 4);
     const backoff = new Backoff(Math.min(firstRetryMs, capMs), capMs);
     let failures = 0;

@@ -16,7 +16,7 @@ export interface ZookeeperMembershipOptions {
   readonly connect: {
     /** `host:port` of each server. */
     readonly hosts: readonly string[];
-    /** The path under which everything lies: empty, or like `/a/b`. */
+    /** The prefix of all paths in ZooKeeper, such as `/a/b`. It may be empty. */
     readonly chroot: string;
   };
   /** The session timeout to ask for. The servers may choose another. */
@@ -29,26 +29,29 @@ export interface ZookeeperMembershipOptions {
   readonly onFatal: (error: FatalError) => void;
 }
 
-/** More entries than this are not read, so that nobody can make nodes read millions. */
+/** The most entries whose signatures a node reads. The limit keeps an attacker from making nodes read millions. */
 const readMax = 4 * membersMax;
 
-/** An entry of this node, which lives as long as its session. Its data is its name, or with CLUSTER_SECRET a signature. */
+/** An ephemeral entry that this node keeps in ZooKeeper. Its data is its name, or a signature if CLUSTER_SECRET is set. */
 interface Entry {
   readonly path: string;
   readonly name: string;
-  /** Another session that holds the entry, and until when it is waited for. */
+  /** Set if another session holds the entry. This node waits until `deadlineMs` for that session to end. */
   other?: { readonly owner: Buffer; readonly connection: Connection; readonly deadlineMs: number };
-  /** Whether another node has held the entry for too long. A session without the secret does not count as a node, and this node keeps waiting for it. */
+  /** Whether another node still held the entry after the deadline. An entry without a valid signature does not count, and this node keeps waiting. */
   isTaken?: boolean;
 }
 
-/** Checks one thing in ZooKeeper and acts on it. Returns the longest wait, in milliseconds, before the next check. Calls `changed` at a change. */
+/**
+ * One task of the membership, such as listing the members or registering this node. It returns the most milliseconds to wait before it runs again. It
+ * calls `changed` when the data that it has read changes.
+ */
 type Step = (connection: Connection, changed: () => void) => Promise<number>;
 
 /**
- * Finds members in ZooKeeper. Each has an entry there that vanishes with its session. With CLUSTER_SECRET, the data of the entry has a
- * signature of its path and session, so a copy is worth nothing. Whoever may write to ZooKeeper can still remove or replace entries, which
- * hides nodes from each other but does not end them.
+ * Finds members in ZooKeeper. Each member has an entry there that vanishes when its session ends. With CLUSTER_SECRET, the entry's data is a signature of
+ * its path and session, so a copied entry is invalid. Anybody who may write to ZooKeeper can still remove or replace entries. That hides nodes from each
+ * other, but does not stop them.
  */
 export class ZookeeperMembership implements Membership {
   readonly registry = 'zookeeper';
@@ -199,10 +202,10 @@ export class ZookeeperMembership implements Membership {
       this.#registeredOver = connection;
       return Number.POSITIVE_INFINITY;
     }
-    // The entry of this node's previous session is left to expire. If it vanished just before a removal, another node's entry could be removed.
+    // Let the entry of this node's previous session expire. Deleting it is unsafe: it could expire first, and the deletion would hit another node's entry.
     if (this.#session.isFormer(owner)) return Number.POSITIVE_INFINITY;
     const nowMs = clock.monotonicMs();
-    // After a restart, a server gives every session its full time again.
+    // Restart the wait on a new connection too, because a restarted server resets the timeouts of all sessions.
     if (other?.connection !== connection || !other.owner.equals(owner)) {
       logger.info(`another session holds ${path} in ZooKeeper; waiting for it to end`);
       const waitMs = connection.session.timeoutMs * sessionTimeoutsToWait;
@@ -249,7 +252,7 @@ async function create(connection: Connection, path: string, data: string): Promi
   }
 }
 
-/** Creates a node and its missing parents. It starts at the bottom, because this node may not be allowed to create nodes further up. */
+/** Creates a path in ZooKeeper, with its missing parents. It tries the full path first, because this client may lack the right to create the upper levels. */
 async function makePath(connection: Connection, path: string): Promise<void> {
   try {
     await connection.createPersistent(path);
