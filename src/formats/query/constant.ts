@@ -21,7 +21,10 @@ export class Constant {
   readonly kind: Kind;
   /** The constant's sort text. */
   readonly text: string;
-  /** The constant to use for a value that a schema types as a number or as MongoDB's ObjectId. It is undefined if the constant looks like neither. */
+  /**
+   * The constant as a number or as MongoDB's ObjectId, such as 5 for "5". It is used for values that a schema has decoded to that type. It is
+   * undefined if the constant looks like neither.
+   */
   readonly typed: Constant | undefined;
   /** The constant as a time in each form, indexed by the mark that `timeMarkAt` returns. The list is empty if the constant is not a time. */
   readonly times: readonly (Meaning | undefined)[];
@@ -89,7 +92,7 @@ export class Constant {
     if (kind !== this.kind) return Number.NaN;
     if (kind === kinds.number) {
       const number = shortNumberAt(document, at);
-      // Rounding keeps the order of numbers, but may make them equal.
+      // Different doubles decide the order. Equal doubles prove equality only if the constant is short, because rounding may make two numbers equal.
       if (number === this.nearest ? this.#isShort : !Number.isNaN(number)) return number - this.nearest;
     } else if (kind === kinds.string) {
       this.#bytes ??= Buffer.from(this.#string!);
@@ -102,8 +105,8 @@ export class Constant {
 }
 
 /**
- * Parses a time. A text that ends with the year, month or hour means the start of that period. A bare year counts only as a bound, because lists of
- * postal codes look like years.
+ * Parses a time. A partial time such as `2026-03` means the start of that year, month or hour. A bare year counts as a time only if it is a bound of a
+ * range, because postal codes also look like years.
  */
 function timeOf(text: string, isBound: boolean): Time | undefined {
   if (/^\d{4}-\d\d-\d\d[T ]\d\d$/.test(text)) return parseTime(`${text}:00`);
@@ -111,7 +114,10 @@ function timeOf(text: string, isBound: boolean): Time | undefined {
   return parseTime(/^\d{4}(-\d\d)?$/.test(text) ? `${text}-01-01`.slice(0, 10) : text);
 }
 
-/** Returns the time in each form, indexed by mark. A time of day compares only with times of day, and a time with a date only with times that have one. */
+/**
+ * Returns the time's sort text in each form, indexed by mark. A form has undefined if it is not comparable: a time of day and a time with a date never
+ * are.
+ */
 function inEachForm({ form: own, nanos }: Time): (Meaning | undefined)[] {
   const meanings = timeForms.map((form) =>
     isClock(form) === isClock(own)

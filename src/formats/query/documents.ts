@@ -21,7 +21,7 @@ export class DocumentReader {
     this.#document = { bytes: noBytes, start: 0, end: 0, isTyped: false, types: format.types };
   }
 
-  /** Whether values may need a schema, and so their content type. */
+  /** Whether values may have to be decoded with a schema. If so, `read` needs each value's content type. */
   get decodes(): boolean {
     return this.#format.documents !== undefined;
   }
@@ -45,7 +45,10 @@ export class DocumentReader {
     return looksRight || isValid(document) ? document : 'not JSON';
   }
 
-  /** Whether a value that `read` has accepted earlier is surely valid JSON now. This method decodes nothing. */
+  /**
+   * Whether a value that `read` accepted earlier is certain to give valid JSON now. It decodes nothing, so it returns false if the value's schema
+   * could be missing.
+   */
   staysDocument(bytes: Buffer, start: number, end: number, contentType: string | undefined): boolean {
     const { documents, lacksSchema } = this.#format;
     if (documents === undefined || documents.isAsStored(start < end ? bytes[start]! : -1, contentType))

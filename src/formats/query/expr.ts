@@ -6,7 +6,7 @@ import type { Sought } from './sought.ts';
 /** A filter as a tree. */
 export type Expr = Test | RowSearch | { readonly op: 'and' | 'or' | 'not'; readonly args: readonly Expr[] };
 
-/** `$search`, which reads the whole row. It is never inside a `not`. */
+/** A `$search` condition, which reads the whole row. It is never inside a `not`. */
 export interface RowSearch {
   readonly op: 'search';
   readonly sought: Sought;
@@ -24,7 +24,7 @@ export interface Test {
   readonly numbers: readonly number[];
   /** The folded text of a `$contains`. A text passes the test exactly if it contains this one after folding. */
   readonly sought?: string;
-  /** A second check, for tests that judge a time by the text that reads show. The test also holds if this function returns true. */
+  /** An extra check that matches a time by its text in responses, as `$prefix` and `$contains` do. The test holds if either this or `visit` returns true. */
   readonly onTimes?: (document: Document, row: ShownRow) => boolean;
   /** If this range is set, a time passes exactly if its moment is in the range. Plain text counts as a time only with `readsText`. */
   readonly times?: (Moments & { readonly readsText?: boolean }) | undefined;
@@ -32,7 +32,7 @@ export interface Test {
   readonly isOfShownRow?: true;
   /** The condition by which an index can serve the test, if there is one. */
   readonly condition?: Condition | undefined;
-  /** Whether a document with no array on the path passes if it meets `condition`. */
+  /** Whether meeting `condition` is enough to pass the test, provided that the document has no array on the path. */
   readonly isExact?: boolean;
 }
 
@@ -53,7 +53,10 @@ export function timesBeyond(boundMs: number, isAbove: boolean, includes: boolean
 /** A range of sort texts that includes `from` and excludes `to`. */
 export type TextRange = readonly [from: string, to: string];
 
-/** Says that in every matching document, `path` leads to a value whose sort text is in one of the ranges. An array counts by its items, never as a whole. */
+/**
+ * A necessary condition that an index can look up: `path` must lead to a value whose sort text is in one of the ranges. For an array, the condition
+ * applies to the items, never to the whole array.
+ */
 export interface Condition {
   readonly path: Path;
   readonly ranges: readonly TextRange[];
@@ -90,7 +93,7 @@ export function needsShownRow(expr: Expr): boolean {
   );
 }
 
-/** Returns the searches and tests that every match passes. */
+/** Returns the searches and tests that every match must pass, which are those outside of any `or` and `not`. */
 export function neededBy(expr: Expr): (Test | RowSearch)[] {
   return expr.op === 'search' || expr.op === 'test' ? [expr] : expr.op === 'and' ? expr.args.flatMap(neededBy) : [];
 }

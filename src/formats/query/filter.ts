@@ -129,7 +129,7 @@ export class Filter implements Clause {
     throw invalid(`${user} cannot follow the clock, so its filter cannot have $now. Write a fixed time.`);
   }
 
-  /** Returns the filter for a table with these types, which decide what its constants mean. */
+  /** Returns the filter with its constants converted to the table's field types. */
   typed(types: FieldTypes | undefined): Filter {
     if (types === undefined || types === this.#types || !this.fields.some(({ path }) => path.typeIn(types)))
       return this;
@@ -281,7 +281,10 @@ export class Filter implements Clause {
   }
 }
 
-/** Whether a member of a filter names a field. A name such as `$type` does, unless it is a known operator or its value is a filter or a list of filters. */
+/**
+ * Whether a member of a filter names a field rather than an operator. Even a name such as `$type` is a field, unless it is a known operator or its
+ * value looks like a filter or a list of filters.
+ */
 function isFieldName(name: string, json: string): boolean {
   if (!name.startsWith('$') || /^\$record(\.|$)/.test(name)) return true;
   const hasFilters = /^\[\s*\{/.test(json) || (json.startsWith('{') && operatorsIn(json) === undefined);
@@ -297,8 +300,8 @@ function unknown(name: string): Error {
 }
 
 /**
- * Returns the operators in `json`, or undefined if it is a plain value. One name with `$` makes all members operators, so that a mistake is refused
- * instead of matching nothing.
+ * Returns the operators in `json`, or undefined if it is a plain value. If any member's name begins with `$`, all members count as operators. A mix of
+ * operators and fields then causes an error instead of silently matching nothing.
  */
 export function operatorsIn(json: string): [name: string, json: string][] | undefined {
   const members = json.startsWith('{') ? membersOf(json) : [];

@@ -1,6 +1,6 @@
 import { backslash, type Document, skipString, unescaped } from '../json/bytes.ts';
 
-// Search compares *folded* texts: in small letters, without accents, and with one spelling of what keyboards type in several ways.
+// Search compares *folded* texts. Folding converts to lowercase, removes accents, and unifies variants of a character, such as curly and straight quotes.
 
 /** The maximum length of a sought text. With a longer text, V8's search may take as many steps as the product of both texts' lengths. */
 export const soughtLengthMax = 250;
@@ -24,7 +24,7 @@ const optional = new RegExp(
  * before it.
  */
 const whole = /[йїў\u3131-\u318e\uffa1-\uffdc]/i;
-/** Unicode does not relate these characters to the plain ones. Each entry has a plain spelling, and the characters that fold to it. */
+/** Maps a plain spelling to the characters that fold to it, such as `ss` to `ß`. Unicode normalization does not cover these characters. */
 const spellings: Readonly<Record<string, string>> = {
   ...{ ae: 'æ', oe: 'œ', ss: 'ß', o: 'ø', l: 'ł', d: 'đð', h: 'ħ', t: 'ŧ', th: 'þ', σ: 'ς' },
   ...{ "'": '‘’\u02bb\u02bc\u05f3', '"': '“”„\u05f4', '-': '\u2010\u2012\u2013\u2014\u2015\u2212\u05be' },
@@ -48,7 +48,7 @@ const expansionMax = 4;
 const knownMax = 65_536;
 const known = new Map<string, string>();
 
-/** Folds a text. Each character is folded by itself, so a part of a text folds to a part of the folded text. */
+/** Folds a text. Each character is folded independently, so a substring of a text folds to a substring of the folded text. */
 export function folded(text: string): string {
   return text.replace(foldable, foldedCharacter).toLowerCase();
 }

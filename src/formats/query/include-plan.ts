@@ -103,7 +103,10 @@ function mergedWithRelation(given: Include, { name: table, relations }: Includab
   );
 }
 
-/** Merges a request's include into its relation. Both filters must hold, and nested includes add up. Other given settings replace those of the relation. */
+/**
+ * Merges a request's include with the relation of the same name. Rows must pass both filters, and the nested includes of both are kept. For other
+ * settings, the request wins. An include with its own link ignores the relation.
+ */
 function merged(relation: Include, given: Include): Include {
   if (given.link !== undefined) return given;
   const inner = new Map(relation.include?.map((each) => [each.name, each]));
@@ -136,8 +139,8 @@ function checkLink(name: string, { by, parentFields, names }: Link, parent: Incl
 }
 
 /**
- * Chooses the index for an include with `on`. It prefers a built index, and then one whose next field is the first sort field, so that a list can end at
- * its limit.
+ * Chooses the index for an include with `on`, or throws `index_missing`. It prefers a built index. Among those, it prefers one in which the first sort
+ * field follows the join fields, so that the query can stop at its limit.
  */
 function indexFor(name: string, { names }: Link, source: Includable, order: Order | undefined): readonly string[] {
   const fitting = source

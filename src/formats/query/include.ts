@@ -15,7 +15,7 @@ export const includeLimits = {
   nameLength: 100,
 } as const;
 
-/** How rows of another table belong to a parent. */
+/** The join condition of an include. It says which rows of another table, the children, belong to a parent row. */
 export interface Link {
   readonly table: string;
   /** With `key`, the parent's fields form a key of the table. With `on`, they must equal fields of its rows. */
@@ -124,7 +124,7 @@ function namesIn(json: string, place: string): readonly string[] {
   throw invalid(`${place} must be an array of names.`);
 }
 
-/** Returns the JSON of each member. Throws `parameter_invalid` if one is there twice, or is not among those `known`. */
+/** Maps the name of each member of an object to its JSON. Throws `parameter_invalid` if a name occurs twice, or if `known` is given and lacks the name. */
 export function uniqueMembers(json: string, place: string, known?: readonly string[]): ReadonlyMap<string, string> {
   const texts = new Map<string, string>();
   for (const [name, member] of membersOf(json)) {

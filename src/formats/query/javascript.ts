@@ -104,7 +104,10 @@ export function groupJson({ by, values }: GroupBy): string {
   return JSON.stringify({ by, values });
 }
 
-/** Parses a group, and keeps as a string each number that a double would change. It is stricter than `parseExactly`, because every digit of a sum is exact. */
+/**
+ * Parses a group's JSON. A number that a double would change becomes a string. This is stricter than `parseExactly`, because every digit of a sum is
+ * exact.
+ */
 export function parseGroup(text: string): unknown {
   return parseNumbersAsText(text, isRounded);
 }
@@ -119,7 +122,10 @@ export function fieldNames(option: string, names: readonly string[]): string[] {
   throw new TypeError(`${option} must be an array of names, such as ['${option === 'sort' ? '-' : ''}price']`);
 }
 
-/** Throws a `TypeError` for other options than `known`. A filter that is passed in place of the options would otherwise match everything. */
+/**
+ * Throws a `TypeError` if an option is not in `known`. Without this check, a filter passed in place of the options would be ignored, and all rows
+ * would match.
+ */
 export function checkOptions(method: string, options: object, known: readonly string[]): void {
   if (typeof options !== 'object' || options === null)
     throw new TypeError(`${method} takes an object, such as { where: { price: 5 } }`);

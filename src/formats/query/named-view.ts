@@ -121,7 +121,7 @@ export class NamedView {
   }
 }
 
-/** Applies a view for one client, whose claims are in its filter. */
+/** A named view as it applies to one client. Its filter has that client's claims filled in. */
 export class BoundView {
   readonly definition: NamedView;
   readonly filter: Filter;

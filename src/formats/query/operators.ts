@@ -108,7 +108,10 @@ export function prefixed(path: Path, { kind, text }: Constant, type?: FieldType)
   return { ...test, isExact: false, onTimes: onTimes(path, compared, begins) };
 }
 
-/** If the prefix may begin a date, returns its year, month or day, together with the days before and after that period. Otherwise returns undefined. */
+/**
+ * If the prefix looks like the start of a date, returns its year, month or day with the day before and the day after. For `2026-03`, these are
+ * `2026-02-28`, `2026-03` and `2026-04-01`. Otherwise returns undefined.
+ */
 function daysAround(prefix: string): string[] | undefined {
   const [, year, month, day] = /^(\d{4})(?:-(\d\d)(?:-(\d\d)(?:[T ].*)?|-\d?)?|-\d?)?$/.exec(prefix) ?? [];
   const first = new Date(`${year}-${month ?? '01'}-${day ?? '01'}T00:00Z`);
@@ -131,7 +134,7 @@ export function containing(path: Path, sought: string, type?: FieldType): Test {
 
 /** Makes a test's `onTimes` check. The check passes if `compared` accepts a time in the field, and `shown` accepts the field as responses show it. */
 function onTimes(path: Path, compared: Visitor, shown: Visitor): NonNullable<Test['onTimes']> {
-  // MongoDB's dates are shown as objects, such as {"$date":0}. Their text is that of ISO 8601 in UTC.
+  // Responses show MongoDB's dates as objects, such as {"$date":0}. Such a date is matched by its ISO 8601 text in UTC instead.
   const isObject: Visitor = (document, at) => kindAt(document, at) === kinds.object;
   const inUtc: Visitor = (document, at) => {
     if (!compared(document, at, false)) return false;

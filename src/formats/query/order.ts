@@ -39,7 +39,7 @@ export class SortField {
   };
 }
 
-/** Where an entry stands in the result of a query. It means the same on every node. */
+/** The position of an entry in a query's sort order. A place from one node is valid on every other node. */
 export interface Place {
   /** The sort fields' texts followed by the key. Comparing these texts compares the places. */
   readonly text: string;

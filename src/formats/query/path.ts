@@ -18,8 +18,8 @@ import {
 import { rowParts } from '../records/record-row.ts';
 
 /**
- * Receives the position of a value, or `missing`, and returns true to end the search. The document may be JSON inside a text. `isSpread` says that the
- * value is an array whose items were visited already.
+ * A callback for each value of a path. `at` is the value's position in `document`, or `missing`. Returning true ends the search. `document` may be
+ * JSON that is nested in a string. `isSpread` says that the value is an array whose items were visited already.
  */
 export type Visitor = (document: Document, at: number, isSpread: boolean) => boolean;
 
@@ -65,7 +65,7 @@ export function itemAt({ bytes, end }: Document, at: number, index: number): num
   return item;
 }
 
-/** A field, or one inside others: `address.city`, `items.0.price`. It leads to several values where it meets arrays, as in MongoDB. */
+/** The path of a field, such as `price`, `address.city` or `items.0.price`. As in MongoDB, a path through an array may lead to several values. */
 export class Path {
   readonly name: string;
   readonly rowParts: number;
@@ -74,15 +74,15 @@ export class Path {
   hasMetArray = false;
   /** The UTF-8 of each part. */
   readonly names: readonly Buffer[];
-  /** The UTF-8 of the path from each part on. */
+  /** The UTF-8 of each suffix of the path, such as `a.b.c`, `b.c` and `c`. */
   readonly #rests: readonly Buffer[];
   /** The UTF-8 of each part with a dot after it. */
   readonly #stems: readonly Buffer[];
   /** For each part, the array index that it may mean, or -1 if the part is not a number. */
   readonly indexes: readonly number[];
   /**
-   * The arrays that the current search has visited since it met a number that may mean both an item and a field. Without this set, each such number
-   * would double the work.
+   * The arrays that the current search has already visited. The set is created when a numeric part such as `0` may mean both an item and a field.
+   * Without it, each such part would double the work.
    */
   #searched: Set<number> | undefined;
   /** The number of parts that the last call of `#inObjects` has followed. */
@@ -134,7 +134,7 @@ export class Path {
     return this.typeIn(document.types)?.convert(document, at);
   }
 
-  /** Whether the visitor returns true for one of the values. A document that is no object has no fields. */
+  /** Calls `visit` for the path's values until it returns true, and returns whether it did. In a document that is not an object, the field is missing. */
   some(document: Document, visit: Visitor): boolean {
     this.hasMetArray = false;
     this.#searched = undefined;
@@ -178,9 +178,9 @@ export class Path {
   }
 
   /**
-   * Finds a member with dots in its name in the object at `start`, which `first` parts have reached. The longest name that leads to a value wins.
-   * Returns undefined if there is none, or if the next part alone leads to a value. But a member named like the whole rest of the path wins over JSON
-   * in a text.
+   * Finds a member with dots in its name, such as "a.b", that continues the path. It looks in the object at `start`, to which `first` parts have led.
+   * The longest name that leads to a value wins. Returns undefined if there is no such member, or if the next part alone leads to a value. As an
+   * exception, a member named like the whole rest of the path wins over JSON that is nested in a string.
    */
   dottedMember(document: Document, start: number, first: number): Reached | undefined {
     if (findMember(document.bytes, start, document.end, this.#stems[first]!, true) === missing) return undefined;
@@ -196,7 +196,7 @@ export class Path {
     return undefined;
   }
 
-  /** Follows the path as long as it meets objects. */
+  /** Follows the path through nested objects, and returns the position at which it stops, or `missing`. It sets `#depth` to the number of parts followed. */
   #inObjects(document: Document, start: number, first: number): number {
     const { bytes, end } = document;
     const { length } = this.names;
@@ -223,7 +223,7 @@ export class Path {
     return dotted === undefined ? at : this.#inObjects(document, dotted.at, dotted.depth);
   }
 
-  /** Returns the positions of the object's member values with which the path can continue, indexed by the depth reached after the member's name. */
+  /** Finds the object's members whose names match the next parts of the path. Returns the positions of their values, indexed by the depth after each name. */
   #members({ bytes, end }: Document, start: number, first: number): number[] {
     const members: number[] = [];
     const rest = this.#rests[first]!;

@@ -45,7 +45,7 @@ export function withoutPlaceholders(row: string): string {
   return `{${membersOf(row).map(([name, json]) => `${JSON.stringify(name)}:${isPlaceholder(json) ? 'null' : json}`)}}`;
 }
 
-/** Takes the output of `Format.members`. Returns the JSON member `unavailable` after a comma, or an empty text if the value has no placeholder. */
+/** Returns the response's JSON member `unavailable`, with a leading comma, or "" if the value has no placeholder. `members` comes from `Format.members`. */
 export function unavailableMember(members: string): string {
   const row = mayHavePlaceholder(members) ? new Map(membersOf(`{${members}}`)).get('value') : undefined;
   const fields = row === undefined ? [] : unavailableColumns(row);

@@ -7,7 +7,7 @@ const fieldsMax = 200;
 const sharedLengthMax = 4_096;
 const noNames: readonly string[] = [];
 
-/** Cuts JSON down to some fields. */
+/** Reduces a JSON object to a list of fields. */
 export class Projection {
   readonly names: readonly string[];
   /** Maps each kept path to true, and each of its prefixes to false. The keys are whole paths, because a member's name may span several parts. */
@@ -18,8 +18,8 @@ export class Projection {
   readonly #byLength: string[][] | undefined;
 
   /**
-   * With `isQueried`, queries on the kept fields give the same answers on the result as on the whole JSON. With `within`, the result omits all that
-   * the projection `within` omits. Throws `parameter_invalid`.
+   * `names` lists the fields to keep. With `isQueried`, a query on those fields gives the same answer for the result as for the whole JSON. `within`
+   * is another projection that is applied first. Throws `parameter_invalid`.
    */
   constructor(
     names: readonly string[],

@@ -68,7 +68,7 @@ export function queryAt<T extends Query>(query: T, nowMs: number): T {
   return query.filter.isRelative ? { ...query, filter: query.filter.at(nowMs) } : query;
 }
 
-/** Returns the query for a table with these types. */
+/** Returns the query with its filter's constants converted to the table's field types. */
 export function typedQuery(query: Query, types: FieldTypes | undefined): Query {
   const filter = query.filter.typed(types);
   return filter === query.filter ? query : { ...query, filter };

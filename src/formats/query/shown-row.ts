@@ -21,7 +21,10 @@ export interface RowBytes {
 
 /** A search folds this many characters in one step. */
 const pieceLength = 32 * 1024;
-/** This combining accent ends a piece of text that continues in the next piece. No match can end right before it, and no folded text contains it. */
+/**
+ * A marker that is appended to a piece of text which continues in the next piece. It is a combining accent, so no match can end right before it. No
+ * folded text contains it.
+ */
 const unfinished = '\u0300';
 const noFields = documentOf('{}');
 
@@ -51,7 +54,7 @@ export class ShownRow {
     this.#contentType = contentType;
   }
 
-  /** The value of the row. */
+  /** The row's value as responses show it. It is an empty object if the value cannot be decoded. */
   get document(): Document {
     const { view } = this.#format;
     this.#document ??= this.#value(view?.cutsDocument ? view.shown : undefined).read();
@@ -181,7 +184,7 @@ function* foldedPieces(document: Document): Generator<string, void> {
     texts += `${shownAt(document, at, after)}\0`;
     at = nextValue(document, after);
     while (texts.length > pieceLength) {
-      // Folding needs both halves of a surrogate pair, and both parts of й.
+      // Do not cut inside a surrogate pair, or between a letter and its combining mark as in й, because folding needs both parts together.
       const cut = pieceLength + Number(/[\udc00-\udfff]|\u0306|\u0308/.test(texts[pieceLength]!));
       const piece = overlap + folded(texts.slice(0, cut));
       yield piece + unfinished;

@@ -6,12 +6,12 @@ import type { Clause } from './expr.ts';
 const searchBytes = 32 * 1024;
 /** A document counts as a neighbor of the previous one if it begins at most this many bytes after that one's end. */
 const gapBytesMax = 1_024;
-/** The sieve gives up when it has made this many more searches than it has ruled out documents. */
+/** The sieve turns itself off when its searches outnumber the documents that it has ruled out by more than this. */
 const patience = 64;
 
 /**
- * Holds back documents that cannot match, because they lack a text that the filter needs. It searches many neighbors in one buffer at once,
- * which takes less time than finding a field in each.
+ * A quick pre-filter that rules out documents which lack a text that the filter needs. One search covers many adjacent documents in a buffer, which is
+ * faster than finding the field in each.
  */
 export class Sieve {
   /** One search looks for the text. The other looks for a backslash, because an escape may hide the text. */

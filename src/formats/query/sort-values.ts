@@ -24,7 +24,7 @@ export interface Sorted {
   readonly isDescending: boolean;
 }
 
-/** A field of a sort, whose first `depth` parts have been followed. */
+/** A sort field and the progress along its path: the first `depth` parts have been followed. */
 interface Step {
   readonly field: Sorted;
   /** The field's index in the sort. */

@@ -9,11 +9,11 @@ const escapes: ReadonlyMap<number, number> = new Map(
 /** Caches the folded text of each character below U+10000. */
 let foldedByCode: (string | undefined)[] | undefined;
 
-// The next two functions are constants, because V8 would check in each round of a loop that a declared function is still the same.
+// The next two functions are declared with `const` for speed. With `function`, V8 would check in each iteration of a loop that they were not reassigned.
 
 /** Returns 0 if all four bytes of the word are ASCII and none is a backslash. The XOR and subtraction set the top bit of a backslash's byte. */
 const unusualBits = (word: number): number => (word | ((word ^ 0x5c5c5c5c) - 0x01010101)) & 0x80808080;
-/** Hashes the first bytes of a word to 14 bits, whatever their letter case. The zeros at the end of `factor` drop the other bytes. */
+/** Hashes the first bytes of a four-byte word to 14 bits, ignoring letter case. The low zero bits of `factor` shift the other bytes out of the product. */
 const gramSlot = (word: number, factor: number): number => Math.imul(word | 0x20202020, factor) >>> 18;
 
 /** Gives access to one buffer both byte by byte and in words of four bytes. */
@@ -53,8 +53,8 @@ export class Sought {
   }
 
   /**
-   * Returns false if the JSON or plain text in the bytes surely lacks the sought text. It takes one pass without parsing, and never rules out invalid
-   * UTF-8.
+   * Returns false if the bytes, which hold JSON or plain text, surely lack the sought text. It makes one pass without parsing. Invalid UTF-8 counts as
+   * a possible match.
    */
   mayBeIn(bytes: Buffer, start: number, end: number): boolean {
     if (this.text === '') return true;
@@ -114,7 +114,7 @@ export class Sought {
         const isLong = bytes[at + 1] === 0x75;
         escapeEnd = at + (isLong ? 6 : 2);
         const meant = isLong ? Number(`0x${bytes.toString('latin1', at + 2, escapeEnd)}`) : escapes.get(bytes[at + 1]!);
-        // JSON inside a text has escapes of its own.
+        // An escaped backslash may begin an escape of JSON that is nested in a string. That level is not decoded here, so assume a match.
         if (meant === backslash && this.isInField) return true;
         asJson = this.#stateAfter(asJson, meant ?? Number.NaN);
       } else if (at >= escapeEnd) asJson = this.#stateAfter(asJson, code);
@@ -124,7 +124,10 @@ export class Sought {
     return false;
   }
 
-  /** Returns the state after one more character. A character that is unknown, or cannot be folded by itself, counts as a match. */
+  /**
+   * Advances the search by one character, and returns the new bit mask of partial matches. An invalid character, or one that cannot be folded by
+   * itself, counts as a full match.
+   */
   #stateAfter(matched: number, code: number): number {
     if (code < 0x80) return ((matched << 1) | 1) & this.#places[code]!;
     if (Number.isNaN(code) || code === 0x306 || code === 0x308 || (code & 0xf800) === 0xd800) return this.#lastPlace;
@@ -143,7 +146,7 @@ function slotOf(code: number): number {
   return code < 0x80 ? code : 0x80 | (code & 0x7f);
 }
 
-/** Returns the character that begins at `at`, or NaN unless that is UTF-8 of up to three bytes. */
+/** Decodes the UTF-8 character at `at`, and returns its code. Returns NaN if the character is invalid or has more than three bytes. */
 function codeAt(bytes: Buffer, at: number, end: number): number {
   const first = bytes[at]!;
   if (first < 0x80) return first;

@@ -24,8 +24,8 @@ export function nanosOf(moment: number): bigint {
 }
 
 /**
- * Returns the moment of a time that has a schema, or of a text that begins with a date such as `2026-03-01`. Returns NaN for other values and times of
- * day.
+ * Returns the moment of the value at `at`. The value may be a time that a schema has decoded, or a text that begins with a date such as `2026-03-01`.
+ * Returns NaN for any other value, including a time of day without a date.
  */
 export function momentAt(document: Document, at: number): number {
   const { bytes } = document;
@@ -41,7 +41,7 @@ export function momentAt(document: Document, at: number): number {
   return Number.isNaN(moment) ? parsedMoment(document, at) : moment;
 }
 
-/** Whether a value that has a moment is a date without a time of day. */
+/** Whether the value is a date without a time of day. Call it only if `momentAt` returns a moment for the value. */
 export function isDateAt(document: Document, at: number): boolean {
   const mark = timeMarkAt(document, at);
   if (mark > 0) return timeForms[mark - 1] === 'date';

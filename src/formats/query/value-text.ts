@@ -49,7 +49,10 @@ export function kindAt({ bytes }: Document, at: number): Kind {
   return first === 0x6e ? kinds.null : kinds.boolean;
 }
 
-/** Returns the mark of a time that has a schema or a type, which is the index of its form in `timeForms` plus 1. Returns 0 for any other value. */
+/**
+ * Returns the *mark* of a time that a schema or a type has converted. The mark is the index of the time's form in `timeForms`, plus 1. Returns 0 for
+ * any other value.
+ */
 export function timeMarkAt({ bytes, isTyped }: Document, at: number): number {
   return isTyped && bytes[at] === quote && bytes[at + 1]! <= timeForms.length ? bytes[at + 1]! : 0;
 }

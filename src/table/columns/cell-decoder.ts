@@ -24,7 +24,7 @@ interface Plan {
 
 /** Makes the cells of rows. It uses a field reader if one can read the row, and otherwise decodes the whole row. See docs/adr/0049-field-readers.md. */
 export class CellDecoder {
-  /** The work since `begin`, measured in the bytes that a plain decoder would read in that time. */
+  /** The work done since `begin`. The unit is the time that decoding a whole row takes for each byte. */
   work = 0;
   /** Counts the decoded rows that were stored as JSON. */
   rowsAsStored = 0;
@@ -49,8 +49,8 @@ export class CellDecoder {
   }
 
   /**
-   * Writes the row's cells into the columns of `all` that have its page, except those whose bits are in `known`. Returns the bits of all columns
-   * that then have a cell for the row, or the reason why the row gets no cells. All rows of a block must be in one page.
+   * Decodes a row, and writes its cells into each column of `all` that has the row's page. `known` has the bits of the columns that already have the
+   * cell. Returns the bits of all columns that have it afterwards, or the reason why the row gets no cells. All rows of a block must be in one page.
    */
   decode(entry: EntryCursor, id: number, all: readonly Column[], known: number): number | NoDocument | 'large' {
     const page = id >>> pageBits;

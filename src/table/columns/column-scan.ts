@@ -9,7 +9,7 @@ import { ColumnTest, type Selector, selectorFor } from './selection.ts';
 
 /** Receives the matching rows from a walk over columns. */
 export interface Taker {
-  /** Takes the rows of a block. Returns how many it has left at the front of `block.offsets`, to be examined one by one. */
+  /** Consumes the rows of a block. It moves the rows that must be examined one by one to the front of `block.offsets`, and returns their number. */
   take(block: Block): number;
   /** Reports how many rows of a block were decided by their cells alone. */
   passed(rows: number): void;
@@ -50,7 +50,7 @@ export class ColumnScan {
   readonly #columns: ColumnCache;
   readonly #rowPages: RowPages;
   readonly #selector: Selector;
-  /** Whether the selector only narrows the rows, which then have to be examined. */
+  /** Whether rows that pass the selector must still be examined, because the filter has a `$search`, which columns cannot evaluate. */
   readonly #isPartial: boolean;
   readonly #tests: ColumnTest[] = [];
   /** Lists each column once for every time that a block may read it. */
@@ -94,8 +94,8 @@ export class ColumnScan {
   }
 
   /**
-   * Goes through the view's ids below `idEnd` block by block, and examines only the rows that cells or the taker have left. Pages and rows come
-   * in a mixed order, since ids often rise with a field, and each row would then displace another from the top of a sort.
+   * Returns a walk over the view's ids below `idEnd`, block by block. It examines a row only if its cells do not decide it or the taker hands it back.
+   * Pages and rows are shuffled, because ids often rise with a field. In id order, each row would then displace another from the top of a sort.
    */
   walk(idEnd: number, view: View, taker: Taker): Walk {
     const pages = Math.ceil(idEnd / pageRows);

@@ -26,7 +26,7 @@ export class Cells {
   longest = 8;
 }
 
-/** The values of one field by the ids of their keys. `RowPages` knows which cells are valid. */
+/** Holds the decoded values of one field, indexed by row id. `RowPages` tracks which cells are valid. */
 export class Column {
   readonly path: Path;
   /** The bit that stands for this column in sets of columns, such as those that have a cell for a row. */
@@ -55,8 +55,8 @@ export class Column {
   }
 
   /**
-   * Writes a cell for a value, which must be valid JSON. Returns false if the value does not fit, or if `isUnknown` says that the row's value cannot be
-   * read.
+   * Writes a value, which must be valid JSON, into a cell. Returns false and marks the cell `unfit` if the dictionary has no room for the value, or if
+   * `isUnknown` says that the row cannot be decoded.
    */
   put(cells: Cells, offset: number, reached: Reached, isUnknown = false): boolean {
     const { document, at } = reached;

@@ -18,7 +18,7 @@ export interface ColumnsOptions extends RowPagesOptions, Pick<Basics, 'memory' |
   isOrdered(): boolean;
 }
 
-/** If lack of memory drops a column within this time after its use, the column is not built again for this long. */
+/** If a column is evicted for lack of memory within this time after its last use, it may not be rebuilt for the same time. This prevents thrashing. */
 const restMs = 60_000;
 /** No scan of columns begins if fewer bytes than this are free. */
 const roomBytesMin = 256 * 1024;
@@ -37,7 +37,7 @@ export class Columns implements Cache {
   readonly #rests = new Map<string, number>();
   /** The fields whose columns are to be built in the background. */
   readonly #wanted = new Set<string>();
-  /** The value of `bytes` when the columns last fitted into memory. Columns grow by whole pages, so few rows cause a new check. */
+  /** The value of `bytes` at the last memory check. `grown` checks again only if it has changed, which is rare because columns grow by whole pages. */
   #fittedBytes = 0;
   #isBuilding = false;
   #hasPrepared = false;
@@ -53,7 +53,7 @@ export class Columns implements Cache {
     return bytes;
   }
 
-  /** Whether the columns of the settings are being built for the first time. */
+  /** Whether the columns that the table's settings name are being built for the first time. */
   get isPreparing(): boolean {
     return !this.#hasPrepared && this.named.length > 0;
   }

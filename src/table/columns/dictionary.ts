@@ -18,7 +18,7 @@ const chunkBits = 16;
 const chunkBytes = 1 << chunkBits;
 const chunksMax = 4_096;
 const valueBytesMax = 4_096;
-/** An entry begins with its length, and a byte for the depth and `typedBit`. */
+/** The size of an entry's header: two bytes for the length, and one for the depth and `typedBit`. */
 const headBytes = 3;
 const typedBit = 0x80;
 /** Only entries with codes below this limit go into the hash table, so that resizing it stays fast. Later values get a new entry for each row. */
@@ -34,7 +34,7 @@ export interface Chunk {
 /** Holds the values of a column other than doubles, as JSON outside of the heap. Each entry has a numeric *code*. Entries are never removed. */
 export class Dictionary {
   readonly chunks: Chunk[] = [];
-  /** How often a value was not found. */
+  /** Counts the values that `codeOf` did not find in the hash table. */
   misses = 0;
   /** Whether any entry is a time, or contains one. */
   hasTimes = false;

@@ -18,7 +18,10 @@ interface Part {
 /** This byte separates texts, because it never occurs in UTF-8. */
 const separator = 0xff;
 
-/** Searches many texts of a dictionary at once. It folds a chunk when that is first searched, and covers only chunks that are full. */
+/**
+ * Searches many texts of a dictionary at once. It folds and caches a chunk's texts at their first search. It does not cover the last chunk, which is
+ * still growing.
+ */
 export class FoldedTexts {
   bytes = 0;
   /** Whether a query has asked to search the column. */

@@ -59,8 +59,8 @@ class FieldCells {
   }
 
   /**
-   * Pairs the rows from `first` on with their groups, for a grouping by one field. It stops near the first row without one known id, and returns that
-   * index.
+   * The fast path for a grouping by one field. It pairs the rows from `first` on with their groups, and returns the index of the first row not paired.
+   * It stops at or shortly before a row that has no single known group.
    */
   pairKnown(offsets: Uint16Array, first: number, count: number, asksEnd: number): number {
     const end =

@@ -26,8 +26,8 @@ export class HiddenRows {
   }
 
   /**
-   * Returns a flag for each row of the page that has the ids from `from` up to `to`. The flag is `hidden` if the view hides the row. Returns
-   * undefined if the view hides no row in that range.
+   * Computes which of the ids from `from` up to `to` the view hides. The ids must be in one page. Returns that page's flags by offset, with `hidden`
+   * for each hidden row. Returns undefined if the view hides no row in the range.
    */
   flagsOf(view: View, from: number, to: number): Buffer | undefined {
     const pages = this.#pagesOf(view.name);

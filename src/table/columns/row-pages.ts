@@ -49,7 +49,7 @@ export interface RowPagesOptions {
   readonly format: Format;
 }
 
-/** Knows which ids are rows, and which of their cells are valid. It decodes a row when a query first needs it after a write. */
+/** Tracks which ids have rows, and which of their cells are valid. It decodes a row when a query first needs it after a write. */
 export class RowPages {
   bytes = 0;
   /** Counts the rows that have been decoded. */
@@ -139,7 +139,7 @@ export class RowPages {
       if (number < pages.length && pages[number] !== undefined) continue;
       place(pages, number, new Cells());
       if (isNew) continue;
-      // A column that was dropped may have had the same bit.
+      // Clear the column's bit for all rows, because a dropped column may have used the same bit.
       page.knownToAll = undefined;
       for (let offset = 0; offset < pageRows; offset += 1) page.known[offset]! &= ~bit;
     }

@@ -6,7 +6,7 @@ import { codes, sharedCodesMax } from './dictionary.ts';
 import { verdicts } from './folded-texts.ts';
 import { between, passing } from './loops.ts';
 
-/** Moves the rows that pass to the front of `offsets`, in their order, and returns how many they are. */
+/** Filters rows by their cells. `select` moves the offsets of the passing rows to the front of `offsets`, keeping their order, and returns their number. */
 export interface Selector {
   select(page: number, offsets: Uint16Array, count: number): number;
 }

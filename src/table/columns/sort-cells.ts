@@ -16,7 +16,10 @@ export class SortCells {
   readonly #columns: readonly Column[];
   readonly #after: Place | undefined;
   #bound: Place | undefined;
-  /** These four fields bound the first sort field on the page, as sort texts and as doubles. A text is undefined if that bound is not known. */
+  /**
+   * These four fields hold the lowest and highest value that the first sort field can have on the result's page, as sort texts and as doubles. A text
+   * is undefined if that bound is not known.
+   */
   #lowText: string | undefined;
   #highText: string | undefined;
   #low = 0;

@@ -36,7 +36,7 @@ export class Includes {
     this.plan = planIncludes(asked, this.own, (name) => {
       const known = sources.find((source) => source.name === name);
       if (known !== undefined) return known;
-      // A view's list of relations takes the place of rights to their tables.
+      // With a named view, the client needs no right to the included table. The view's list of relations grants the access.
       const source =
         name === this.own.name && named === undefined
           ? this.own
@@ -64,7 +64,10 @@ export class Includes {
     return JSON.stringify([this.#text, parts, flattened(this.plan).map(({ index }) => index)]);
   }
 
-  /** Returns a function that tells whether any of these has changed since: a table, its relations, an index in use, or the client's right to read a table. */
+  /**
+   * Returns a function that reports whether the includes have become outdated since this call. That happens if a table, its relations, an index in
+   * use, or the client's right to read a table changes.
+   */
   watch(): () => boolean {
     const rights = this.sources.map(({ rights }) => rights.watch());
     const isOutdated = ({ table, relations }: Source): boolean =>

@@ -61,7 +61,7 @@ export class Inclusion {
   readonly #onRead: ReadListener | undefined;
   readonly #pace: ReturnType<typeof paced>;
   readonly #deadline: Deadline;
-  /** A page ends when less time than this is left. */
+  /** `isLate` becomes true, which ends the page, when less time than this is left until the deadline. */
   readonly #reserveMs: number;
   /** The positions of the included tables. They are taken before any row is read, so that the rows include every write up to them. */
   readonly #positions: readonly (readonly number[])[];
@@ -231,8 +231,9 @@ function* documentOf(source: Source, stored: StoredValue): Steps<Document | unde
 }
 
 /**
- * Returns the JSON for an included row that is not JSON. Text has no fields, and matches no filter. A row that cannot be decoded must not
- * pass for a missing one. A named view sets `hidesReason`, because the decoder's error may quote the row.
+ * Returns the JSON to include for a row whose value is not JSON. Plain text gives `null` with `where`, `{}` with `fields`, and otherwise a string. Any
+ * other value gives `$decodeError`, so that it is not mistaken for a missing row. A named view sets `hidesReason`, because the decoder's error may
+ * quote the row.
  */
 function withoutJson(
   { source, where, fields }: Planned,

@@ -31,7 +31,10 @@ export interface Kept {
   outdate(): void;
 }
 
-/** Tells live queries of the changes to one table that may concern them. It exists only while some query is on the table, or includes it. */
+/**
+ * Listens for changes to one table, and marks the live queries that they may affect as outdated. It exists only while a live query reads or includes
+ * the table.
+ */
 export class Concerns {
   /** This counter grows with each change to the table, whether or not the change concerns a query. */
   changes = 0;
@@ -146,7 +149,7 @@ export class Concerns {
     this.#reader.release();
   }
 
-  /** Outdates the queries that an undecodable record might match. Few filters match it, but their results have to say that they may have left it out. */
+  /** Outdates the queries that a record might match if it could be decoded. Their results must get a hint that such a record may be missing. */
   #outdateForUndecoded(entry: EntryCursor, document: Document): void {
     for (const kept of this.#armed) {
       const { filter, view } = kept.query;
@@ -184,8 +187,8 @@ export class Concerns {
 }
 
 /**
- * Returns the named view's filter if the query has a `$search` or `inner` paths, and otherwise undefined. Such a query reads rows without
- * their hidden fields, so it is not checked exactly: a change to any row of the view outdates it.
+ * Returns a broader filter to check changes with, or undefined to use the query's own. A query on a named view with `$search` or `inner` paths reads
+ * rows without their hidden fields. It is checked only with the view's filter, so a change to any row of the view outdates it.
  */
 function coarseFilterOf({ view, inner, filter }: ViewedQuery): Filter | undefined {
   return inner.length > 0 || filter.hasSearch ? view.named?.filter : undefined;

@@ -63,7 +63,7 @@ class Readers {
       this.#byName.delete(name);
   }
 
-  /** Outdates the readers of a name and forgets them. Each needs to hear only once, so further changes to a row that thousands have read cost nothing. */
+  /** Marks the readers of a name as outdated, and removes them. One notice is enough for each, so further changes to a much-read row cost nothing. */
   outdate(name: string): void {
     const known = this.#byName.get(name);
     if (known === undefined) return;
@@ -81,7 +81,7 @@ interface Children {
 
 /** Finds the live queries that a change in an included table affects: those whose includes have read the row, or have looked it up and not found it. */
 export class IncludedReads {
-  /** The readers whose queries are not outdated. */
+  /** The readers that listen for changes. A reader leaves this set once its query is outdated. */
   readonly armed = new Set<Reader>();
   readonly #table: Table;
   readonly #byBytes = new Readers();
@@ -90,7 +90,7 @@ export class IncludedReads {
   readonly #children = new Map<string, Children>();
   readonly #changes: () => number;
 
-  /** `changes` grows with each change to the table. */
+  /** `changes` returns a counter that grows with each change to the table. */
   constructor(table: Table, changes: () => number) {
     this.#table = table;
     this.#changes = changes;
@@ -105,8 +105,8 @@ export class IncludedReads {
   }
 
   /**
-   * Records a read of each key that the text may name, now or after a write. If the text can later name further keys, the index of keys outdates
-   * all queries.
+   * Records that the reader has looked up a row by this key text. It registers the reader for each key that the text may name, now or after a write.
+   * If the text later comes to name further keys, the index of keys outdates all queries.
    */
   noteRow(reader: Reader, text: Buffer, view: View): void {
     if (!this.armed.has(reader)) return;

@@ -171,7 +171,10 @@ export class LiveResults {
   }
 }
 
-/** Returns the key under which clients share a live query. Rights affect a result only through the view and `includes`, so the key has only those. */
+/**
+ * Returns the cache key under which clients share a live query. The key omits a client's rights, because they affect a result only through the view
+ * and `includes`, which it contains.
+ */
 function nameOf(lives: readonly LiveTable[], request: LiveRequest, includes: Includes | undefined): string {
   const { query, consistency, options } = request;
   const positions = consistency.level === 'session' ? [...consistency.positions] : [];

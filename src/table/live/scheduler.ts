@@ -5,7 +5,10 @@ import { nextTurn, stepUnits, WorkBudget } from '../../runtime/turns.ts';
 const share = 0.25;
 /** The quickest lane also uses idle time while a job has waited in it for longer than this. */
 const lateMs = 25;
-/** This share of the elapsed time never counts as idle. Even on a busy node, clients that wait for each response leave gaps of that size. */
+/**
+ * This share of the elapsed time never counts as idle. Even a busy node is idle for about that share, because clients wait for each response before
+ * they send again.
+ */
 const idleReserve = 0.2;
 /** One millisecond of idle time pays off this many milliseconds of debt. */
 const idleWorth = 3;
@@ -19,12 +22,12 @@ const laneBoundsMs = [5, 50, 500, 5_000];
 const firstBoundMs = 20;
 /** A wait for other nodes is charged up to this time, or up to twice the job's expected time if that is more. */
 const usualWaitMsMax = 100;
-/** Each run moves a job's expected time toward the run's own time by this share of the difference. */
+/** The weight of the latest run in the moving average that gives a job's expected time. */
 const weightOfLastRun = 0.25;
 
-/** Work that is done again and again. Only the scheduler changes its fields. */
+/** A task that the scheduler runs repeatedly, such as a live query. Only the scheduler changes its fields. */
 export class Job {
-  /** Does the work, and must not reject. It resolves with true if other nodes did the work, so that the time spent waiting is charged too. */
+  /** Runs the job once, and must not reject. It resolves with true if other nodes did the work. The scheduler then also charges the time spent waiting. */
   readonly work: () => Promise<boolean>;
   runs = 0;
   expectedMs = 0;
@@ -194,7 +197,7 @@ export class Scheduler {
     // This includes what other requests did between the slices of the run, so slow queries run less often on a busy node.
     const busyMs = this.#shareBusyTime() - sharedBeforeMs;
     const costMs = countsWaits ? workMs(this.#clock) - beforeMs : busyMs;
-    // All jobs wait together for a node that restarts. If each paid for that in full, results would stand still for minutes.
+    // Cap the charge for a wait. All jobs wait together for a node that restarts, and charging each in full would stop live results for minutes.
     const chargedMs = countsWaits ? Math.min(costMs, Math.max(usualWaitMsMax, 2 * job.expectedMs)) : costMs;
     if (lane === this.#quickest) this.#usesIdleTime = !countsWaits;
     lane.running -= 1;

@@ -101,13 +101,13 @@ export class SharedQuery implements Kept {
   }
 
   /**
-   * Subscribes a client, whose results include all writes before this call. With `needsRun`, they also have the current positions. Closing the
-   * subscription calls `left`.
+   * Subscribes a client. Its results include all writes that this node applied before the call. `needsRun` forces a new run, so that the first result
+   * also reports the current positions. Closing the subscription calls `left`.
    */
   join({ onNews, gathers }: LiveRequest, needsRun: boolean, isOver: () => boolean, left: () => void): Subscription {
     const { table, concerns, includes } = this.#parts;
     const { page, error } = this.#outcome ?? {};
-    // Hints depend on rows that do not match, also on those of included tables.
+    // Hints may be stale even if the result is current, because they depend on rows that do not match, including rows of included tables.
     const hasOldHints = !!page?.hints.length && (includes !== undefined || concerns.changes !== this.#outcomeChanges);
     const isAging = table.shard !== undefined || this.query.filter.isRelative;
     if (needsRun || isAging || error !== undefined || hasOldHints) this.outdate();
@@ -201,7 +201,8 @@ export class SharedQuery implements Kept {
     const { deadline } = consistency;
     const result = await table.queryLog.measure(query, true, () => table.query(query, consistency));
     this.horizon = result.horizon;
-    // A page comes out short if its entries stop matching during the run. Such a page is withheld once, or clients would see a top 20 flicker.
+    // A page is too short if some of its entries stop matching during the run. Withhold such a page once and run again, so that a top-20 list does not
+    // flicker.
     const isShort = result.after !== undefined && result.groups === undefined && result.entries.length < query.limit;
     this.#hasWithheld = isShort && this.#isOutdated && !this.#hasWithheld;
     if (this.#hasWithheld) return undefined;

@@ -12,7 +12,7 @@ interface Bytes {
   readonly resultBytes: number;
 }
 
-/** Holds the sizes of one live query. They count in full for each of its users, however many subscriptions a user has. */
+/** The memory that one live query uses. Each of its users is charged the full amount once, however many subscriptions that user has. */
 export interface Charge {
   readonly textBytes: number;
   resultBytes: number;
@@ -45,8 +45,8 @@ export class UserShares {
   }
 
   /**
-   * Charges a change in a result's size. Throws `too_many_requests` only if none of the query's users has room, so that one user cannot end it for the
-   * others.
+   * Charges a change in a result's size to all of the query's users. Throws `too_many_requests` only if none of them has room, so that one user at the
+   * limit cannot make a shared query fail for the others.
    */
   resize(charge: Charge, moreBytes: number): void {
     if (moreBytes === 0) return;

@@ -17,8 +17,8 @@ export const fieldsPerSample = 16;
 const idStep = 2_654_435_761;
 
 /**
- * Says why a query may have found nothing, from a sample of the values in its view at this node. Most filters are sound, and
- * the first value shows that. It yields whatever it has to wait for, and takes no further turn after the deadline.
+ * Returns hints on why a query may have found nothing, based on a sample of its view at this node. For a correct filter, the first value usually ends
+ * the check. The generator yields promises for the caller to await, but yields none after the deadline.
  */
 export function* hintsFor(
   table: Pick<Basics, 'store' | 'format' | 'shard' | 'clock'>,
@@ -84,8 +84,8 @@ export function needing(field: string): FieldFilter {
 }
 
 /**
- * Yields the ids for a sample of the view. The store may change between two ids. Within prefixes they come in key order, because ids depend on other
- * keys too.
+ * Yields the ids for a sample of the view. The store may change between two ids. A view with prefixes is sampled in key order, because the order of
+ * ids depends on keys outside of the view.
  */
 export function* idsOf(rows: Rows, view: View): Generator<number, void> {
   // Keys do not tell which rows a named view has, so it gets no sample.

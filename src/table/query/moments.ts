@@ -5,7 +5,7 @@ import type { StoredValue } from '../../store/store.ts';
 import { pageBits } from '../columns/column.ts';
 import type { Block } from '../columns/row-pages.ts';
 
-/** Makes a result reflect one moment, although rows change between the slices of its query. */
+/** Keeps a result consistent with one point in time, although rows change between the slices of the query. */
 export interface Moment {
   /** Estimates the memory that this object holds. */
   readonly bytes: number;

@@ -26,13 +26,13 @@ export const cheapest: AccessPath = (search, costMax) => {
 };
 
 /**
- * Opens the offer's walk. An index walk that may end early could also take long, so it races against a walk by key, or is abandoned once it no longer
- * `pays`.
+ * Opens the offer's walk. For a page without a sort, an index walk may take turns with a walk by key, since either could be much faster. Other slow
+ * walks are abandoned once `pays` returns false.
  */
 export function walkOf(offer: Offer, search: Search): Walk {
   const { order, view } = search.query;
   const isByKey = search.best !== undefined && order.fields.length === 0;
-  // A table of records gets no rival. A turn counts only the client's own records, so one turn by key could pass over all records of others.
+  // A table of records never races a walk by key. A turn counts only the client's own records, so one turn could scan all records of other clients.
   const hasRival = isByKey && offer.index !== undefined && offer.expectedRows && view.recordKeys === undefined;
   return hasRival ? raced(offer, search) : offer.open();
 }
@@ -55,8 +55,8 @@ function mayEstimate({ query: { view } }: Search): boolean {
 }
 
 /**
- * Returns a walk by key to race against the index, unless the index is surely faster. The index must give all its entries, but a walk by key ends with a
- * full page.
+ * Returns a walk by key to race against the index, or undefined if the index is surely faster. The index walk must read all its entries, while a walk
+ * by key stops as soon as the page is full.
  */
 function rivalOf(offer: Offer, search: Search): Walk | undefined {
   const { query, parts } = search;

@@ -6,7 +6,7 @@ export interface QueryResult {
   readonly entries: readonly (readonly [key: Buffer, value: StoredValue, place: Place])[];
   /** The next page begins after this place. The last page has none. */
   readonly after: Place | undefined;
-  /** A change to a row after this place cannot alter the page or `after`. If this is undefined, any change can. */
+  /** The last place in the order that can affect the page or `after`. If it is undefined, a change at any place can affect them. */
   readonly horizon?: Place | undefined;
   /** The number of matches, if the query is a count. */
   readonly count: number | undefined;

@@ -37,7 +37,7 @@ import { TextSieve } from './text-sieve.ts';
 const sliceMs = 2;
 /** A query checks the clock each time that its conditions have searched this many bytes. */
 const bytesPerClockCheck = 32 * 1024;
-/** A walk by keys or through an index uses columns only after this many rows, so that a small query builds no columns. */
+/** A walk by key or through an index begins to use columns only after this many rows, so that a small query builds no columns. */
 const rowsWithoutColumns = 1_024;
 /**
  * A query with few matches decodes at most this many rows of plain JSON into columns, and leaves the rest to a background build. Rejecting
@@ -102,8 +102,8 @@ class Run<Result> implements Search {
   readonly #reader: DocumentReader;
   readonly #rowFormat: RowFormat;
   /**
-   * The filter for each row. If the query has `inner` paths, this is only the client's filter, which reads cut rows. The view's filter then reads whole
-   * rows.
+   * The filter that each row must pass. If the query has `inner` paths, this is only the client's filter, and it reads rows without their hidden
+   * fields. The view's filter is then applied separately, to whole rows.
    */
   readonly #filter: Filter;
   /** The texts of the `$search` conditions that every match must pass. */
@@ -125,7 +125,7 @@ class Run<Result> implements Search {
   #hasLostKeys = false;
   #scan: ColumnScan | undefined;
   #hasAskedForColumns = false;
-  /** The run has this sieve only if it uses no index, because most rows that an index finds match anyway. */
+  /** The pre-filter for a text that a field must equal. It is set only if the run uses no index, because most rows that an index finds match anyway. */
   #sieve: Sieve | undefined;
   #lacking: StoredValue | undefined;
   /** A copy of a value on which the filter would take longer than a slice. */
@@ -134,7 +134,7 @@ class Run<Result> implements Search {
     | undefined;
   /** The time at which the run began. The run ignores values that had expired by then. */
   #nowMs = 0;
-  /** The positions at the beginning of the run. They are set only if the result reflects that moment. */
+  /** The partitions' positions when the run began. They are set only if the result reflects the beginning of the run rather than its end. */
   #positions: readonly number[] | undefined;
   #budget!: WorkBudget;
   /** The bytes of large values that conditions have searched in this slice. */
@@ -193,7 +193,7 @@ class Run<Result> implements Search {
         this.hasLostPlan = offer.isIntact?.() === false;
         if (this.hasLostPlan || this.#hasLostKeys || this.parts.indexes.clearings !== clearings) return undefined;
       }
-      // The columns of this slice may have pushed a paging index out of memory before the walk came to it.
+      // Check the plan once more. Columns built in this slice may have evicted the paging index before the walk reached it.
       this.hasLostPlan = offer.isIntact?.() === false;
       if (this.hasLostPlan) return undefined;
       result = this.#result();
@@ -316,8 +316,8 @@ class Run<Result> implements Search {
     this.#moment.enters?.(id) === false ? this.goesOn(1) : this.#examine(id, first);
 
   /**
-   * Examines one row, and returns whether the slice goes on. If an index entry proves the match, `first` is the first sort field's text, or ""
-   * without a sort.
+   * Examines one row, and returns false if the slice must end. `first` is given only if an index entry proves the match. It is the sort text of the
+   * first sort field, or "" if the query has no sort.
    */
   #examine(id: number, first?: string): boolean {
     const entry = rowOf(this.parts.rows, this.query.view, id, this.#nowMs);

@@ -21,7 +21,7 @@ export interface QueryParts {
   readonly format: Format;
   /** How reads show keys. By default, a key is its bytes. */
   readonly keyFormat?: Pick<TableFormat, 'names' | 'key'>;
-  /** Absent if a key has only one spelling. */
+  /** The index of keys, which knows the current spelling of each key. It is absent if every key has only one spelling. */
   readonly keys?: Pick<KeyFinder, 'haveSpellings' | 'isWhole' | 'ready'> | undefined;
   readonly allowance: Allowance;
   /** Returns the next offset to apply in each partition. */
@@ -51,8 +51,8 @@ export interface Search {
 }
 
 /**
- * Offers a way to find a query's rows. It returns undefined if it cannot serve the query, and may do so if it cannot beat `costToBeat`. With a
- * private view, other clients' rows must affect neither the offer nor which rows of the view the walk visits.
+ * A strategy for finding a query's rows, such as an index or a full scan. It returns undefined if it cannot serve the query, and may do so if it
+ * cannot beat `costToBeat`. With a private view, other clients' rows must affect neither the offer nor which rows of the view the walk visits.
  * planner.ts lists all paths. If an index answers a query within one slice, no other path is asked.
  */
 export type AccessPath = (search: Search, costToBeat: number) => Offer | undefined;
@@ -64,7 +64,10 @@ export interface Offer {
   open(): Walk;
   /** The name of the index, as the result reports it. If it is set, the run expects that most visited ids match. */
   readonly index?: string | undefined;
-  /** Estimates how many rows the walk needs, given how many it has examined. An offer has this function if its `cost` covers only a trial. */
+  /**
+   * Estimates the walk's total number of rows from the number examined so far. An offer has this function if its `cost` covers only the walk's first
+   * rows.
+   */
   readonly expectedRows?: ((examined: number) => number) | undefined;
   /** Returns false once the index that the walk uses has been dropped. The query then begins again with a pass over all rows. */
   isIntact?(): boolean;

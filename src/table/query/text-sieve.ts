@@ -15,7 +15,7 @@ const sampledBytesMax = 8 * 1024;
 /** The fractional parts of this number's multiples spread evenly, so a repeating pattern in the rows cannot bias the sample. */
 const goldenRatio = 0.618_033_988_75;
 
-/** Rules out rows whose stored bytes lack the text of a `$search` or a `$contains` that every match passes. It decodes nothing. */
+/** A quick pre-filter that rules out rows whose stored bytes lack the text of a required `$search` or `$contains`. It decodes nothing. */
 export class TextSieve {
   readonly #sought: readonly Sought[];
   readonly #format: RowFormat;
@@ -75,7 +75,7 @@ export class TextSieve {
       isStored &&
       !sought.mayBeInWords(chunk, valueStart, valueEnd) &&
       (sought.isInField || !sought.mayBeInWords(chunk, keyStart, valueStart)) &&
-      // The result has to count the values that are not JSON.
+      // Do not rule out a value that is not JSON, because the result has to count it in `notJson`.
       documentIn(this.#reader, entry) !== 'not JSON'
     );
   }

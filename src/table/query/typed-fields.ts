@@ -63,7 +63,10 @@ export function timeFieldsOf(
   return { timeFields, ...(dateFields.length > 0 && { dateFields }) };
 }
 
-/** Returns the time fields of a named view. It finds the view's first rows by a query, because a sample cannot tell them from the rows of others. */
+/**
+ * Returns the time fields of a named view, judging by its first rows. It runs a query for them, because a sample by key would include other clients'
+ * rows.
+ */
 export async function timeFieldsOfView(
   table: Sampled & { query(query: ViewedQuery, consistency: Consistency): Promise<QueryResult> },
   view: View,

@@ -37,7 +37,7 @@ export class ViewChecks {
     const linking = relations.all
       .filter(({ name }) => definition.settings.relations.some((each) => each.split('.')[0] === name))
       .flatMap(({ link }) => link!.parentFields.map(({ name }) => name));
-    // A condition such as $ne holds for a missing field, so a misspelt name would hide no row.
+    // Also check that each field exists. A condition such as $ne holds for a missing field, so a misspelled name would silently hide no row.
     const fields = [...filter.fields, ...[...definition.shown.names, ...definition.tested, ...linking].map(needing)];
     for (let at = 0; at < fields.length; at += fieldsPerSample) {
       // Wait for a new turn first, because each sample may use a whole turn before it pauses.

@@ -20,7 +20,10 @@ const inTooManyGroups = `A row may count in up to ${groupLimits.groupsOfRow} gro
 interface Level {
   readonly idOfValue: Map<string, number>;
   readonly values: string[];
-  /** Maps a pair to the id of its combination. A pair is the id of a combination at the previous level, times `idEnd`, plus the id of a value. */
+  /**
+   * Maps a pair to the id of its combination. A pair packs two ids as `before * idEnd + id`: a combination of the preceding fields, and a value of
+   * this field.
+   */
   readonly idOfPair: Map<number, number>;
   readonly pairs: number[];
 }

@@ -1,7 +1,7 @@
 import type { Ranges } from './ranges.ts';
 
 const slotsMax = 1 << 20;
-/** The window may be this many times as wide as all ranges that have rows. */
+/** Limits the window of `RangeIds` for sparse data. On each side of its center, it reaches at most this many times the total width of the known ranges. */
 const sparsenessMax = 64;
 /** One range takes about this many bytes in the lists and the map of `RangeIds`. */
 const rangeBytes = 64;
@@ -74,8 +74,8 @@ export class RangeIds {
   }
 
   /**
-   * Writes the id into the slots that lie wholly inside its range. A higher point never has a lower slot, so rounding cannot put another range's point
-   * there.
+   * Writes the id into the slots that lie wholly inside its range. `#slotOf` is monotonic, so rounding cannot map a point of another range to these
+   * slots.
    */
   #fill(id: number): void {
     const first = Math.max(0, this.#slotOf(this.#starts[id]! - this.#ranges.grain) + 1);

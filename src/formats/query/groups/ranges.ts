@@ -74,7 +74,7 @@ class TimeRanges implements Ranges {
   constructor(members: Ranges['members'], span: Span, zone: Zone) {
     this.members = members;
     this.width = span.ms;
-    // Clocks mostly change by half hours, so the hours and days after a change still begin where slots do.
+    // With 48 slots, a day has one for each half hour. Clock changes are mostly multiples of that, so later ranges still begin at a slot's boundary.
     this.slotsPerRange = span.ms > 3_600_000 ? 48 : 4;
     this.#span = span;
     this.#zone = zone;

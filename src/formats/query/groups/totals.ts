@@ -67,7 +67,7 @@ export function operandOf({ operator, path }: Aggregate, reached: Reached): Oper
   return text === nullValue ? undefined : text;
 }
 
-/** A number as `units` divided by ten to the `scale`. */
+/** A parsed operand of a sum. Its value is `units / 10 ** scale`. */
 interface Addend {
   readonly text: string;
   readonly units: bigint;
@@ -92,7 +92,7 @@ function addendOf(text: string): Addend {
   return { text, units: isNegative ? -BigInt(digits) : BigInt(digits), scale, isShort, infinite };
 }
 
-/** Holds the part of a sum that is not kept in the sum's double. */
+/** Holds the part of a sum that a double cannot keep exactly. Its value is `units / 10 ** scale`. */
 class Rest {
   units = 0n;
   scale = 0;
@@ -111,7 +111,7 @@ function addUnits(cells: Float64Array, at: number, number: number): boolean {
   const count = cells[at + 2]!;
   const units = Math.floor(number * power + 0.5);
   const sum = cells[at]! + units;
-  // A double tells all numbers of 15 digits apart, so the units are exactly what the value's text has.
+  // Doubles represent all numbers of up to 15 digits distinctly. Within that limit, `units` is exactly the decimal that the row has.
   if (!(units / power === number && Math.abs(units) < 1e15 && Math.abs(sum) < 9e15)) return false;
   cells[at] = sum;
   cells[at + 2] = count + 1;

@@ -48,7 +48,7 @@ export interface Evidence {
   readonly names: FieldNames;
 }
 
-/** An operator of the filter that can match a value only if the value is comparable with one of the operator's constants. */
+/** An operator such as `$eq` or `$gt`, with its constants. It can match only values that are comparable with one of those constants. */
 interface Comparison {
   readonly needsText: boolean;
   /** Whether the constant is a relative time (`$now`), which only times can be compared with. */
@@ -108,7 +108,7 @@ export class FieldCheck {
           constants: checked.map((item) => [item, new Constant(type?.constant(item, isBound) ?? item, true, isBound)]),
         };
       });
-    // `null` also matches where the field is missing.
+    // Skip comparisons with `null`, because they also match where the field is missing.
     this.#unmet = comparisons.filter(
       ({ constants }) => constants.length > 0 && constants.every(([, { kind }]) => kind !== kinds.null),
     );
@@ -187,7 +187,10 @@ export class FieldCheck {
   }
 }
 
-/** Names the kinds of values in a field. Arrays and null are named only if there is nothing else, since an array's items count and null explains nothing. */
+/**
+ * Names the kinds of values in a field, such as "numbers and text". Arrays and null are named only if the field has nothing else: filters compare an
+ * array's items, and null does not explain a mismatch.
+ */
 function heldText(held: ReadonlySet<string>): string {
   const telling = [...held].filter((each) => each !== 'null' && each !== 'arrays').sort();
   if (telling.length > 0) return telling.join(' and ');

@@ -20,7 +20,7 @@ const itemsMax = 4;
 /** At most this many members and items of one document are read. */
 const stepsMax = 2_000;
 const suggestionsMax = 3;
-/** An edit distance costs the product of the two names' lengths. One search for similar names may spend this much, which is a few milliseconds. */
+/** Limits the work of one search for similar names to a few milliseconds. Each edit distance counts as the product of the two names' lengths. */
 const editWorkMax = 100_000;
 
 /** The names of the fields in some documents, as a filter would write them. */

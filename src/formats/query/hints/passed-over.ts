@@ -42,7 +42,7 @@ export function unrangedKindOf(document: Document, at: number): string | undefin
   return form !== undefined && isClock(form) ? 'times of day' : passedKindOf({ document, at, depth: 0 });
 }
 
-/** Names the kind of a value that is no number. Returns undefined if a sum loses nothing: the value is missing, null, "" or []. */
+/** Names the kind of a value that a sum skips, such as "text". Returns undefined if the value needs no hint: it is a number, missing, null, "" or []. */
 export function passedKindOf({ document, at }: Reached): keyof typeof adviceByKind | undefined {
   if (at === missing) return undefined;
   const { bytes, end } = document;

@@ -43,7 +43,10 @@ function largerUnitOf({ name }: FieldType, moment: number): string | undefined {
   return undefined;
 }
 
-/** Returns a check that finds a plain-text time which is spelled differently from a bound of the filter. Returns undefined if no bound has a time of day. */
+/**
+ * Returns a check that finds a plain-text time with another separator or zone than a bound of the filter. Such texts do not compare as their times do.
+ * Returns undefined if no bound has a time of day.
+ */
 export function textTimeCheck({ path: { name: field }, json }: FieldFilter): TypeCheck | undefined {
   // Every query runs this code, and few have a time as a bound, so a cheap pattern is tried first.
   const bounds = /\d[T ]\d/i.test(json) ? boundsIn(json).filter((bound) => dateAndClock.test(bound)) : [];
@@ -60,7 +63,7 @@ export function textTimeCheck({ path: { name: field }, json }: FieldFilter): Typ
   };
 }
 
-/** Returns the texts that are bounds of ranges among these operators. */
+/** Returns the string operands of `$gt`, `$gte`, `$lt` and `$lte` in the JSON of a field's operators, including those inside `$not`. */
 function boundsIn(json: string): string[] {
   return (operatorsIn(json) ?? []).flatMap(([name, value]) => {
     if (name === '$not') return boundsIn(value);

@@ -22,7 +22,10 @@ const valueBytesMax = 256;
 const numberText = /^(?:\+|(-))?0*(\d+(?:\.\d+)?(?:e[+-]?\d{1,4})?)$/i;
 const yearZeroSeconds = 62_167_219_200;
 
-/** Converts the values of one field to the form in which queries see times and numbers that have a schema. See docs/adr/0044-types.md. */
+/**
+ * Converts the values of one field to the type that the setting `types` gives it. Queries then treat them like times or numbers that a schema has
+ * decoded. See docs/adr/0044-types.md.
+ */
 export class FieldType implements ValueType {
   readonly name: TypeName;
   readonly isTime: boolean;
@@ -48,20 +51,23 @@ export class FieldType implements ValueType {
     converted.end = isText ? this.#writeUsual(bytes, at + 1, end - 1, to) : this.#writeUsual(bytes, at, end, to);
     if (converted.end === 0)
       converted.end = to.write(this.#convertUnusual(bytes.toString('latin1', at, end)) ?? '', 'latin1');
-    // Some readers look one byte beyond the end.
+    // Terminate the value with a zero, because some readers look one byte beyond its end.
     to[converted.end] = 0;
     converted.isTyped = this.isTime || document.isTyped;
     return converted.end === 0 ? undefined : converted;
   }
 
-  /** Converts the JSON of a filter's constant as the field's values are converted, so that a filter can name a value as reads show it. */
+  /**
+   * Converts a filter's constant to the field's type, and returns its JSON. A filter can thus use a value as responses show it, such as an epoch
+   * number. `isBound` says that the constant is a bound of a range.
+   */
   constant(json: string, isBound: boolean): string {
     // A bound such as "2026" means that year, and not a number since 1970.
     if (this.name === 'time' || (this.isTime && isBound && /^"\d{4}"$/.test(json))) return json;
     const converted = this.convert(documentOf(json), 0);
     const text = converted?.bytes.toString('latin1', 0, converted.end);
     if (text !== undefined) return this.isTime ? `"${readableText(text.slice(2, -1), 'zoned')}"` : text;
-    // Programs write the largest integer for a range without an end.
+    // Treat a huge bound as infinity, because programs pass the largest integer to mean a range without an end.
     const number = Number(json.replaceAll('"', ''));
     const isEndless = this.isTime && isBound && Math.abs(number) >= yearZeroSeconds * 10 ** this.#unitDigits!;
     return isEndless ? `"${number < 0 ? '-' : ''}infinity"` : json;

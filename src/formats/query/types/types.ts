@@ -25,7 +25,7 @@ export function typesProblem(list: Readonly<Record<string, unknown>>): string | 
   return undefined;
 }
 
-/** Returns a format whose documents have these types. It leaves `format` as it is, because tables may share one. */
+/** Returns a format whose documents have these types. It does not modify `format`, because several tables may share that object. */
 export function withTypes(format: Format, list: TypeList = {}): Format {
   const types: FieldTypes = new Map(Object.entries(list).map(([field, name]) => [field, new FieldType(name)]));
   if (types.size === 0) return format;
@@ -42,7 +42,7 @@ export function typeListOf(types: FieldTypes | undefined): TypeList | undefined 
   return types && Object.fromEntries([...types].map(([field, { name }]) => [field, name]));
 }
 
-/** Describes the types of these paths in a text, which snapshots and peers compare to detect a difference. Returns undefined if no path has a type. */
+/** Returns a text that lists the types of these paths, or undefined if none has a type. Snapshots and peers compare this text to detect different types. */
 export function typesText(types: FieldTypes | undefined, paths: readonly Path[]): string | undefined {
   const typed = paths.flatMap((path) => {
     const type = path.typeIn(types);

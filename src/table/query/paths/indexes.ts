@@ -10,7 +10,10 @@ import { OwnEntries } from './own-entries.ts';
 import { ownCostsOf, ownEntryCount } from './own-sample.ts';
 import { entriesOf, indexesOf, isSorted, type Stretch, type Stretches, stretchesOf } from './stretches.ts';
 
-/** Finds rows through the table's indexes. A private view chooses by a sample of its own rows, because the size of a stretch would reveal other rows. */
+/**
+ * Finds rows through the table's indexes. For a private view, the choice of index ignores the sizes of stretches, which would reveal other clients'
+ * rows. A named view chooses by fixed rules, and any other private view by a sample of its own rows.
+ */
 export const throughIndexes: AccessPath = (search) => {
   const { query } = search;
   const { format, indexes } = search.parts;
@@ -95,7 +98,7 @@ class IndexOffer implements Offer {
     // Changed rows are walked first, because the index does not have their current entries yet.
     if (this.index === undefined) walks.push(listWalk(paging!.changed));
     else if (indexes.backlog.size > 0) walks.push(listWalk(indexes.backlog.ids));
-    // Most indexes have entries in only one section. A row that enters another one during the query is examined as a change.
+    // Skip empty sections, since most indexes use only one. A row that enters a skipped section during the query is still examined, as a changed row.
     for (const stretch of this.#stretches)
       if (stretch.index.texts.mayBeginWith(stretch.from.charCodeAt(0))) walks.push(indexWalk(stretch, search, own));
     return own?.beside(chained(walks)) ?? chained(walks);

@@ -19,9 +19,9 @@ const copyBytesMax = 2 * 1024 * 1024;
 const list = new TextList();
 
 /**
- * Speeds up a query with prefixes when most index entries belong to other keys. While the walk skips those, this class builds a copy of the index with
- * only the query's own rows, and the walk then continues in the copy. It visits the same rows in the same order, so the result reveals nothing of
- * other keys. The query itself handles rows that change meanwhile.
+ * Speeds up a query with key prefixes when most index entries belong to other keys. While the walk skips such entries, this class builds a copy of the
+ * index with only the rows within the prefixes. The walk then continues in the copy. It visits the same rows in the same order, so the result reveals
+ * nothing about other keys. The query itself handles rows that change meanwhile.
  */
 export class OwnEntries {
   readonly #stretches: Stretches;

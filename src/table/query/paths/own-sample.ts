@@ -21,7 +21,7 @@ export function ownCostsOf(search: Search): (choices: readonly Stretches[]) => n
   const costOf = (stretches: Stretches): number => {
     addTo(sample, stretches, search, keyWalk(search.parts.rows, view));
     let rows = countCovered(stretches, sample);
-    // If the sample has a match in neither index, the index with more different values is likely to have fewer matches.
+    // Add a tie-breaker for a sample without matches: an index with more distinct values is likely to have fewer matches.
     for (const index of indexesOf(stretches)) rows += 1 / (new Set(sample.get(index)).size + 1);
     return isSorted(stretches) ? rows / sortedFactor : rows;
   };
@@ -53,7 +53,7 @@ function addTo(sample: Sample, stretches: Stretches, { parts: { rows, format } }
   const lacking = indexesOf(stretches).filter((index) => !sample.has(index));
   if (lacking.length === 0) return;
   for (const index of lacking) sample.set(index, []);
-  // The run's reader may decode only the parts of a row that the query names.
+  // Use a separate reader, because the run's reader may decode only the parts of a row that the query names.
   const reader = new DocumentReader(format);
   let [count, bytes] = [0, 0];
   walk((id) => {

@@ -22,11 +22,11 @@ const idleMs = 30_000;
 const changedMax = 10_000;
 
 /**
- * An index on the field that a client pages through, so that not every page passes over all rows. A table has one at most, as a cache.
- * It keeps the entries of former values, so the filter has to judge every row.
+ * A temporary index on the sort field that a client is paging through, so that each page need not scan all rows. A table has at most one, as a cache.
+ * Entries of former values are never removed, so every row that the index finds must still pass the filter.
  */
 export class PagingIndex implements Cache {
-  /** Rows whose new entries the index lacks. */
+  /** The ids of changed rows whose new values are not indexed yet. */
   readonly changed = new Set<number>();
   oldestUseMs = Number.NEGATIVE_INFINITY;
   readonly #options: PagingIndexOptions;

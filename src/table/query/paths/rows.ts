@@ -18,8 +18,8 @@ export const byKey: AccessPath = ({ parts: { rows }, query: { view, order, after
 };
 
 /**
- * Passes over all rows of the view: by their keys if they are a small part of the table, else through columns, or by id without them. All three
- * examine the same rows, so the choice tells a private view nothing.
+ * Scans all rows of the view. It walks by key if the view is a small part of the table. Otherwise it uses columns, or walks by id if there are none.
+ * All three ways examine the same rows, so the choice reveals nothing about other rows to the client of a private view.
  */
 export const throughAllRows: AccessPath = (search, costToBeat) => {
   const { rows, columns } = search.parts;

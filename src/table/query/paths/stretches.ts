@@ -143,8 +143,8 @@ function stretchesIn(
 }
 
 /**
- * Whether the stretches express all conditions in full. The first `fixed` fields must have one condition each, and `next` has those of the following
- * field.
+ * Whether the stretches enforce every condition completely. Each condition must be the only one on one of the index's first `fixed` fields, or be in
+ * `next`, the conditions on the following field.
  */
 function coversAllConditions(
   all: readonly Condition[],

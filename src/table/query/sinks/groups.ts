@@ -17,7 +17,7 @@ import type { Sink } from './sink.ts';
 /** Turns all groups of a query into its result. */
 export type GroupsEnd = (query: Query, groups: Groups, facts: QueryFacts, clock: Clock) => Promise<QueryResult>;
 
-/** Adds matches to groups. It has no `remove`, because a row cannot be taken out of a minimum again. */
+/** Adds matches to groups. It has no `remove`, because a row's effect on a total such as `$min` cannot be undone. */
 export class GroupSink implements Sink<Promise<QueryResult>> {
   readonly groups: Groups;
   readonly paths: readonly Path[];

@@ -56,7 +56,7 @@ export class PageSink implements Sink<QueryResult> {
     const first = field?.textOf(document) ?? '';
     const isBeyond = bound !== undefined && (field?.isDescending ? first < bound.first : first > bound.first);
     const place = isBeyond ? undefined : order.placeOf(document, row.keyText, first);
-    // The order of a walk may depend on other clients' rows. So a private view validates every match, or else `notJson` would reveal that order.
+    // A private view validates even the matches beyond the page. Otherwise `notJson` would reveal the walk's order, which may depend on other clients' rows.
     if (place === undefined || !this.best.admits(place)) return !view.isPrivate || isJson(document);
     return isJson(document) && this.#add(id, place);
   }
@@ -79,7 +79,7 @@ export class PageSink implements Sink<QueryResult> {
     this.best.remove(id);
   }
 
-  /** Copies the matches up to `bytesMax`. The default is higher for a named view, which shows only a part of the stored bytes. */
+  /** Builds the page by copying matches until they reach `bytesMax`. The default is higher for a named view, which shows only a part of the stored bytes. */
   result(
     { index, examined, notJson, undecodedField, positions }: QueryFacts,
     bytesMax = (this.#query.view.named ? 4 : 1) * pageBytesMax,

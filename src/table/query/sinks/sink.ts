@@ -9,7 +9,7 @@ import type { Best } from './best.ts';
 
 export type Keyed = Pick<EntryCursor, 'keyText'>;
 
-/** Makes a result from the matches of a query, which come in any order. The optional members only save work, except `remove`. */
+/** Collects the matches of a query, which arrive in any order, and builds its result. All optional members except `remove` are only optimizations. */
 export interface Sink<Result> {
   /** The fields that the sink reads from each match. */
   readonly paths: readonly Path[];
@@ -27,11 +27,11 @@ export interface Sink<Result> {
    */
   addIndexed?(id: number, row: EntryCursor, first: string, indexes: FieldIndexes): boolean;
   /**
-   * Adds rows that match by their cells. Returns how many rows it has left at the front of `block.offsets`, to be examined one by one. `only` is
-   * the row being examined, if the block has just that row.
+   * Adds the block's rows, whose cells have passed the filter. Rows that it cannot add from cells go to the front of `block.offsets`, and it returns
+   * their number. The caller examines those one by one. `only` is the row being examined, if the block has just that row.
    */
   addCells(scan: ColumnScan, block: Block, only?: Keyed): number;
-  /** Takes a changed row out again. If a sink has this method, its result reflects the end of the query. Otherwise it reflects the beginning. */
+  /** Removes a row that has changed. If a sink has this method, its result reflects the table at the end of the query, and otherwise at the beginning. */
   remove?(id: number): void;
   result(facts: QueryFacts): Result;
 }
