@@ -42,7 +42,7 @@ const configNames = [
 ];
 const { earliest, latest } = places;
 const deleteWithinMs = 8_000;
-/** A request is retried for this long, which outlasts a leader election and the time until all brokers know its result. */
+/** How long a failed request is retried. This is long enough for a leader election, and for all brokers to learn its result. */
 const retryWithinMs = 8_000;
 /** How long to wait for the replicas to say which broker leads. After that, the check of the leaders fails with a timeout. */
 const confirmWithinMs = 2_000;
@@ -56,9 +56,9 @@ export interface TopicAdminOptions {
 /** Describes and creates one topic, and looks up its offsets and single records. Methods reject with the error codes that `Log` lists. */
 export class TopicAdmin {
   readonly #options: TopicAdminOptions;
-  /** The shared requests for the ends of partitions, by isolation level and partition. */
+  /** The requests for the ends of partitions, by isolation level and partition. Concurrent callers share these requests. */
   readonly #freshEnds = new Map<string, FreshAnswer<readonly (number | undefined)[]>>();
-  /** The shared requests for each broker's metadata of the topic, by node id. */
+  /** The requests that ask one broker for the topic's metadata, by node id. Concurrent callers share these requests. */
   readonly #metadataByBroker = new Map<number, FreshAnswer<TopicMetadata>>();
   /** The topic's min.insync.replicas, as `describe` last found it. */
   #minInsyncReplicas = 1;
@@ -106,7 +106,7 @@ export class TopicAdmin {
       const latestCreation = await createTopic(brokers, topic, settings);
       creation ??= latestCreation;
       const created = await brokers.metadata(topic);
-      // A broker that has not heard of the topic yet is asked again.
+      // If the broker has not heard of the topic yet, this error causes a retry.
       if (created.errorCode !== 0) throw kafkaErrorOf(created.errorCode, '');
       await this.#offsets(created.partitions, latest);
       return creation;
@@ -199,7 +199,7 @@ export class TopicAdmin {
     return this.#retry('read', () => readStretch(brokers, topic, request));
   }
 
-  /** Whether a consumer can get a record at an offset from `from` up to `to`. */
+  /** Whether the partition has a record that a consumer can read, at an offset of at least `from` and below `to`. */
   async hasRecords(partition: number, from: number, to: number, isolation: IsolationLevel): Promise<boolean> {
     const { brokers, topic } = this.#options;
     let isFound = false;
@@ -212,7 +212,7 @@ export class TopicAdmin {
       const stretch = await this.#retry('read', () => readStretch(brokers, topic, request, { bytesMax, isolation }));
       if (stretch !== undefined) next = stretch.next;
       else {
-        // Kafka has deleted the offset, or the topic has lost its end.
+        // The offset does not exist. If Kafka has deleted it, continue at the partition's start. Otherwise, the topic was truncated, so stop.
         const start = (await this.ends())[partition]?.earliest ?? 0;
         next = start > next ? start : to;
       }

@@ -48,7 +48,10 @@ export interface KafkaClientOptions {
   readonly connection: KafkaConnection;
   /** If true, the client sends no request that could change Kafka. */
   readonly isReadOnly?: boolean;
-  /** If this is set, the process commits its positions to the consumer group `TOPIC-groupSuffix`, so that Kafka's tools show its lag. */
+  /**
+   * The suffix of a consumer group's name. If it is set, the process commits its positions to the group `TOPIC-groupSuffix`, so that Kafka's tools
+   * show its lag.
+   */
   readonly groupSuffix?: string | undefined;
   readonly writeTimeoutMs: number;
   readonly damageOf?: TopicReaderOptions['damageOf'];
@@ -59,7 +62,7 @@ export interface KafkaClientOptions {
 export interface TopicOptions {
   /** Counts the topic's reads and writes. */
   readonly metrics?: Metrics;
-  /** Whether to ignore the connection's rack. Set this for a small topic whose records are needed without a follower's delay. */
+  /** Whether to read from the leaders even if a rack is configured. Set this for a small topic whose records must not be delayed by a follower. */
   readonly readsFromLeaders?: boolean;
 }
 
@@ -71,11 +74,11 @@ export interface CompactedTopic {
   readonly deletedMs: ReadonlyMap<string, number>;
 }
 
-/** The most bytes of writes to one topic that may wait for Kafka. */
+/** The size limit for all writes to one topic that are queued or in flight. */
 const queueBytesMax = 64 * 1024 * 1024;
 const batchRecordsMax = 10_000;
 
-/** The process's client of Kafka. Topics share its connections, except where one request would hold up others: see `Purpose`. */
+/** The process's Kafka client. All topics share its connections. Requests that would block others get separate connections: see `Purpose`. */
 export class KafkaClient implements Service {
   readonly name = 'Kafka client';
   readonly #options: KafkaClientOptions;

@@ -10,7 +10,7 @@ export interface BrokerState {
   readonly id: number;
   /** The broker's `host:port`, or undefined if Kafka does not report it. */
   readonly address: string | undefined;
-  /** A broker is `silent` if it did not respond in time, and `away` if the controllers do not hear from it. */
+  /** The state is `silent` if the broker did not respond in time or the connection failed. It is `away` if Kafka does not list the broker as running. */
   readonly state: 'responding' | 'silent' | 'away';
   /** Why the connection to the broker failed. It is absent if the connection succeeded or only took too long. */
   readonly fault?: string;
@@ -100,8 +100,8 @@ export async function clusterState(brokers: Brokers, patienceMs: number): Promis
 }
 
 /**
- * Returns the state of the controllers, or undefined if this user may not ask for it. Rejects if no controller leads. A broker forwards this
- * request, and answers nothing else on the connection while it waits. So pass a `brokers` that is used for nothing else.
+ * Returns the state of the controllers, or undefined if this user may not ask for it. Rejects if no controller leads. A broker forwards this request
+ * to a controller, and the connection is blocked until the controller answers. So pass a `brokers` object that is used for nothing else.
  */
 export async function controllerStates(brokers: Brokers): Promise<readonly ControllerState[] | undefined> {
   const question = { topics: [{ topicName: metadataTopic, partitions: [{ partitionIndex: 0 }] }] };
@@ -112,7 +112,7 @@ export async function controllerStates(brokers: Brokers): Promise<readonly Contr
   const quorum = topics[0]?.partitions[0];
   const leader = quorum?.currentVoters.find(({ replicaId }) => replicaId === quorum.leaderId);
   if (quorum === undefined || leader === undefined) throw kafkaErrorOf(errorCode || (quorum?.errorCode ?? -1), '');
-  // The fetch timestamps are by the leader's clock. The embedded broker reports none, so they are negative there.
+  // The fetch timestamps come from the leader's clock. The embedded broker has no such timestamps, and sends negative values.
   const shownMs = leader.lastFetchTimestamp;
   const clockAheadMs = shownMs < 0 ? 0 : clockAhead([shownMs, shownMs], [askedAtMs, answeredAtMs]);
   const silentSince = leader.lastFetchTimestamp < 0 ? -1 : leader.lastFetchTimestamp - controllerSilentMs;
@@ -136,7 +136,7 @@ async function minInSyncReplicas(brokers: Brokers, topics: readonly string[]): P
   return new Map(results.map(({ resourceName, configs }) => [resourceName, Number(configs[0]?.value ?? 1)]));
 }
 
-/** The last value of each key of a small compacted topic with one partition, up to its end. Deleted keys go to `onDeleted`. */
+/** Reads a small compacted topic with one partition to its end, and returns the last value of each key. Calls `onDeleted` for each tombstone. */
 export async function lastValues(
   brokers: Brokers,
   topic: string,

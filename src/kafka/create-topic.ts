@@ -7,7 +7,7 @@ export type TopicConfig = readonly [name: string, value: string];
 
 /** Sends CreateTopics requests for one topic, and interprets their errors. */
 export interface TopicCreator {
-  /** Resolves with false if the topic exists already. With `validateOnly`, Kafka only says what it would do. */
+  /** Creates the topic. Resolves with true, or with false if the topic exists already. With `validateOnly`, Kafka only checks the request. */
   create(configs: readonly TopicConfig[], validateOnly: boolean): Promise<boolean>;
   /** Returns the name of the error with which Kafka answered, or undefined if Kafka did not answer. */
   answerOf(error: unknown): string | undefined;
@@ -25,7 +25,10 @@ const refusalsOfSettings: readonly (string | undefined)[] = ['POLICY_VIOLATION',
 const replicasWanted = 3;
 const createWithinMs = 8_000;
 
-/** Creates a topic with `configs`. If Kafka refuses some settings, the topic is created without them, unless they decide which records Kafka removes. */
+/**
+ * Creates a topic with `configs`, leaving out the settings that Kafka refuses. Settings that decide which records Kafka removes are never left out:
+ * if Kafka refuses one of those, the creation fails.
+ */
 export async function createWithAllowedConfigs(
   configs: readonly TopicConfig[],
   { create, answerOf }: TopicCreator,
@@ -40,7 +43,8 @@ export async function createWithAllowedConfigs(
   let outcome = await attempt(configs, false);
   if (outcome === 'refused') {
     allowed = required;
-    // Repeat until no more settings are accepted: a policy may require one setting, and refuse every request that lacks it.
+    // Try the optional settings one by one, and repeat until Kafka accepts no more. One pass is not enough, because a policy may require a later
+    // setting and refuse every request that lacks it.
     for (let before = -1; before !== allowed.length; ) {
       before = allowed.length;
       for (const config of configs.filter((each) => !allowed.includes(each))) {
@@ -56,7 +60,7 @@ export async function createWithAllowedConfigs(
   return { isCreated: outcome, leftOut: outcome ? configs.filter((each) => !allowed.includes(each)) : [] };
 }
 
-/** Says which settings a new topic lacks, as text for users; undefined if it has all. */
+/** Returns a message for users that lists the settings that Kafka refused for a new topic. Returns undefined if Kafka refused none. */
 export function leftOutText(topic: string, { leftOut }: Creation): string | undefined {
   if (leftOut.length === 0) return undefined;
   const settings = leftOut.map(([name, value]) => `${name}=${value}`).join(', ');
@@ -88,7 +92,7 @@ export async function createTopic(brokers: Brokers, topic: string, settings: Top
       answerOf,
     });
   try {
-    // A cluster that shows two brokers most likely has three, with one restarting. A KRaft controller knows the third, and gives it a replica.
+    // If two brokers are known, try three replicas first: most likely a third broker is restarting. A KRaft controller still assigns it a replica.
     if (known === 2) return await createWith(replicasWanted);
   } catch (error) {
     const answer = answerOf(error);

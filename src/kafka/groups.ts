@@ -1,6 +1,6 @@
 /**
- * Kafka has several types of groups, each with its own request to describe it. To the request of another type, it responds as if the group did
- * not exist. So a group counts as unused only if Kafka says that it is empty, or does not list it.
+ * Kafka has several types of groups, and a different request describes each type. If the request does not match the group's type, Kafka responds as
+ * if the group did not exist. So a group counts as unused only if Kafka says that it is empty, or does not list it.
  */
 
 import { apis } from './connection/apis.ts';
@@ -14,13 +14,13 @@ export interface GroupMember {
   readonly memberId: string;
   readonly clientId: string;
   readonly host: string;
-  /** The partitions by topic. */
+  /** The partitions that are assigned to the member, by topic. */
   readonly assignment: Readonly<Record<string, readonly number[]>>;
 }
 
 export interface Group {
   readonly group: string;
-  /** `consumer` for consumer groups of both protocols. Kafka Connect, share groups and others have their own types. */
+  /** The group's type. It is `consumer` for both classic and KIP-848 consumer groups. Kafka Connect, share groups and others have their own types. */
   readonly type: string;
   /** The group's state, or undefined if Kafka does not report it. */
   readonly state: string | undefined;
@@ -67,7 +67,7 @@ export function findGroup(brokers: Brokers, name: string): Promise<Group | undef
   });
 }
 
-/** Commits without joining the group. Kafka refuses that while the group has members: see `refusalOf`. */
+/** Commits a group's positions without joining the group. Kafka refuses such a commit while the group has members: see `refusalOf`. */
 export function commitPositions(brokers: Brokers, groupId: string, positions: readonly GroupPosition[]): Promise<void> {
   const topics = [...new Set(positions.map(({ topic }) => topic))].map((name) => ({
     name,
@@ -111,7 +111,7 @@ async function listed(connection: BrokerConnection): Promise<Map<string, Group>>
   );
 }
 
-/** Describes those of the groups that have the classic protocol or the consumer protocol (KIP-848). */
+/** Describes the named groups. The result has only groups that use the classic protocol or the consumer protocol (KIP-848). */
 async function describe(connection: BrokerConnection, names: readonly string[]): Promise<Map<string, Group>> {
   const found = new Map<string, Group>();
   for (let from = 0; from < names.length; from += groupsPerRequest) {
@@ -150,7 +150,10 @@ async function consumerGroups(connection: BrokerConnection, groupIds: readonly s
   });
 }
 
-/** These errors mean that the group has another type, that the protocol is turned off, or that its members read a topic that this user may not see. */
+/**
+ * The errors for which ConsumerGroupDescribe skips a group. They mean that the group has another type, that the consumer protocol is turned off, or
+ * that the group's members read a topic that this user may not see.
+ */
 const undescribableCodes: readonly number[] = [
   GROUP_ID_NOT_FOUND.code,
   UNSUPPORTED_VERSION.code,

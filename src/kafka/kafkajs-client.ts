@@ -40,8 +40,8 @@ interface BrokerPool {
   withBroker(use: BrokerUse): Promise<unknown>;
 }
 
-// Patches kafkajs to prefer connected brokers. For a request that any broker can answer, it picks one at random, and fails if that broker is down
-// or hangs. Each such attempt takes seconds.
+// Patches kafkajs to prefer connected brokers. For a request that any broker can answer, unpatched kafkajs picks a broker at random, and fails if
+// that broker is down or hangs. Each such attempt takes seconds.
 const { prototype: pool } = require('kafkajs/src/cluster/brokerPool') as { prototype: BrokerPool };
 const { findConnectedBroker, withBroker } = pool;
 pool.findConnectedBroker = async function (this: BrokerPool): Promise<Broker> {
@@ -71,10 +71,13 @@ pool.withBroker = async function (this: BrokerPool, use: BrokerUse): Promise<unk
   return null;
 };
 
-/** Returns a broker that responds, or all brokers if none does. kafkajs would keep using its first broker even if that broker hangs. */
+/**
+ * Returns the bootstrap list for kafkajs: one broker that responds, or all brokers if none does. Given the full list, kafkajs would keep using its
+ * first broker even if that broker hangs.
+ */
 async function seedsOf({ brokers, clientId, tls }: KafkaConnection): Promise<string[]> {
   const logger = createLogger('silent', { terminal: false });
-  // Brokers tell their versions without a login.
+  // The probe needs no login, because it only asks for the broker's API versions.
   const probes = new Brokers({ connection: { brokers, clientId, tls, sasl: undefined }, clock: systemClock, logger });
   const found = await probes.connectable().catch(() => undefined);
   probes.close();

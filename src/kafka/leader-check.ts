@@ -1,11 +1,11 @@
 import type { PartitionMetadata } from './connection/topic-metadata.ts';
 
 /**
- * Whether a partition still had its leader after the other replicas were asked. `views` is what the replicas that answered say about the
- * partition, by node id. See docs/adr/0015-linearizable-reads.md.
+ * Decides whether a partition's known leader is still its leader. `views` has the partition's metadata from each of the other replicas that answered,
+ * by node id. See docs/adr/0015-linearizable-reads.md.
  *
- * Under a newer leader no write is acknowledged before `minInsyncReplicas` replicas know that leader. So the old one is still the
- * leader if fewer in-sync replicas than that are silent, and the others know no newer one.
+ * A new leader cannot acknowledge a write until `minInsyncReplicas` replicas know of it. So the known leader is confirmed if fewer than
+ * `minInsyncReplicas` in-sync replicas have failed to answer, and no answer names a newer leader.
  */
 export function checkLeader(
   { leader, leaderEpoch }: PartitionMetadata,

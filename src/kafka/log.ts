@@ -43,7 +43,7 @@ export interface Log extends Service {
   /** Creates the topic, unless it exists already. Settings that Kafka refuses are left out, except those that decide which records Kafka removes. */
   create(settings: TopicSettings): Promise<void>;
 
-  /** Where every partition began and ended at some moment after the call, in partition order. */
+  /** Returns the first offset and the end of every partition, in partition order. The values are from some moment after the call. */
   ends(): Promise<readonly PartitionEnds[]>;
 
   /**
@@ -83,7 +83,7 @@ export interface Log extends Service {
    */
   beginAppend(record: AppendRecord, deadlineMs: number, onSettled: OnAppended): void;
 
-  /** Puts a write into the queue that `append` uses. It settles with the same errors, or with those of its composer. */
+  /** Adds a write to the partition's queue, which `append` uses too. The write can fail with the errors of `append`, or with errors from its composer. */
   submit(partition: number, write: QueuedWrite): void;
 
   /**
@@ -108,10 +108,13 @@ export interface Log extends Service {
    */
   readStretch(request: StretchRequest): Promise<Stretch | undefined>;
 
-  /** Returns the `fingerprintOf` one record, or undefined if the offset has no record. */
+  /** Returns a record's fingerprint (see `fingerprintOf`), or undefined if the offset has no record. */
   fingerprintAt(partition: number, offset: number): Promise<string | undefined>;
 
-  /** Returns a `quota_exceeded` error while Kafka throttles this client, to explain a delay. A log without quotas lacks this method. */
+  /**
+   * Returns a `quota_exceeded` error while Kafka throttles this client, and otherwise undefined. Callers use it to explain a delay. A log without
+   * quotas lacks this method.
+   */
   quotaError?(): Throttled | undefined;
 
   /** Returns the topic whose name is this topic's name followed by `suffix`. The caller runs and stops it. */
@@ -121,7 +124,7 @@ export interface Log extends Service {
   read(from: readonly (ReadFrom | undefined)[], handler: ReadHandler): LogReader;
 }
 
-/** Returns the error that names the quota if `error` is `log_unavailable` while Kafka throttles this client. Otherwise, it returns `error`. */
+/** Replaces a `log_unavailable` error with a `quota_exceeded` error if Kafka is throttling this client. In all other cases, it returns `error` unchanged. */
 export function blameQuota(log: Pick<Log, 'quotaError'>, error: unknown): unknown {
   const isUnavailable = error instanceof BitacoraError && error.code === 'log_unavailable';
   return (isUnavailable && log.quotaError?.()) || error;
@@ -178,10 +181,13 @@ export interface TopicDescription {
   readonly maxMessageBytes: number;
   readonly minInsyncReplicas: number;
   readonly replicationFactor: number;
-  /** The two retention limits count only if the policy has `delete`. A negative value means no limit, and an absent one means Kafka's default. */
+  /**
+   * The topic's retention.ms and retention.bytes. They apply only if the cleanup policy includes `delete`. A negative value means no limit, and an
+   * absent one means Kafka's default.
+   */
   readonly retentionMs?: number;
   readonly retentionBytes?: number;
-  /** If a compaction lag is absent, Kafka's default applies. */
+  /** The topic's min.compaction.lag.ms and max.compaction.lag.ms. If one is absent, Kafka's default applies. */
   readonly minCompactionLagMs?: number;
   readonly maxCompactionLagMs?: number;
 }
@@ -221,15 +227,15 @@ export interface RecordHeaders extends ReadonlyMap<string, Buffer> {
   readonly list?: HeaderList;
 }
 
-/** Returns all headers in their order, with values that no longer depend on the buffer of their batch. */
+/** Returns a copy of all headers in their order. The copy stays valid after the batch's buffer is reused. */
 export function copyOfHeaderList(headers: RecordHeaders): HeaderList {
   return Array.from(headers.list ?? headers, ([name, value]) => [name, value && Buffer.from(value)]);
 }
 
-/** The node applies a record batch within these limits at once, so that no reader sees only a part of it. */
+/** The size limits up to which the node applies a record batch in one step, so that no read sees only a part of it. */
 export const wholeBatch = { recordsMax: 4_096, headerBytesMax: 128 * 1024 } as const;
 
-/** Stands in for the headers of a record if they are too large to be read. */
+/** A placeholder for the headers of a record that are too large to be parsed. */
 export const excessiveHeaders: RecordHeaders = new Map();
 
 /**
@@ -267,11 +273,11 @@ export interface ReadHandler {
   onBatch(batch: RecordSlices): Promise<void>;
   /** Called when the offsets up to `nextOffset` hold nothing to deliver: control records, or records that were aborted or compacted away. */
   onGap(partition: number, nextOffset: number, leaderEpoch: number): void;
-  /** The partition does not have the offset that was asked for: the topic may have been truncated or recreated. The reader keeps trying. */
+  /** Called when the partition lacks the requested offset. The topic may have been truncated or recreated. The reader keeps trying. */
   onDisturbance(reason: string): void;
-  /** The next batch of the partition cannot be read. `reason` says why and what to do. The reader keeps trying. */
+  /** Called when the partition's next batch cannot be read. `reason` says why, and what to do. The reader keeps trying. */
   onUnreadable?(partition: number, reason: string): void;
-  /** Records that were read are no longer in the topic: it was truncated or recreated. The reader delivers nothing more. */
+  /** Called when records that were read are no longer in the topic, because it was truncated or recreated. The reader delivers nothing more. */
   onLineageLost(reason: string): void;
 }
 

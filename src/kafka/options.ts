@@ -2,18 +2,18 @@ import type { ClientCredentials } from '../runtime/client-credentials.ts';
 import type { TokenFunction } from '../runtime/token-source.ts';
 
 export interface KafkaConnection {
-  /** The `host:port` of the brokers to connect to first. They name the others. */
+  /** The `host:port` of the bootstrap brokers. The client learns the addresses of the other brokers from them. */
   readonly brokers: readonly string[];
   readonly clientId: string;
   readonly tls: TlsSettings | undefined;
   readonly sasl: SaslSettings | undefined;
-  /** Replaces `sasl` for a broker that may or may not require a login. Called before each connection. */
+  /** A callback that supplies the login if `sasl` is undefined. Use it for a broker that may or may not require a login. It is called for each connection. */
   readonly login?: () => SaslSettings | undefined;
   /** The client's rack. It is compared with `broker.rack` to read from the nearest replica (KIP-392). Without it, the client reads from the leaders. */
   readonly rack?: string | undefined;
   /** The codec for the batches that are written. By default, they are not compressed. */
   readonly compression?: Compression | undefined;
-  /** Records share a request only up to this size. The default is `defaultRequestBytesMax`. */
+  /** The size limit for combining records into one request. A larger record is sent alone. The default is `defaultRequestBytesMax`. */
   readonly requestBytesMax?: number | undefined;
 }
 
@@ -29,7 +29,7 @@ export interface TlsSettings {
   readonly ca?: string;
   readonly cert?: string;
   readonly key?: string;
-  /** Also trusts those certificates in `ca` that are not self-signed. */
+  /** Whether to also trust the certificates in `ca` that are not self-signed, such as intermediate authorities. */
   readonly allowPartialTrustChain?: boolean;
 }
 
@@ -42,13 +42,13 @@ export interface PasswordLogin {
   readonly password: string;
 }
 
-/** The token comes from an OAuth server, from a file that another program renews, or from a function. */
+/** The settings of an OAUTHBEARER login. The token comes from an OAuth server, from a file that another program renews, or from a function. */
 export type OAuthLogin = {
   readonly mechanism: 'oauthbearer';
   readonly extensions?: SaslExtensions | undefined;
 } & (ClientCredentials | { readonly tokenFile: string } | { readonly token: TokenFunction });
 
-/** Sent to the broker with the token, such as Confluent Cloud's `logicalCluster` and `identityPoolId`. */
+/** Name-value pairs that are sent to the broker with the token, such as Confluent Cloud's `logicalCluster` and `identityPoolId`. */
 export type SaslExtensions = Readonly<Record<string, string>>;
 
 export interface AwsLogin {

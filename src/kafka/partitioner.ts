@@ -14,7 +14,10 @@ const crc32Partitioner: Partitioner = (key, partitions) => crc32(key) % partitio
 /** The default of sarama (HashPartitioner), and Hash of kafka-go. It takes FNV-1a as an int32, then the remainder, and then the absolute value. */
 const fnv1aPartitioner: Partitioner = (key, partitions) => Math.abs(fnv1a(key) % partitions);
 
-/** Hashes the text between the first { and the next } with murmur2. As in Redis Cluster, keys with the same tag share a partition. */
+/**
+ * Hashes only the key's tag with murmur2: the text between the first { and the next }. As in Redis Cluster, keys with the same tag share a partition.
+ * If the tag is missing or empty, it hashes the whole key.
+ */
 const taggedPartitioner: Partitioner = (key, partitions) => {
   const open = key.indexOf(0x7b);
   const close = open < 0 ? -1 : key.indexOf(0x7d, open + 1);

@@ -8,7 +8,7 @@ import { kafkaErrors } from './protocol/errors.ts';
 const bits = { Read: 3, Write: 4, Create: 5, Describe: 8, DescribeConfigs: 10 } as const;
 export type TopicRight = keyof typeof bits;
 
-/** Kafka counts producer ids up from 0, so no producer has this one. */
+/** A producer id that no real producer has, because Kafka counts producer ids up from 0. */
 const unusedProducerId = Number.MAX_SAFE_INTEGER;
 const validateWithinMs = 5_000;
 
@@ -39,7 +39,10 @@ export function mayRead(operations: number): boolean {
   return (operations & (1 << bits.Read)) !== 0 || (operations & (1 << bits.Describe)) === 0;
 }
 
-/** Whether the user may create the topic. It asks Kafka to validate a creation, because the topic's rights do not show Create on the cluster. */
+/**
+ * Whether the user may create the topic. It asks Kafka to validate a creation, because the right Create may be granted on the whole cluster, and the
+ * topic's own rights do not show that.
+ */
 async function mayCreate(brokers: Brokers, name: string): Promise<boolean> {
   const connection = await brokers.node((await brokers.metadata(name)).controller);
   // Version 0 has no `validateOnly`, and would create the topic.
@@ -53,8 +56,8 @@ async function mayCreate(brokers: Brokers, name: string): Promise<boolean> {
 }
 
 /**
- * Whether the user may use the transactional id. InitProducerId would fence the id's producer, so this sends EndTxn for an unknown producer. Kafka
- * checks the same right for it before it looks up the producer.
+ * Whether the user may use the transactional id. It tests the right with an EndTxn request for a producer that does not exist. Kafka checks the right
+ * before it looks up the producer. InitProducerId cannot serve as the test, because it would fence the id's current producer.
  */
 export async function mayUseTransactionalId(brokers: Brokers, transactionalId: string): Promise<boolean> {
   const request = { transactionalId, producerId: unusedProducerId, producerEpoch: 0, committed: false };

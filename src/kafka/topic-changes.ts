@@ -28,7 +28,7 @@ const { UNKNOWN_TOPIC_OR_PARTITION, TOPIC_AUTHORIZATION_FAILED, REQUEST_TIMED_OU
 
 /** Changes only the named settings. Returns false, and changes nothing, if Kafka is older than 2.3 and cannot do that. */
 export async function alterNamedConfigs(brokers: Brokers, topic: string, changes: ConfigChanges): Promise<boolean> {
-  // `brokers.ask` may send a request twice, and a late copy would undo the next change.
+  // Send the change to one broker directly. `brokers.ask` may send a request twice, and a late duplicate could undo a later change.
   const connection = await brokers.node((await brokers.metadata(topic)).controller);
   if (connection.version(apis.incrementalAlterConfigs) === undefined) return false;
   const configs = [...changes].map(([name, value]) => ({
@@ -70,7 +70,10 @@ export async function untilShown(brokers: Brokers, check: ChangeCheck): Promise<
   return false;
 }
 
-/** Whether a broker cannot be asked. There is no need to wait for such a broker, because it cannot give the next command an outdated answer. */
+/**
+ * Whether the error means that a broker is unreachable or lacks the request. There is no need to wait for such a broker, because it cannot give the
+ * next command an outdated answer.
+ */
 function cannotBeAsked(error: unknown): boolean {
   return error instanceof WireClientError && (error.kind === 'unreachable' || error.kind === 'unsupported');
 }

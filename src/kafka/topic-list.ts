@@ -15,7 +15,7 @@ export interface ListedTopic {
   cleanupPolicy?: string | undefined;
   /** The number of offsets, or undefined if a leader did not report it. Compaction and transactions leave gaps, so there may be fewer records. */
   records?: number | undefined;
-  /** The size of one copy on disk, or undefined if a leader did not report it. Asking for it takes the right Describe on the cluster. */
+  /** The size of one replica on disk, or undefined if a leader did not report it. Kafka reports it only to users with the right Describe on the cluster. */
   bytes?: number | undefined;
   /** Why the topic, or a part of it, cannot be read, as text for users. */
   problem?: string | undefined;
@@ -44,7 +44,7 @@ export async function listTopics(brokers: Brokers, only?: string): Promise<Liste
     includeTopicAuthorizedOperations: true,
   };
   const asked = only === undefined ? brokers.allTopics({ withRights: true }) : brokers.ask(apis.metadata, question);
-  // With `nodeIds`, the client learns the addresses of the leaders.
+  // Call `nodeIds` only for its side effect: the client learns the addresses of the leaders.
   const [metadata] = await Promise.all([asked, brokers.nodeIds()]).catch((error) => {
     throw asLogError(error, 'list the topics');
   });
@@ -123,7 +123,7 @@ async function askSizes(brokers: Brokers, leader: number, partitions: readonly P
   };
   const [starts, ends] = await Promise.all([offsetsAt(earliest), offsetsAt(latest)]);
   const topics = [...byTopic].map(([topic, indexes]) => ({ topic, partitions: indexes }));
-  // Some providers do not serve this request.
+  // Ignore a failure, because some providers do not support DescribeLogDirs.
   const folders = await connection.request(apis.describeLogDirs, { topics }).catch(() => undefined);
   const copies = byId(folders?.results.flatMap((folder) => folder.topics) ?? []);
   return { starts, ends, bytes: new Map([...copies].map(([id, { partitionSize }]) => [id, partitionSize])) };

@@ -20,10 +20,13 @@ export interface OpenTransaction {
 
 const openStates = ['Ongoing', 'PrepareCommit', 'PrepareAbort'];
 const abortWithinMs = 30_000;
-/** The timeout of the producer that fences the old one. It never begins a transaction. */
+/** The transaction timeout of the new producer that fences the old one. The value hardly matters, because that producer never begins a transaction. */
 const newTimeoutMs = 60_000;
 
-/** The open transactions that this user may see; with `producerIds`, only theirs. Rejects if a broker does not respond. */
+/**
+ * Returns the open transactions that this user may see. If `producerIds` is not empty, it returns only those of these producers. Rejects if a broker
+ * does not respond.
+ */
 export async function openTransactions(
   brokers: Brokers,
   producerIds: readonly number[] = [],
@@ -54,8 +57,8 @@ export async function openTransactions(
 }
 
 /**
- * Returns the producer whose open transaction hides records, for each partition that has one. The transactional ids may be missing, because seeing
- * them takes another right than reading the topic.
+ * Returns the producer whose open transaction hides records, for each partition that has one. A producer's transactional id may be undefined, because
+ * seeing it requires a right that reading the topic does not.
  */
 export async function transactionHolders(
   brokers: Brokers,

@@ -27,7 +27,7 @@ export interface BrokersOptions {
  */
 export type Purpose = `fetch ${string}` | `produce ${string}` | `transactions ${string}` | 'commits' | 'questions';
 
-/** The partitions that a request concerns, and the broker that received it as their leader. */
+/** The partitions of a request, and the broker to which the request was sent because it was their leader. */
 export interface Led {
   readonly topic: string;
   readonly partitions: readonly number[];
@@ -40,10 +40,13 @@ const requestTimeoutMs = 10_000;
 const answerBytesMax = 128 * 1024 * 1024;
 /** If a broker takes longer than this to answer, the next broker is asked as well. */
 const patienceMs = 1_000;
-/** Replaces `patienceMs` for the list of all topics. The list may have tens of megabytes, so asking several brokers would slow all of them down. */
+/**
+ * How long to wait for the list of all topics before the next broker is asked too. It is longer than `patienceMs` because the list may have tens of
+ * megabytes, and asking several brokers would slow all of them down.
+ */
 const listPatienceMs = 5_000;
 const listTimeoutMs = 30_000;
-/** A broker that did not answer is asked last for this long. */
+/** After a broker has failed to answer, it stays at the end of the list of brokers to ask for this long. */
 const avoidMs = 30_000;
 /** If a leader has not answered after this long, the client checks whether it was replaced. A healthy leader holds a Fetch for at most 500 ms. */
 const leaderPatienceMs = 1_500;
@@ -54,8 +57,8 @@ const coordinatorKeyTypes = { group: 0, transaction: 1 } as const;
 const addressPattern = /^(?:\[([^\]]+)\]|([^:]+)):(\d{1,5})$/;
 
 /**
- * The brokers of one cluster and the connections to them: one for each broker and purpose, opened when it is first needed and again
- * when it was lost. Callers decide whether and when to retry.
+ * Manages the connections to the brokers of one cluster. There is one connection for each broker and purpose. It is opened on first use, and reopened
+ * on the next use after it was lost. Callers decide whether and when to retry.
  */
 export class Brokers {
   readonly clock: Clock;
@@ -119,12 +122,12 @@ export class Brokers {
     return response;
   }
 
-  /** The `host:port` of a broker that completes a new connection. */
+  /** Returns the `host:port` of a broker to which this client has a connection or can open one. */
   connectable(): Promise<string> {
     return this.#askAny(async ({ address }) => hostPort(address));
   }
 
-  /** The connection for `purpose` to a broker that `metadata` or `coordinator` has named. */
+  /** Returns the connection for `purpose` to a broker. The broker's address must be known from an earlier call, such as `metadata` or `coordinator`. */
   async node(nodeId: number, purpose: Purpose = 'questions'): Promise<BrokerConnection> {
     const address = this.#addresses.get(nodeId);
     if (address === undefined) throw new WireClientError('unreachable', `no broker has the id ${nodeId}`);
@@ -152,7 +155,7 @@ export class Brokers {
   }
 
   /**
-   * Waits for the answer of a leader that may hang. While the answer is overdue, it asks other brokers who leads. Rejects with
+   * Waits for `answer` from a leader that may hang. While the answer is overdue, it polls the metadata for a change of leader. Rejects with
    * NOT_LEADER_OR_FOLLOWER once another leader has been elected.
    */
   fromLeader<T>(answer: Promise<T>, { topic, partitions, leader }: Led): Promise<T> {
@@ -243,8 +246,8 @@ export class Brokers {
   }
 
   /**
-   * Returns the first answer from any broker. If a broker fails or is slow, the next one is asked. `answerPatienceMs` replaces `patienceMs` once a
-   * broker is connected.
+   * Calls `ask` with one broker after another, and returns the first answer. It moves on when a broker fails or takes longer than `patienceMs`. If
+   * `answerPatienceMs` is set, a connected broker gets that long to answer instead. The broker `last` is asked after the other healthy ones.
    */
   #askAny<T>(
     ask: (connection: BrokerConnection) => Promise<T>,

@@ -39,7 +39,7 @@ export function isTlsFault(error: unknown): boolean {
   return typeof code === 'string' && tlsFault.test(code);
 }
 
-/** Whether a login failed for lack of a token, which is not Kafka's fault. */
+/** Whether a login failed because no token could be obtained. The message must not blame Kafka for that. */
 function lacksToken(error: unknown): boolean {
   return error instanceof TokenError || (error instanceof Error && lacksToken(error.cause));
 }

@@ -34,7 +34,10 @@ export interface ConnectionOptions {
   readonly requestTimeoutMs: number;
   /** The size limit of a response. The connection is closed if the broker announces a larger one. */
   readonly answerBytesMax: number;
-  /** Called when the broker asks the client to wait because of a quota. Returns how long to wait. By default, the client waits as long as asked. */
+  /**
+   * Called when the broker asks the client to wait because of a quota. Returns how long to wait. Without this callback, the client waits as long as
+   * asked.
+   */
   readonly onThrottle?: (api: Api, throttleTimeMs: number) => number;
 }
 
@@ -46,7 +49,10 @@ export interface RequestOptions {
   readonly versionMax?: number;
 }
 
-/** An answer whose `records` lie in pooled memory: don't use them after `release`. Without `release` the memory is garbage-collected. */
+/**
+ * A response whose `records` may point into a pooled buffer. `release` returns the buffer to the pool, so do not use the records afterwards. If
+ * `release` is never called, the buffer is garbage-collected.
+ */
 export interface HeldAnswer<A> {
   readonly answer: A;
   /** Bytes of the answer on the wire. */
@@ -79,11 +85,11 @@ const software = { clientSoftwareName: 'bitacora', clientSoftwareVersion: 'unkno
 const correlationIdMax = 0x7fff_ffff;
 
 /**
- * One connection to one broker. Requests are pipelined, and the broker answers them in order, so a Fetch that waits for records holds up
- * the requests behind it: see `Purpose` in brokers.ts. Methods reject with a `WireClientError`.
+ * One connection to one broker. Requests are pipelined, and the broker answers them in order. So a Fetch that waits for records blocks the requests
+ * behind it: see `Purpose` in brokers.ts. Methods reject with a `WireClientError`.
  *
- * After an answer with a `throttle_time_ms`, the broker reads nothing for that time (KIP-219). Requests wait here meanwhile, and their
- * timeouts start when it ends.
+ * After a response with a `throttle_time_ms`, the broker reads nothing for that time (KIP-219). This class queues new requests meanwhile, and their
+ * timeouts start when the throttle ends.
  */
 export class BrokerConnection {
   readonly address: BrokerAddress;
@@ -294,7 +300,7 @@ export class BrokerConnection {
     if (errorCode === kafkaErrors.UNSUPPORTED_SASL_MECHANISM.code) {
       throw new WireClientError('login-refused', `the broker supports ${mechanisms.join(', ')}, not ${name}`);
     }
-    // The broker requires no login. The credentials are from an earlier broker at this address that did.
+    // The broker requires no login, so go on without one. `login` returned credentials that belong to an earlier broker at this address.
     if (login !== undefined && errorCode === kafkaErrors.ILLEGAL_SASL_STATE.code) return;
     throwIfLoginFailed(errorCode, null);
     const send = async (message: Buffer): Promise<Buffer> => {
@@ -341,7 +347,7 @@ export class BrokerConnection {
       for (const frame of frames()) if (!this.isClosed) this.#handleAnswer(frame, isPooled);
     } catch (error) {
       const asked = this.#pending[0]?.api.request.name.replace(/Request$/, '');
-      // Until the connection is open, a huge length means that the peer speaks another protocol.
+      // A huge frame length during the opening of the connection means that the peer speaks another protocol, so it does not count as `too-large`.
       if (error instanceof TooLargeError && this.#isOpen && asked !== undefined)
         this.#fail('too-large', `the response to ${asked} is too large for this client: ${error.message}`, error);
       else this.#fail('malformed', `this is not an answer of Kafka: ${rootMessage(error)}${this.#hint()}`, error);
@@ -372,7 +378,10 @@ export class BrokerConnection {
     if (this.#endsWhenIdle && this.#pending.length === 0) this.close();
   }
 
-  /** Returns a hint at the setting that may have ended the connection. A broker answers ApiVersions without a login, but not without TLS. */
+  /**
+   * Returns a hint for the error message that names the setting which may have made the broker close the connection. The hint depends on how far the
+   * connection got: a broker answers ApiVersions even if the login is missing, but not if TLS is missing.
+   */
   #hint(): string {
     const { tls, sasl } = this.#options;
     if (this.#isOpen) return this.#isServed || sasl ? '' : '; it may require a login (KAFKA_SASL_MECHANISM)';
@@ -406,7 +415,7 @@ export class BrokerConnection {
 function dial({ host, port }: BrokerAddress, tls: TlsSettings | undefined, onread: OnReadOpts): Socket {
   try {
     if (tls === undefined) return connect({ host, port, onread });
-    // An IP address is not allowed as a server name (RFC 6066). The certificate is checked against it all the same.
+    // Do not send an IP address as the TLS server name, because RFC 6066 forbids it. The certificate is still checked against the address.
     const serverName = isIP(host) === 0 ? { servername: host } : {};
     const settings = { host, port, ...serverName, ...tls, onread };
     return connectTls(settings);

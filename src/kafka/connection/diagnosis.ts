@@ -8,12 +8,12 @@ import { asAddress } from './brokers.ts';
 import type { WireClientError } from './client-error.ts';
 import { afterHandshakeHint, BrokerConnection } from './connection.ts';
 
-/** How a broker's demands differ from the settings of a connection. Neither text ends with a period. */
+/** A mismatch between the connection's settings and what a broker requires, with advice for the user. Neither text ends with a period. */
 export interface Diagnosis {
   /** The mismatch, such as "Kafka at HOST:PORT requires TLS". */
   readonly problem: string;
   readonly advice: string;
-  /** Whether waiting may help, because a proxy whose broker is down shows the same symptom. */
+  /** Whether the problem may be temporary. For example, a proxy whose broker is down looks like a broker that requires a client certificate. */
   readonly mayPass: boolean;
 }
 
@@ -88,7 +88,10 @@ function tlsFinding(error: WireClientError): Finding {
   return [code.includes('ALERT') ? problem : `${problem} (${rootMessage(error)})`, advice!];
 }
 
-/** Compares the configured mechanism with the broker's, and closes the connection. A broker lists its mechanisms when asked for an unknown one. */
+/**
+ * Checks whether the broker supports the configured SASL mechanism, and closes the connection. It asks for the unknown mechanism NONE, which makes
+ * the broker list the supported ones.
+ */
 async function loginFinding(connection: BrokerConnection, mechanism: string | undefined): Promise<Finding> {
   const answer = await connection.request(apis.saslHandshake, { mechanism: 'NONE' }).catch(() => undefined);
   connection.close();

@@ -6,8 +6,9 @@ import type { Api } from '../protocol/schema.ts';
 import { apis } from './apis.ts';
 
 /**
- * The quotas that can delay each kind of request. Kafka does not say which quota caused a delay. `request_percentage` applies to all kinds, and
- * asks for a second at most. Waits are shortened to `waitMsMax`, so that a raised quota takes effect.
+ * For each kind of request, the names of the quotas that can delay it, and the longest wait. Messages name all of these quotas, because Kafka does
+ * not say which one caused a delay. `request_percentage` applies to all kinds, and delays by a second at most. The client waits no longer than
+ * `waitMsMax`, so that it soon notices if the quota is raised.
  */
 const kinds = {
   writes: { quota: 'producer_byte_rate or request_percentage', waitMsMax: 300_000 },
@@ -64,7 +65,7 @@ export class Throttles {
     return waitMs;
   }
 
-  /** Returns the error for work that a quota has delayed for too long, or undefined if none of the kinds in `among` is throttled. */
+  /** Returns a `Throttled` error if one of the kinds in `among` is being throttled, and otherwise undefined. Callers use it to explain a long delay. */
   current(among: readonly ThrottleKind[] = allKinds): Throttled | undefined {
     const nowMs = this.#clock.monotonicMs();
     const kind = among.find((each) => nowMs < this.#seen[each].untilMs + breakMsMax);

@@ -11,7 +11,7 @@ export interface TopicMetadata {
   readonly clusterId: string | undefined;
   /** How many brokers the cluster has. */
   readonly brokers: number;
-  /** The broker to send changes of topics to: the controller, or one that forwards them. */
+  /** The node id of the broker that accepts changes to topics. It is the controller, or a broker that forwards the changes to the controller. */
   readonly controller: number;
   /** The partitions, ordered by their number. */
   readonly partitions: readonly PartitionMetadata[];
@@ -58,7 +58,7 @@ export function topicMetadata(topic: string, response: MessageValue<typeof metad
  */
 const newerForgottenMs = 10_000;
 
-/** The newest known metadata of one topic. An answer from a lagging broker neither brings back a deposed leader nor hides added partitions. */
+/** Caches the newest metadata of one topic. A stale response from a lagging broker neither brings back a former leader nor hides added partitions. */
 export class KnownTopic {
   metadata: TopicMetadata;
   #acceptedAtMs: number;

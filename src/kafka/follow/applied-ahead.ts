@@ -7,7 +7,10 @@ interface Range {
   readonly producerEpoch: number | undefined;
 }
 
-/** The most batches of a partition that are applied ahead of the reader. A reader that is further behind is stuck, and later batches wait for it. */
+/**
+ * The most batches of a partition that may be applied before the reader has fetched them. At this limit the reader is probably stuck, so later
+ * batches are applied only when it delivers them.
+ */
 const rangesMax = 1_000;
 
 /**
@@ -27,7 +30,10 @@ export class AppliedAhead {
     return true;
   }
 
-  /** Compares what the reader found before `nextOffset` with the batches that were applied ahead. Without `producer`, the reader found a gap. */
+  /**
+   * Compares the reader's latest records, which end at `nextOffset`, with the batches that were applied ahead. Omit `producer` if the reader found a
+   * gap. Returns `new` if these offsets were not applied yet, `applied` if they were, and `replaced` if the topic no longer has the applied batch.
+   */
   judge(
     partition: number,
     nextOffset: number,

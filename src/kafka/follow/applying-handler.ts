@@ -10,7 +10,7 @@ interface Following {
   readonly signal: AbortSignal;
   /** Maps a partition to the reason why its next batch cannot be read. The handler keeps the map up to date. */
   readonly unreadable: Map<number, string>;
-  /** Whether the handler's lineage is still the one that is followed. */
+  /** Whether the follower still uses this handler's lineage. It is false once the follower has started over or given up. */
   isFollowed(): boolean;
   caughtUp(): void;
   /** Makes the follower check the ends of the topic at once. */
@@ -22,7 +22,7 @@ interface Following {
 /** After a batch of this many records, the handler yields to the event loop, so that a replay does not starve requests. */
 const yieldRecords = 1_000;
 
-/** Applies what a reader delivers to memory, each record once, and moves the positions of the lineage. */
+/** Returns a handler for a reader. It applies each delivered record to memory exactly once, and advances the lineage's positions. */
 export function applyingHandler(
   lineage: Lineage,
   { memory, logger, reads }: Pick<TopicFinderOptions, 'memory' | 'logger' | 'reads'>,
@@ -30,7 +30,7 @@ export function applyingHandler(
 ): ReadHandler {
   const { signal, unreadable, isFollowed } = following;
   const advance = (partition: number, position: number, leaderEpoch: number): void => {
-    // A reader that is being stopped may deliver a last batch, of a topic that is no longer followed.
+    // Ignore a stale call: a reader that is being stopped may deliver one more batch of a topic that is no longer followed.
     if (!isFollowed()) return;
     const wasCaughtUp = lineage.hasCaughtUp;
     if (!lineage.advance(partition, position, leaderEpoch)) return;

@@ -1,6 +1,6 @@
 import { withCommas } from '../../runtime/with-commas.ts';
 
-/** How much a node has read of what was in the topic when it started to read. */
+/** A node's progress in reading the records that the topic held when reading started. */
 export interface CatchUpProgress {
   /** The number of offsets read so far. Compaction leaves gaps, so there may be fewer records. */
   readonly offsetsDone: number;

@@ -14,8 +14,8 @@ export interface FollowerOptions extends TopicFinderOptions {
   /** Whether to create the topic again if somebody deletes it. Set this for a topic whose records can be lost without harm. */
   readonly recreates?: boolean;
   /**
-   * Says whether the topic may delete old records. If this is unset, the topic must be compacted or a journal. A compacted topic is then read again
-   * whenever its first offset moves.
+   * The rule that says whether Kafka may delete the topic's old records. Without a rule, the topic must be compacted or a journal, and a compacted
+   * topic is read again whenever its first offset moves.
    */
   readonly retention?: RetentionRule;
   /** Called if the topic is unusable from the start. Without this callback, the follower waits until somebody fixes the topic. */
@@ -48,7 +48,7 @@ export interface FollowerStatus {
   readonly logAnswers: boolean;
   /** How much of the topic has been read. It is undefined unless the node is catching up. */
   readonly progress: CatchUpProgress | undefined;
-  /** When Kafka deletes old values. It is absent if no such limit is known. */
+  /** The topic's retention limits, beyond which Kafka deletes old values. It is absent if no limit is known. */
   readonly retention?: Retention;
   /** How many offsets open transactions hide, including transactions that have only just begun. It is absent if they hide none. */
   readonly hiddenOffsets?: number;
@@ -78,7 +78,7 @@ export class Follower implements Service {
   /** The topic's settings when they were last accepted. */
   #accepted: TopicDescription | undefined;
   #isResuming = false;
-  /** The state is `resumed` while memory holds a snapshot of the topic and Kafka has not answered since the start. */
+  /** Tracks the attempt to serve from a snapshot before Kafka answers. It is `resumed` while memory holds that snapshot and Kafka has not answered yet. */
   #early: 'untried' | 'resumed' | 'over' = 'untried';
   /** Whether the topic is being read again after memory was dropped. */
   #isRereading = false;
@@ -131,7 +131,7 @@ export class Follower implements Service {
 
   /** Why the topic cannot be used, as text for users. It is undefined if the topic can be used. */
   get refusal(): string | undefined {
-    // Refuse writes if an unreadable batch keeps the node from catching up, because it would acknowledge writes that it never shows.
+    // Refuse writes if an unreadable batch keeps the node from catching up. Otherwise, the node would acknowledge writes that its reads never show.
     return this.#refusal ?? (this.#lineage?.hasCaughtUp === false ? this.#whyUnreadable : undefined);
   }
 
@@ -223,7 +223,7 @@ export class Follower implements Service {
     // Check for open transactions now, because a table may be ready before the first regular check.
     void this.#openTransactions.look(opening.ends);
     this.#isResuming = mayResume && memory.resume !== undefined;
-    // Stop waiting on an abort, so that a hanging disk does not keep the node from stopping.
+    // Stop waiting for the snapshot on an abort, so that a hanging disk does not keep the node from stopping.
     const resumed = this.#isResuming ? await unlessAborted(memory.resume!(opening, signal), signal) : undefined;
     this.#isResuming = false;
     if (this.isEarly && resumed === undefined && !signal.aborted) {
@@ -235,7 +235,7 @@ export class Follower implements Service {
     return signal.aborted ? undefined : new Lineage(opening, resumed, clock);
   }
 
-  /** Remembers the topic's settings. If Kafka deletes old values, it logs that at the start and whenever the retention changes. */
+  /** Remembers the topic's settings. Logs a warning if Kafka deletes old values, and logs again whenever the retention changes. */
   #accept(topic: TopicDescription): void {
     const { logger } = this.#options;
     const [before, notice] = [this.#accepted && retentionNotice(this.#accepted), retentionNotice(topic)];

@@ -3,7 +3,10 @@ interface Sighting {
   readonly end: number;
 }
 
-/** The end offsets that Kafka has reported for one partition and that the node has not reached yet. They are oldest first, and at least `gapMs` apart. */
+/**
+ * The end offsets that Kafka has reported for one partition and that the node has not reached yet. The sightings are ordered oldest first, and their
+ * times are at least `gapMs` apart.
+ */
 interface Ahead {
   sightings: Sighting[];
   gapMs: number;
@@ -28,7 +31,7 @@ export class Lag {
     if (newest !== undefined && (end <= newest.end || atMs - newest.atMs < ahead.gapMs)) return;
     ahead.sightings.push({ atMs, end });
     if (ahead.sightings.length <= sightingsMax) return;
-    // Drop every second sighting. After a long lag, the remaining ones are precise enough.
+    // Drop every second sighting to limit memory. The lag is long by now, so the remaining sightings measure it precisely enough.
     ahead.sightings = ahead.sightings.filter((_, i) => i % 2 === 0);
     ahead.gapMs = (2 * (atMs - ahead.sightings[0]!.atMs)) / sightingsMax;
   }
@@ -48,7 +51,7 @@ export class Lag {
     return this.#ends[partition];
   }
 
-  /** The longest that any partition has been behind. */
+  /** Returns the largest current lag among all partitions, in milliseconds. */
   ms(nowMs: number): number {
     let longest = 0;
     for (const { sightings } of this.#ahead) {

@@ -3,7 +3,7 @@ import { fingerprintOf } from '../protocol/fingerprint.ts';
 
 type Landmark = readonly [partition: number, offset: number, fingerprint: string];
 
-/** The stored form: see docs/contributors/SNAPSHOT.md. */
+/** The form in which a snapshot stores the landmarks. See docs/contributors/SNAPSHOT.md. */
 interface Stored {
   readonly version: 1;
   readonly trusted: readonly Landmark[];
@@ -48,7 +48,7 @@ export class Landmarks {
     if (this.#trusted.length === 0) this.#trusted = this.latest;
   }
 
-  /** Marks landmarks as trusted. Call this when a check that began after they were read has found the topic unchanged. */
+  /** Marks landmarks as trusted. Call this after a check has found the topic unchanged. The landmarks must have been read before that check began. */
   trust(landmarks: readonly Landmark[]): void {
     if (landmarks.length > 0) this.#trusted = landmarks;
   }
@@ -82,7 +82,7 @@ export async function recognize(
   return isFound ? 'same' : 'unknown';
 }
 
-/** Returns undefined if the text is missing, damaged or of another version. */
+/** Parses stored landmarks. Returns undefined if the text is missing, damaged or of another version. */
 function parse(text: string | undefined): Stored | undefined {
   const isLandmark = (each: unknown): boolean =>
     Array.isArray(each) &&

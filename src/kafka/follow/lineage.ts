@@ -5,7 +5,10 @@ import { Lag } from './lag.ts';
 import { Landmarks } from './landmarks.ts';
 import type { KnownTopic, Witness } from './topic-guard.ts';
 
-/** A time by the wall clock and by the monotonic clock. The wall clock can be set, and the monotonic one may stop while the machine sleeps. */
+/**
+ * One point in time, read from both clocks. Neither is reliable alone: the wall clock can be set, and the monotonic clock may stop while the machine
+ * sleeps.
+ */
 export interface Moment {
   readonly wallMs: number;
   readonly monotonicMs: number;
@@ -36,7 +39,10 @@ export interface Opening {
   readonly at: Moment;
 }
 
-/** A node rereads a topic only after lagging for at least this long. Otherwise, a short delete.retention.ms would cause constant rereading. */
+/**
+ * The shortest lag after which a node rereads a topic for fear of missed tombstones. Without it, a short delete.retention.ms would cause constant
+ * rereading.
+ */
 const retentionFloorMs = 60_000;
 
 /**
@@ -48,7 +54,7 @@ export class Lineage {
   #logStarts: readonly number[];
   /** Where reading begins in each partition. */
   readonly from: readonly ReadFrom[];
-  /** Only a topic without an id has landmarks. */
+  /** The records by which a snapshot recognizes the topic. It is undefined if the topic has an id, which serves that purpose. */
   readonly landmarks: Landmarks | undefined;
   readonly #clock: Clock;
   readonly #openedAt: Moment;
@@ -62,7 +68,7 @@ export class Lineage {
   #loss: string | undefined;
   #witnesses: readonly (Witness | undefined)[] = [];
   #sightedAt: Moment | undefined;
-  /** When memory last held everything, and at which positions. */
+  /** When memory was last known to hold all records of the topic, and the positions at that time. */
   #caughtUp: (Moment & { readonly positions: readonly number[] }) | undefined;
 
   constructor({ topic, ends, at }: Opening, resumed: ResumePoint | undefined, clock: Clock) {
@@ -86,7 +92,7 @@ export class Lineage {
     this.sight(ends, at);
   }
 
-  /** The first offset of each partition when memory last matched it. The array is replaced when it changes. */
+  /** The first offset of each partition. Memory holds no records from before these offsets. A change replaces the array instead of modifying it. */
   get logStarts(): readonly number[] {
     return this.#logStarts;
   }
@@ -96,7 +102,7 @@ export class Lineage {
     this.#logStarts = starts;
   }
 
-  /** Where a new reader continues in each partition. It skips the records that Kafka deleted before they were read. */
+  /** The points at which a new reader continues in each partition. They skip any records that Kafka deleted before this node read them. */
   get unread(): readonly ReadFrom[] {
     return this.#positions.map((position, partition) => {
       const start = this.#logStarts[partition]!;
@@ -133,7 +139,7 @@ export class Lineage {
     return this.#deleteRetentionMs;
   }
 
-  /** Where the partition ended when Kafka was last asked, and never below its position. */
+  /** Returns the partition's end as Kafka last reported it, or the partition's position if that is higher. */
   end(partition: number): number {
     return Math.max(this.#lag.end(partition) ?? 0, this.#positions[partition] ?? 0);
   }
@@ -156,14 +162,14 @@ export class Lineage {
     return this.#lag.ms(this.#clock.monotonicMs());
   }
 
-  /** When memory last held everything that the topic did, by the machine's clock as it is set now. */
+  /** When memory last held all records of the topic, in milliseconds since the epoch. It is computed back from the current wall-clock time. */
   get caughtUpAtMs(): number {
     const caughtUp = this.#caughtUp;
     const isLater = caughtUp !== undefined && caughtUp.monotonicMs >= this.#openedAt.monotonicMs;
     return Math.floor(this.#clock.nowMs() - this.#msSince(isLater ? caughtUp : this.#openedAt));
   }
 
-  /** Notes the newest timestamp among records that have been applied. */
+  /** Updates the partition's highest timestamp from records that have just been applied. */
   applied({ partition, count, timestampsMs }: RecordSlices): void {
     let newestMs = this.#newestMs[partition] ?? -1;
     for (let i = 0; i < count; i += 1) if (timestampsMs[i]! > newestMs) newestMs = timestampsMs[i]!;
@@ -172,7 +178,7 @@ export class Lineage {
 
   /** Moves the partition's position forward to `position`. Returns false if it was there or further already. */
   advance(partition: number, position: number, leaderEpoch: number): boolean {
-    // Records that are applied when Kafka acknowledges them get their leader epoch later, from the reader.
+    // Update the leader epoch even if the position stays. Own writes are applied without an epoch, and the reader supplies it later.
     this.#leaderEpochs[partition] = Math.max(leaderEpoch, this.#leaderEpochs[partition] ?? -1);
     if (position <= (this.#positions[partition] ?? 0)) return false;
     this.#positions[partition] = position;
@@ -188,7 +194,8 @@ export class Lineage {
       this.#lag.advance(partition, this.#positions[partition] ?? 0);
     }
     if (this.#catchUp.done && this.#lag.ms(at.monotonicMs) === 0) {
-      // All earlier ends have been reached. If the newest ends have not, memory was last known to be complete at the previous check.
+      // The node has reached all ends of earlier checks. If it has also reached the new ends, memory is complete as of this check. Otherwise, memory
+      // is complete as of the previous check.
       const isAtEnd = ends.every(({ partition, end }) => end <= (this.#positions[partition] ?? 0));
       const completeAt = isAtEnd ? at : this.#sightedAt;
       if (completeAt !== undefined) this.#caughtUp = { ...completeAt, positions: [...this.#positions] };
@@ -217,7 +224,7 @@ export class Lineage {
     this.#deleteRetentionMs = deleteRetentionMs;
   }
 
-  /** Records that the topic no longer holds what was read, as the reader has found out. */
+  /** Records that the topic has lost records that were already read. The follower then starts over. */
   lose(reason: string): void {
     this.#loss = reason;
   }
@@ -226,12 +233,12 @@ export class Lineage {
     return this.#loss;
   }
 
-  /** Returns the facts by which `inspectTopic` recognizes the topic. `positions` must be from before Kafka was asked about it. */
+  /** Returns the facts by which `inspectTopic` recognizes the topic. The caller must have copied `positions` before it asked Kafka about the topic. */
   known(positions: readonly number[]): KnownTopic {
     return { topic: this.topic, positions, logStarts: this.#logStarts, witnesses: this.#witnesses };
   }
 
-  /** The text that a snapshot needs to `recognize` the topic, or undefined if the topic has an id. */
+  /** The landmarks as text, which a snapshot stores so that `recognize` can identify the topic later. It is undefined if the topic has an id. */
   get landmarksText(): string | undefined {
     return this.landmarks?.toText(this.#newestMs);
   }
@@ -245,7 +252,10 @@ export class Lineage {
     return this.takesWitnesses && this.#witnesses.length === 0;
   }
 
-  /** The time one millisecond after the newest record of each partition. The first offset since that time is the partition's current end. */
+  /**
+   * The time to use for each partition's witness: one millisecond after its newest record. It is undefined for a partition without records. The first
+   * offset since that time lies after all records that have been read.
+   */
   get witnessTimesMs(): (number | undefined)[] {
     return this.#newestMs.map((newestMs) => (newestMs < 0 ? undefined : newestMs + 1));
   }

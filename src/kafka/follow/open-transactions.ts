@@ -33,7 +33,7 @@ export class OpenTransactions {
     this.#options = options;
   }
 
-  /** Checks for partitions with records after an end that does not move. Never rejects. */
+  /** Updates the list of partitions that an open transaction blocks, and warns once a transaction has been open for `longMs`. Never rejects. */
   async look(ends: readonly PartitionEnds[]): Promise<void> {
     const { clock, log, logger } = this.#options;
     const nowMs = clock.monotonicMs();
@@ -65,13 +65,13 @@ export class OpenTransactions {
     }
   }
 
-  /** How many offsets of the partition are hidden by a transaction that has been open for long. */
+  /** Returns how many offsets of the partition a transaction hides. Returns 0 unless the transaction has been open for `longMs`. */
   offsets(partition: number): number {
     const blocked = this.#blocked.get(partition);
     return blocked?.holder === undefined ? 0 : blocked.offsets;
   }
 
-  /** How many offsets of all partitions were hidden at the last look, also by transactions that have only just begun. */
+  /** How many offsets in all partitions were hidden at the last check. It includes transactions that have only just begun. */
   get hiddenOffsets(): number {
     return [...this.#blocked.values()].reduce((sum, { offsets }) => sum + offsets, 0);
   }

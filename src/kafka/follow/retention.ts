@@ -1,6 +1,6 @@
 import type { TopicDescription } from '../log.ts';
 
-/** When Kafka deletes the oldest records of a partition. At least one limit is set. */
+/** The limits of age and size beyond which Kafka deletes the oldest records of a partition. At least one limit is set. */
 export interface Retention {
   readonly ms?: number;
   readonly bytes?: number;
@@ -31,7 +31,7 @@ const sizeUnits: Units = [
   [1, 'byte', 'bytes'],
 ];
 
-/** The items of `cleanup.policy`. */
+/** Splits the topic's `cleanup.policy` into its items, such as `compact` and `delete`. */
 export function policiesOf({ cleanupPolicy = '' }: TopicDescription): string[] {
   return cleanupPolicy.toLowerCase().match(/[^\s,]+/g) ?? [];
 }
@@ -61,7 +61,7 @@ export function retentionEffect({ ms, bytes }: Retention): string {
   return `a value vanishes once ${limits.join(', or once ')}`;
 }
 
-/** Says when the values of a topic vanish; undefined if they do not. */
+/** Returns a sentence for users that says when the topic's values vanish. Returns undefined if the topic has no retention limit. */
 export function retentionNotice(description: TopicDescription): string | undefined {
   const retention = retentionOf(description);
   if (retention === undefined) return undefined;
@@ -69,8 +69,8 @@ export function retentionNotice(description: TopicDescription): string | undefin
 }
 
 /**
- * Formats an amount, such as "7 days", in the largest unit that divides it or fits ten times. It rounds down, so that a value lasts at least as long as
- * the text says.
+ * Formats an amount, such as "7 days". It uses the largest unit that divides the amount evenly or fits into it at least ten times. It rounds down, so
+ * that a value lasts at least as long as the text says.
  */
 function inUnits(amount: number, units: Units): string {
   const [size, one, many] =

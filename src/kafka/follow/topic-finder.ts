@@ -12,8 +12,8 @@ export interface TopicFinderOptions {
   /** Returns why a missing topic must not be created, as text for users. Returns undefined if the topic may be created, which is the default. */
   readonly whyNotCreate?: (() => Promise<string | undefined>) | undefined;
   /**
-   * Returns why the first opening or creation of the topic has to wait, or undefined if it can go ahead. It is called whenever Kafka has said
-   * whether the topic exists, and may reject with `log_unavailable`.
+   * A callback that can postpone the first opening or creation of the topic. It returns the reason to wait, or undefined to go ahead. It is called
+   * each time that Kafka has said whether the topic exists, and may reject with `log_unavailable`.
    */
   readonly whyWait?: ((exists: boolean) => Promise<string | undefined>) | undefined;
   /** Selects the partitions to read. The others count as empty. By default, all are read. */
@@ -44,7 +44,7 @@ export class TopicFinder {
     this.#signal = signal;
   }
 
-  /** Why the topic is missing although Kafka answers; undefined if it is not. */
+  /** The reason why the topic is missing although Kafka answers. It is undefined if the topic exists or Kafka is unavailable. */
   get whyNoTopic(): string | undefined {
     return this.#missing?.what === 'the topic' ? this.#missing.why : undefined;
   }
@@ -113,8 +113,8 @@ export class TopicFinder {
   }
 
   /**
-   * Returns `ends`, but looks up again each end that is below its position, and has the replicas confirm the leader. A leader that does not know that it
-   * was replaced reports an outdated end.
+   * Returns `ends` after double-checking each end that is below its position. The second look-up has the replicas confirm the leader, because a
+   * leader that was replaced without knowing it reports an outdated end.
    */
   async confirmed(ends: readonly PartitionEnds[], positions: readonly number[]): Promise<readonly PartitionEnds[]> {
     const isShort = ({ partition, end }: PartitionEnds): boolean => end < (positions[partition] ?? 0);

@@ -12,7 +12,7 @@ export interface Witness {
   readonly offset: number;
 }
 
-/** The topic that is in memory. */
+/** What the node knows about the topic that it has read into memory. */
 export interface KnownTopic {
   readonly topic: TopicDescription;
   readonly positions: readonly number[];
@@ -21,7 +21,7 @@ export interface KnownTopic {
   readonly witnesses: readonly (Witness | undefined)[];
 }
 
-/** The topic that Kafka has under the same name now. */
+/** What Kafka now reports about the topic of that name, which may have been recreated. */
 export interface FoundTopic {
   readonly description: TopicDescription | undefined;
   readonly ends: readonly PartitionEnds[];
@@ -40,7 +40,7 @@ export type Verdict =
 export interface TopicNeeds {
   /** Whether the topic must be a journal, which keeps all its records. */
   readonly isJournal?: boolean | undefined;
-  /** This is set if the reader is a table that drops the records that Kafka deletes. */
+  /** The rule for topics that delete old records. It is set if the reader is a table that drops such records from memory too. */
   readonly retention?: RetentionRule | undefined;
 }
 
@@ -84,7 +84,7 @@ export function unfit(
   );
 }
 
-/** Settings that put data or writes at risk, or make nodes slow to start. */
+/** Lists the topic's settings that put data or writes at risk, or make nodes slow to start. */
 export function topicFaults(
   description: TopicDescription,
   wanted: { readonly maxMessageBytes: number },
@@ -159,7 +159,7 @@ function alter(topic: string, setting: string): string {
   return `"bitacora topics alter ${topic} --config ${setting}"`;
 }
 
-/** Compares a topic that is in memory with the one that has its name now. */
+/** Compares the topic that was read into memory with what Kafka reports now. The verdict says whether to go on, to rebuild, or to refuse the topic. */
 export function inspectTopic(
   { topic: known, positions, logStarts, witnesses }: KnownTopic,
   found: FoundTopic,

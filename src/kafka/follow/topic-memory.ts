@@ -11,13 +11,13 @@ export interface TopicMemory {
    */
   resumeEarly?(signal: AbortSignal): Promise<(Opening & { readonly resumed: ResumePoint }) | undefined>;
   /**
-   * Returns why a missing topic must not be created, as text for users: a snapshot has the only copy of its data. Returns undefined if the topic may be
-   * created.
+   * Returns why a missing topic must not be created, as text for users. That is the case if a snapshot has the only copy of the topic's data. Returns
+   * undefined if the topic may be created.
    */
   whyNotCreate?(): Promise<string | undefined>;
   /** Called when memory is empty and the topic is about to be read from its beginning. */
   startOver?(opening: Opening): void;
-  /** Loads anything that `apply` needs for these records and that takes time. The reader waits for it. Never rejects. */
+  /** Does the slow loading that `apply` needs for these records. The reader waits for the promise before they are applied. Never rejects. */
   prepare?: ((records: RecordSlices) => Promise<unknown> | undefined) | undefined;
   apply(records: RecordSlices, lineage: Lineage): void;
   /** Whether to apply this process's writes as soon as Kafka acknowledges them, provided that all earlier records have been applied. */
@@ -27,8 +27,8 @@ export interface TopicMemory {
   /** Called when all records have been applied that the topic held when reading started. */
   caughtUp?(): void;
   /**
-   * Kafka has deleted the records before `starts`. Drops them, and then calls `lineage.droppedBefore`, unless the lineage has ended meanwhile.
-   * Never rejects. Needed with `FollowerOptions.retention`.
+   * Drops the records before `starts` from memory, because Kafka has deleted them. Then it calls `lineage.droppedBefore`, unless the lineage has
+   * ended meanwhile. Never rejects. This method is required if `FollowerOptions.retention` is set.
    */
   dropBefore?(starts: readonly number[], lineage: Lineage): Promise<void>;
   /** Drops everything from memory, because the topic was replaced or has lost records. */

@@ -34,15 +34,16 @@ prototype.authenticate = async function (this: Authenticator) {
   try {
     await authenticate.call(this);
   } catch (error) {
-    // kafkajs would keep a half-authenticated connection, on which the broker refuses every request.
+    // Disconnect, because kafkajs would keep the half-authenticated connection, on which the broker refuses every request.
     await connection.disconnect();
     throw asKafkajsError(error as Error, isRepeat);
   }
-  // By default, kafkajs logs in again for each request in the last 10 s of a session, but a broker allows only one login a second.
+  // Move the next login earlier. By default, kafkajs logs in again for each request in the last 10 s of a session, but a broker allows only one login
+  // a second.
   connection.reauthenticationThreshold = Math.ceil(Number(this.sessionLifetime) * (1 - lifetimeUsed));
 };
 
-/** The `sasl` option of kafkajs. */
+/** Converts a mechanism into the value for the `sasl` option of kafkajs. */
 export function forKafkajs(mechanism: SaslMechanism): Mechanism {
   const sasl: Mechanism = {
     mechanism: mechanism.name,

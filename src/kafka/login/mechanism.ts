@@ -3,7 +3,7 @@ import type { Logger } from '../../runtime/logger.ts';
 /** Sends one message of the mechanism and resolves with the broker's answer. */
 export type SaslSend = (message: Buffer) => Promise<Buffer>;
 
-/** One way to log in, for the node's client and for kafkajs. */
+/** A SASL mechanism. Both the node's own client and kafkajs use it to log in. */
 export interface SaslMechanism {
   /** The mechanism's name in Kafka's SaslHandshake request. */
   readonly name: string;

@@ -45,7 +45,7 @@ async function refusalOf(message: Buffer, send: SaslSend): Promise<string | unde
   try {
     const answer = await send(message);
     if (answer.length === 0) return undefined;
-    // The RFC has the client acknowledge a refusal, upon which the broker fails the login.
+    // A non-empty answer is a refusal. RFC 7628 requires the client to acknowledge it, after which the broker fails the login.
     await send(Buffer.from(separator)).catch(() => undefined);
     return answer.toString('utf8');
   } catch (error) {

@@ -5,7 +5,7 @@ const names = oneOf<SaslSettings['mechanism']>('plain', 'scram-sha-256', 'scram-
 
 export const mechanismName: OptionType<SaslSettings['mechanism']> = {
   ...names,
-  // Java's client writes AWS_MSK_IAM.
+  // Accept underscores too, because Java's client spells one mechanism AWS_MSK_IAM.
   parse: (value) => names.parse(value.replaceAll('_', '-')),
   explain: (value) =>
     /^(gssapi|kerberos)$/i.test(value)

@@ -15,7 +15,7 @@ export interface EncodableRecord {
   readonly timestampMs: number;
 }
 
-/** Lets the broker recognize a batch that it gets twice (KIP-98). */
+/** The producer's id, epoch and sequence number in a batch. The broker uses them to detect a duplicate batch (KIP-98). */
 export interface BatchProducer {
   readonly producerId: number;
   readonly producerEpoch: number;
@@ -24,7 +24,7 @@ export interface BatchProducer {
 }
 
 const firstBytes = 64 * 1024;
-/** The most that lengths, deltas and attributes of a record take: six varints of 5 bytes, one of 10, and one byte. */
+/** The most bytes that a record's lengths, deltas and attributes can take: six varints of 5 bytes, one of 10, and one byte. */
 const recordOverheadBytes = 41;
 const headerOverheadBytes = 10;
 
@@ -42,7 +42,7 @@ export class BatchEncoder {
     return this.add(records, producer);
   }
 
-  /** Lets later batches overwrite the earlier ones. */
+  /** Resets the buffer for reuse. Later batches overwrite those that were encoded before. */
   clear(): void {
     this.#usedBytes = 0;
   }
@@ -148,7 +148,7 @@ function writeNullable(buffer: Buffer, value: Buffer | null, start: number): num
   return at + value.length;
 }
 
-/** Returns the zigzag encoding of a value. It is exact, because no two timestamps are 2^52 ms apart. */
+/** Returns the zigzag encoding of a value. It is exact below 2^52, which even the largest input, a difference of timestamps, never reaches. */
 function zigzag(value: number): number {
   return value >= 0 ? value * 2 : -value * 2 - 1;
 }

@@ -5,8 +5,8 @@ const pooledBytesMin = 64 * 1024;
 const idleMs = 10_000;
 
 /**
- * Large buffers that are used again: allocating each anew costs page faults, and brings the next garbage collection nearer. A buffer
- * that is never given back is collected like any other.
+ * A pool of large buffers. Reusing them avoids page faults and makes garbage collections rarer. A buffer that is never given back is
+ * garbage-collected like any other.
  */
 export class BufferPool {
   readonly #idleBytesMax: number;
@@ -14,11 +14,11 @@ export class BufferPool {
   /** The idle buffers, oldest first. Their sizes are powers of two. */
   #idle: Buffer[] = [];
   #idleBytes = 0;
-  /** The memory that this pool has allocated. Only that is reused, because Node.js cuts small buffers from a shared block. */
+  /** The memory blocks that this pool has allocated. Other buffers are never pooled, because Node.js cuts small buffers from a block that they share. */
   readonly #own = new WeakSet<ArrayBufferLike>();
   #cancelClear: () => void = () => undefined;
 
-  /** Keeps up to `idleBytesMax` bytes, for some seconds after the last buffer was given back. */
+  /** The pool keeps up to `idleBytesMax` bytes of idle buffers. It drops them all once no buffer has been given back for `idleMs`. */
   constructor(idleBytesMax: number, clock: Clock) {
     this.#idleBytesMax = idleBytesMax;
     this.#clock = clock;
@@ -28,7 +28,7 @@ export class BufferPool {
     return this.#idleBytes;
   }
 
-  /** Returns an idle buffer cut to `bytes`, or else a new one of `newBytes`. Its content is arbitrary. */
+  /** Returns an idle buffer of length `bytes`. If the pool has none of that size, it allocates a buffer of length `newBytes`. The content is arbitrary. */
   take(bytes: number, newBytes = bytes): Buffer {
     const size = sizeFor(bytes);
     const index = this.#idle.findLastIndex((buffer) => buffer.length === size);
@@ -42,7 +42,7 @@ export class BufferPool {
     return buffer.subarray(0, newBytes);
   }
 
-  /** Takes back what `take` returned. Nobody may use the buffer afterwards. */
+  /** Returns a buffer from `take` to the pool. Nobody may use the buffer afterwards. */
   give(buffer: Buffer): void {
     const size = buffer.buffer.byteLength;
     if (!this.#own.has(buffer.buffer) || size > this.#idleBytesMax) return;

@@ -105,7 +105,7 @@ function decompressSnappyBlock(block: Buffer, output: BoundedOutput): Buffer {
   }
 }
 
-/** A block starts with its decompressed length as a varint. */
+/** Returns the decompressed length that a snappy block declares in the varint at its start. */
 function declaredSnappyBytes(block: Buffer): number {
   const input = new Cursor('snappy', block);
   let bytes = 0;
@@ -122,7 +122,7 @@ const skippableMagics = { first: 0x184d2a50, last: 0x184d2a5f };
 
 const lz4Magic = 0x184d2204;
 const lz4WindowBytes = 64 * 1024;
-/** An LZ4 block cannot grow more than this: a match takes a byte for every 255 bytes. */
+/** The highest possible ratio of an LZ4 block's decompressed size to its compressed size. A match needs one byte of input for every 255 bytes of output. */
 const lz4MaxGrowth = 255;
 
 function decompressLz4(compressed: Buffer, maxBytes: number): Buffer {
@@ -190,7 +190,7 @@ function decompressLz4Block(block: Buffer, maxBlockBytes: number, window: Buffer
 
 const zstdMagic = 0xfd2fb528;
 const zstdMaxBlockBytes = 128 * 1024;
-/** The decoder keeps input and output in WebAssembly memory, which is limited to 2 GiB and never shrinks. */
+/** The size limit for the zstd decoder's input and output together. Both are kept in WebAssembly memory, which is limited to 2 GiB and never shrinks. */
 const zstdMemoryBytes = 2 ** 29;
 
 const zstdDecoder = new ZSTDDecoder();
@@ -251,7 +251,7 @@ function possibleZstdFrameBytes(input: Cursor, maxBytes: number): number {
   return declaredBytes === 0 ? bytes : Math.min(bytes, declaredBytes);
 }
 
-/** Returns 0 if the frame declares no size, as frames written by Kafka's clients do. */
+/** Parses a zstd frame's content size field. Returns 0 if the field is absent, as it is in frames written by Kafka's clients. */
 function declaredZstdBytes(field: Buffer): number {
   switch (field.length) {
     case 1:

@@ -17,7 +17,7 @@ interface Compressor {
 
 const compressors: Readonly<Record<WritableCodec, Compressor>> = {
   gzip: { here: (plain) => gzipSync(plain), inThread: (plain) => promisify(gzip)(plain) },
-  // One block without the framing of Java's library, as librdkafka writes it. All readers accept that.
+  // Write one block without the framing of Java's library, as librdkafka does. All readers accept that.
   snappy: { here: (plain) => snappy().compressSync(plain), inThread: (plain) => snappy().compress(plain) },
   lz4: { here: (plain) => lz4().compressFrameSync(plain), inThread: (plain) => lz4().compressFrame(plain) },
 };

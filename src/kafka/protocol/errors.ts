@@ -151,7 +151,7 @@ export function kafkaErrorName(code: number): KafkaErrorName | undefined {
   return namesByCode.get(code);
 }
 
-/** An error that is sent to a client. Only some responses have room for `message`. */
+/** An error with a code of Kafka's protocol, either received from a broker or to be sent to a client. Only some responses can carry `message`. */
 export class KafkaError extends Error {
   readonly error: KafkaErrorName;
 
@@ -166,7 +166,7 @@ export class KafkaError extends Error {
   }
 }
 
-/** The error that a broker returned as a code. */
+/** Converts a broker's error code into a `KafkaError`. An unknown code becomes UNKNOWN_SERVER_ERROR. */
 export function kafkaErrorOf(code: number, message: string): KafkaError {
   const name = kafkaErrorName(code);
   return name === undefined

@@ -8,7 +8,10 @@ export interface FingerprintedRecord {
   readonly producerId: number;
 }
 
-/** Returns a text that tells a record from another one at the same offset. Compaction does not change it, but a copy by another producer does. */
+/**
+ * Returns a fingerprint that distinguishes a record from a different record at the same offset, as in a recreated topic. Compaction does not change
+ * the fingerprint. A copy of the record that another producer wrote has a different one.
+ */
 export function fingerprintOf({ key, value, timestampMs, producerId }: FingerprintedRecord): string {
   const sumOf = (bytes: Buffer | null): string => (bytes === null ? '-' : crc32c(bytes).toString(16));
   return `${timestampMs} ${producerId} ${sumOf(key)} ${sumOf(value)}`;

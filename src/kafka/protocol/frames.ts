@@ -4,15 +4,15 @@ import { includesVersion, type Message, type MessageInput, type MessageValue } f
 import { TooLargeError, WireError, WireReader, WireWriter } from './wire.ts';
 
 const lengthBytes = 4;
-/** The least room that is added for the next read. Less would mean a system call for every few bytes. */
+/** The least number of bytes by which the buffer grows for the next read. A smaller step would mean a system call for every few bytes. */
 const roomBytesMin = 64 * 1024;
 /** The smallest length that results if printable text, such as an HTTP request, is misread as a frame's length field. */
 const textLengthMin = 0x2000_0000;
 const noBytes = Buffer.alloc(0);
 
 /**
- * Splits what arrives on a connection into frames: an int32 length, then that many bytes. Memory grows with the bytes that have arrived:
- * a peer may announce far more than it ever sends.
+ * Splits a connection's byte stream into frames. A frame is an int32 length, followed by that many bytes. The buffer grows only as bytes arrive,
+ * because a peer may announce far more than it ever sends.
  */
 export class FrameReader {
   readonly #frameBytesMax: () => number;
@@ -24,8 +24,8 @@ export class FrameReader {
   #neededBytes = lengthBytes;
 
   /**
-   * `frameBytesMax` is called for each frame, since the limit may change with a login. `pool` belongs to this connection alone: a frame
-   * takes a whole idle buffer when it begins.
+   * `frameBytesMax` returns the size limit of a frame. It is called for each frame, since the limit may change with a login. Do not share `pool` with
+   * other connections, because a frame occupies a full-sized idle buffer as soon as it begins.
    */
   constructor(frameBytesMax: () => number, pool?: BufferPool) {
     this.#frameBytesMax = frameBytesMax;
@@ -133,7 +133,8 @@ export function readRequestHeader(frame: Buffer, requestOf: (apiKey: number) => 
   const length = reader.int16();
   if (length < -1) throw new WireError(`a client id has a length of ${length}`);
   const clientId = length === -1 ? '' : reader.text(length);
-  // The header of an unknown version is unknown too. Only ApiVersions is answered then, and its body is not needed.
+  // Skip the tagged fields only in a known version, because the header of an unknown version may differ. In an unknown version only ApiVersions is
+  // answered, and its body is not needed.
   if (includesVersion(message.versions, version) && includesVersion(message.flexible, version)) skipTags(reader);
   return { apiKey, version, correlationId, clientId, bodyStart: reader.at };
 }
@@ -157,8 +158,8 @@ export function writeRequest<M extends Message>(
 }
 
 /**
- * Encodes a response with its length, in pieces that are to be sent one after the other. `expectedBytes` is its size without records: a
- * good guess saves copying.
+ * Encodes a response with its length, in pieces that are to be sent one after the other. `expectedBytes` estimates the response's size without
+ * records. A good estimate saves copying.
  */
 export function writeResponse(
   message: Message,
@@ -188,7 +189,7 @@ function finish(writer: WireWriter, message: Message, value: unknown, version: n
   return writer.finishParts();
 }
 
-/** Whether the response header has tagged fields. That of ApiVersions has none, so that any client can read it (KIP-511). */
+/** Whether the response header has tagged fields. The header of an ApiVersions response never has them, so that any client can read it (KIP-511). */
 function hasTags(response: Message, version: number): boolean {
   return response.apiKey !== apiVersionsKey && includesVersion(response.flexible, version);
 }

@@ -15,7 +15,7 @@ import { WireError, WireReader, WireWriter, writeInt64 } from './wire.ts';
  * without computing it again.
  */
 export const batchHeaderBytes = 61;
-/** The bytes before those that batchLength counts. */
+/** The size of a batch's first two fields, baseOffset and batchLength. The value of batchLength does not include them. */
 export const batchPrefixBytes = 12;
 
 const at = {
@@ -178,8 +178,8 @@ export async function recordBytes(
 }
 
 /**
- * The headers of a record are neither read nor checked if they exceed this size. A compressed record of 61 KB may have 30 million headers, which
- * would take seconds.
+ * The size limit for the headers of one record. Larger headers are neither parsed nor checked. A compressed record of 61 KB may have 30 million
+ * headers, and parsing them would take seconds.
  */
 export const headerBytesMax = 256 * 1024;
 
@@ -238,7 +238,7 @@ export function walkRecords(bytes: Buffer, count: number, visit: (record: Record
   if (reader.remaining > 0) throw new WireError(`${reader.remaining} bytes follow the last record of a batch`);
 }
 
-/** Returns the length, or -1 for null. Kafka reads any negative length as null. */
+/** Skips a length-prefixed field. Returns its length, or -1 for null. Like Kafka, it treats any negative length as null. */
 function skipNullable(reader: WireReader): number {
   const length = reader.varint();
   if (length < 0) return -1;
@@ -263,7 +263,7 @@ export interface NewRecord {
   /** The encoded headers of another record, including their count. They replace `headers`. */
   readonly headerBytes?: Buffer;
   readonly timestampMs: number;
-  /** By default records are numbered without gaps. */
+  /** The record's offset relative to the batch's base. It defaults to the record's index in the batch. */
   readonly offsetDelta?: number;
 }
 

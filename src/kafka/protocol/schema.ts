@@ -17,7 +17,7 @@ export interface Field<T> {
   readonly nullable: Versions;
   /** The number of a tagged field (KIP-482), or undefined if the field has a fixed place. */
   readonly tag: number | undefined;
-  /** The value if the version does not have the field, or the sender left it out. */
+  /** The field's default value. It is used if the message's version lacks the field, or the sender left the field out. */
   readonly default: T;
   /** The fields of a structure, or of an array of structures. */
   readonly fields: Fields | undefined;
@@ -26,10 +26,10 @@ export interface Field<T> {
 
 export type Fields = Readonly<Record<string, Field<unknown>>>;
 
-/** All fields of a message. Those that a version does not have are set to their defaults. */
+/** The type of a decoded message. It has all fields, and those that the message's version lacks hold their defaults. */
 export type Decoded<F> = { -readonly [Name in keyof F]: F[Name] extends Field<infer T> ? T : never };
 
-/** Fields to write. Those left out have their defaults. */
+/** The type of a value to encode. Every field is optional, and an omitted field gets its default. */
 export type Encodable<T> = T extends Buffer | string | number | boolean | null | undefined
   ? T
   : T extends readonly (infer Element)[]
@@ -45,7 +45,7 @@ export interface Message<F extends Fields = Fields> {
   /** Versions with compact lengths and tagged fields. */
   readonly flexible: Versions;
   readonly fields: F;
-  /** Throws a `WireError`. Bytes after the last field are an error in a response, and ignored in a request, as in Kafka. */
+  /** Decodes a message's body, or throws a `WireError`. As in Kafka, bytes after the last field are an error in a response, and are ignored in a request. */
   decode(body: Buffer, version: number): Decoded<F>;
   encode(writer: WireWriter, value: Encodable<Decoded<F>>, version: number): void;
 }
@@ -128,7 +128,7 @@ export const uuid = primitive('uuid', noUuid, {
   encode: (writer, value) => writer.uuid(value),
 });
 
-/** How a length is written. Null is -1, which the compact form writes as 0 by adding 1. */
+/** One encoding of a length prefix. A length of -1 means null. The compact form stores the length plus 1, so it writes null as 0. */
 interface LengthForm {
   read(reader: WireReader): number;
   write(writer: WireWriter, length: number): void;
@@ -179,7 +179,7 @@ function withNull<T>(
   return field;
 }
 
-/** Throws if the version does not allow null, because the receiver could not read it. */
+/** Writes null. Throws if the message's version does not allow null in this field, because the receiver could not read it. */
 function writeNull(writer: WireWriter, form: LengthForm, isNullable: boolean, what: string): void {
   if (!isNullable) throw new TypeError(`${what} must not be null in this version`);
   form.write(writer, -1);
@@ -342,7 +342,7 @@ function decodeTagged(reader: WireReader, byTag: ReadonlyMap<number, Placed>, va
   }
 }
 
-/** Fields with their default value are left out (KIP-482). */
+/** Writes a structure's tagged fields. It leaves out those that have their default value (KIP-482). */
 function encodeTagged(writer: WireWriter, tagged: readonly Placed[], value: Record<string, unknown>): void {
   const present = tagged.filter(({ name, field }) => value[name] !== undefined && !isDefault(value[name], field));
   writer.uvarint(present.length);
@@ -370,7 +370,7 @@ function defaultsOf<F extends Fields>(fields: F): Decoded<F> {
   const value: Record<string, unknown> = {};
   for (const name in fields) {
     const preset = fields[name]!.default;
-    // Each value gets a new array, since callers may add to it. Structures are shared and frozen.
+    // Create a new array for each value, since callers may add to it. Default structures are frozen, so they can be shared.
     value[name] = Array.isArray(preset) ? [] : preset;
   }
   return value as Decoded<F>;
@@ -379,7 +379,7 @@ function defaultsOf<F extends Fields>(fields: F): Decoded<F> {
 export interface MessageOptions {
   readonly versions: Versions;
   readonly flexible: Versions;
-  /** Overrides the limit of `WireReader`. */
+  /** The most array elements and tagged fields that a decoded message may have. It overrides the default limit of `WireReader`. */
   readonly elementsMax?: number;
   /** Whether to ignore bytes after the last field. Some clients send them, such as librdkafka in MetadataRequest 12. */
   readonly ignoresRest?: boolean;
@@ -416,7 +416,7 @@ export function api<Q extends Fields, S extends Fields>(
   };
 }
 
-/** Describes a message in the versions that are supported. */
+/** Defines a message by its fields, and returns its encoder and decoder for the supported versions. */
 export function message<F extends Fields>(
   name: string,
   apiKey: number,

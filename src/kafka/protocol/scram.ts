@@ -10,7 +10,7 @@ export type ScramHash = 'sha256' | 'sha512';
 /** The minimum of RFC 7677, and Kafka's default. */
 export const scramIterationsMin = 4096;
 export const scramNonceBytes = 24;
-/** Starts every first message of a client: no channel binding, and no authorization identity. */
+/** The prefix of a client's first SCRAM message. It declares that there is no channel binding and no authorization identity. */
 export const gs2Header = 'n,,';
 
 const hashBytes = { sha256: 32, sha512: 64 } as const;

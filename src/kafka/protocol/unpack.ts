@@ -43,7 +43,7 @@ export async function unpack(codec: Codec, packed: Buffer, bytesMax: number): Pr
   throw new CodecError(answer.reason, answer.message);
 }
 
-/** Rejects if the thread fails. The next call starts another. */
+/** Decompresses records in the worker thread. Rejects if the thread fails, in which case the next call starts a new one. */
 async function unpackInThread(request: PackedRecords): Promise<UnpackedRecords> {
   // The thread gets an empty `execArgv`, because it needs neither the loader nor the debugger of this process.
   const hasEnded = thread === undefined || thread.threadId < 0;

@@ -6,7 +6,7 @@ export class WireError extends Error {
   }
 }
 
-/** A message may follow the protocol, but it exceeds a limit of its reader. */
+/** A message exceeds a size limit of its reader. It may be valid otherwise. */
 export class TooLargeError extends WireError {}
 
 /**
@@ -112,7 +112,7 @@ export class WireReader {
     return this.buffer.subarray(at, at + length);
   }
 
-  /** Replaces invalid UTF-8 with U+FFFD, like Kafka. */
+  /** Reads `length` bytes as UTF-8. Like Kafka, it replaces invalid bytes with U+FFFD. */
   text(length: number): string {
     const at = this.#take(length);
     return this.buffer.toString('utf8', at, at + length);
@@ -123,7 +123,8 @@ export class WireReader {
   }
 
   /**
-   * Call this before reading `count` elements or tagged fields: each takes a byte or more, and their total is limited.
+   * Checks an element count. Call this before reading `count` array elements or tagged fields. It throws if fewer than `count` bytes remain, or if
+   * the message exceeds its limit of elements.
    */
   expectElements(count: number): void {
     if (count > this.remaining) throw new WireError(`${count} elements do not fit into ${this.remaining} bytes`);
@@ -183,8 +184,8 @@ const sharedBytesMin = 4_096;
 const int64Limit = 2 ** 63;
 
 /**
- * Writes a 64-bit integer. Throws a `RangeError` for fractions and numbers out of range. 2^63 is written as 2^63 - 1, because `int64` rounds that
- * largest integer up to 2^63.
+ * Writes a 64-bit integer. Throws a `RangeError` for fractions and numbers out of range. The value 2^63 is written as 2^63 - 1, the largest 64-bit
+ * integer, because `WireReader.int64` rounds that integer up to 2^63 when it reads it.
  */
 export function writeInt64(buffer: Buffer, value: number, at: number): void {
   if (!Number.isInteger(value) || value > int64Limit || value < -int64Limit) {
@@ -309,7 +310,7 @@ export class WireWriter {
     this.#buffer.write(value, at, byteLength, 'utf8');
   }
 
-  /** Overwrites an int32 that was written before any shared bytes. */
+  /** Overwrites the int32 at byte `at`. It must have been written before the first call of `sharedBytes`. */
   int32At(at: number, value: number): void {
     (this.#parts[0] ?? this.#buffer).writeInt32BE(value, at);
   }

@@ -4,7 +4,7 @@ import { WireError, WireReader } from '../protocol/wire.ts';
 
 /** The most records in a slice. Columns of this size stay in a processor's cache. */
 export const { recordsMax: sliceRecordsMax } = wholeBatch;
-/** A slice ends after the record with which its headers reach this size, because headers take much longer to read than other bytes. */
+/** A slice ends once the headers of its records add up to this size. The limit exists because headers take much longer to parse than other bytes. */
 const { headerBytesMax: sliceHeaderBytesMax } = wholeBatch;
 
 const noBytes = Buffer.alloc(0);
@@ -94,7 +94,7 @@ export class BatchColumns {
       valueStarts: this.#valueStarts,
       valueLengths: this.#valueLengths,
       headers: this.#headers,
-      // Compaction may have taken the records at the end of the batch.
+      // After the last record, continue at the batch's end, because compaction may have removed the batch's final records.
       nextOffset: this.#left === 0 ? Math.max(this.#lastOffset + 1, this.#position) : this.#position,
       leaderEpoch: this.#leaderEpoch,
       producerId: this.#producerId,
@@ -184,7 +184,7 @@ export class BatchColumns {
         raw = reader.uvarint();
         at = reader.at;
       }
-      // Kafka takes any negative length for null.
+      // An odd zigzag value is a negative length. Like Kafka, treat any negative length as null.
       const keyLength = (raw & 1) === 0 ? raw >>> 1 : -1;
       const keyStart = at;
       if (keyLength > 0) at += keyLength;

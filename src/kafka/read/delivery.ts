@@ -11,7 +11,7 @@ import type { PartitionCursor } from './partition-cursor.ts';
 import type { TransactionFilter } from './transaction-filter.ts';
 import { UnreadableBatchError } from './unreadable-batch.ts';
 
-/** One partition's part of an answer. */
+/** The part of a Fetch response that belongs to one partition. */
 export interface FetchedPartition {
   readonly cursor: PartitionCursor;
   /** Where the Fetch began. */
@@ -37,7 +37,7 @@ export interface DeliveryOptions {
   readonly signal: AbortSignal;
 }
 
-/** Calls the handler for one batch at a time, however many brokers answer. The next batch is unpacked meanwhile. */
+/** Passes fetched batches to the handler, one at a time even if several brokers answer at once. It unpacks the next batch while the handler works. */
 export class Delivery {
   readonly #options: DeliveryOptions;
   readonly #columns = new BatchColumns();
@@ -73,7 +73,10 @@ export class Delivery {
     }
   }
 
-  /** Moves the cursor across a gap. It does nothing if the cursor has left the offset `from`, or a new leader has yet to confirm what was read. */
+  /**
+   * Moves the cursor across a gap, from offset `from` to `to`. It does nothing if the cursor is no longer at `from`, or if a new leader has not yet
+   * confirmed the records that were read.
+   */
   skip(cursor: PartitionCursor, from: number, to: number): Promise<void> {
     const { handler, signal } = this.#options;
     return this.#inTurn(async () => {

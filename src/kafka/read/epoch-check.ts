@@ -9,7 +9,7 @@ export interface EpochFindings {
   readonly failed: readonly { readonly cursor: PartitionCursor; readonly errorCode: number }[];
 }
 
-/** Before this version of OffsetForLeaderEpoch, only brokers may send the request. With such old brokers, truncation goes undetected. */
+/** The first version of OffsetForLeaderEpoch that consumers may send. If the broker supports only older versions, truncation goes undetected. */
 const versionMin = 3;
 const consumerReplicaId = -1;
 
@@ -46,7 +46,7 @@ export async function checkEpochs(
   const failed: { cursor: PartitionCursor; errorCode: number }[] = [];
   for (const { cursor, epoch } of asked) {
     const { partition, knownTo, readEpoch } = cursor;
-    // Another leader was elected meanwhile, and has to be asked.
+    // Skip this answer, because another leader was elected meanwhile. That leader is asked in a later check.
     if (cursor.leaderEpoch !== epoch) continue;
     const answer = answers.get(partition);
     const errorCode = answer?.errorCode ?? kafkaErrors.UNKNOWN_SERVER_ERROR.code;

@@ -55,11 +55,11 @@ type AnsweredPartition = Answer['responses'][number]['partitions'][number];
 interface Fetched {
   readonly held: HeldAnswer<Answer>;
   readonly selection: Selection;
-  /** Whether the answer belongs to a session, and so leaves out the unchanged partitions. */
+  /** Whether the answer continues a fetch session. Such an answer leaves out the partitions that have not changed. */
   readonly isIncremental: boolean;
 }
 
-/** The partitions of a Fetch. The next one uses the same object if they have not changed. */
+/** The set of partitions that a Fetch asks for. The next Fetch reuses the object if the set has not changed. */
 interface Selection {
   readonly cursors: readonly PartitionCursor[];
   readonly members: ReadonlySet<PartitionCursor>;
@@ -80,11 +80,11 @@ const byNameVersionMax = 12;
 const throttleMsMax = 30_000;
 /** The least time between empty Fetches, in case a broker answers at once instead of waiting for records. */
 const idlePauseMs = 50;
-/** The pause after an answer that has only this process's own batches. Fetching each of them separately would double the cost of a batch. */
+/** The pause after an answer that holds only this process's own batches. It lets more batches collect, because one Fetch for each would double their cost. */
 const ownPauseMs = 5;
-/** Leader changes are routine, so an outage is logged only after this many misses in a row. */
+/** An outage is logged only after this many attempts in a row have missed the partition's leader, because leader changes are routine. */
 const missesMin = 3;
-/** After this long without an answer from a follower, its Fetch is abandoned as soon as one of its partitions moves to another broker. */
+/** How long a Fetch from a follower may go unanswered. After that, the Fetch is abandoned as soon as one of its partitions moves to another broker. */
 const followerPatienceMs = 1_500;
 const lookAgainMs = 100;
 const consumerReplicaId = -1;
@@ -122,7 +122,7 @@ export class FetchLoop {
   #cursors: readonly PartitionCursor[];
   readonly #backoff = new Backoff(250, 2_000);
   readonly #session = new FetchSession();
-  /** The end of each partition that has not been fetched up to its end yet. Within a session, the broker does not repeat an end. */
+  /** The last reported end of each partition that has more to fetch. The loop must remember it, because a fetch session does not repeat an unchanged end. */
   readonly #ends = new Map<PartitionCursor, number>();
   /** The connection of the last Fetch. */
   #connection: BrokerConnection | undefined;
@@ -134,7 +134,7 @@ export class FetchLoop {
   #wake: AbortController | undefined;
   #wakes = 0;
   #isOver = false;
-  /** Whether the latest Fetch failed. Records of the previous Fetch may still be delivered, which does not end the outage. */
+  /** Whether the latest Fetch failed. While it is true, delivering the records of the previous Fetch does not count as the end of the outage. */
   #isFailing = false;
   /** No request is sent before this time, by the monotonic clock. */
   #notBeforeMs = Number.NEGATIVE_INFINITY;
@@ -216,7 +216,10 @@ export class FetchLoop {
     return undefined;
   }
 
-  /** Pauses until the time is over or `wake` is called. It returns at once if `wake` was called since the caller read the counter `wakes`. */
+  /**
+   * Pauses for `durationMs`, or until `wake` is called. `wakes` is the value of `#wakes` that the caller read earlier. If `wake` has been called
+   * since then, there is no pause.
+   */
   async #pause(durationMs: number, wakes: number): Promise<void> {
     if (wakes !== this.#wakes) return;
     this.#wake = new AbortController();
@@ -289,7 +292,7 @@ export class FetchLoop {
       { timeoutMs: fetchTimeoutMs, isLarge: true, ...(id === undefined ? { versionMax: byNameVersionMax } : {}) },
     );
     const held = await this.#fromSource(answer, selection).catch((error) => {
-      // Close the connection, so that no late answer brings records that another leader has delivered by then.
+      // Close the connection, so that a late answer cannot repeat records that a new leader has delivered meanwhile.
       connection.close();
       throw error;
     });
@@ -380,7 +383,7 @@ export class FetchLoop {
     let turnSinceMs = clock.monotonicMs();
     const responses = held.answer.responses.filter((each) => each.topic === topic || each.topicId === topicId());
     const answers = responses.length === 1 ? responses[0]!.partitions : responses.flatMap((each) => each.partitions);
-    // Within a session, the broker chooses the order.
+    // Find the partition that is guaranteed a whole batch. Within a session, the broker chooses the order, so it is the first one with records.
     const first = isIncremental
       ? answers.find(({ records }) => records?.length)?.partitionIndex
       : selection.partitions[0];
@@ -390,7 +393,7 @@ export class FetchLoop {
       if (asked === undefined || seen.has(asked.cursor)) continue;
       const { cursor } = asked;
       seen.add(cursor);
-      // The partition may have been rewound meanwhile.
+      // Ignore a stale answer: the cursor may have been rewound since the request was sent.
       if (cursor.fetchOffset !== asked.fetchOffset) continue;
       if (answered.errorCode !== 0) this.#refused(cursor, answered.errorCode);
       else if (answered.preferredReadReplica >= 0 && !answered.records?.length) {
@@ -419,7 +422,7 @@ export class FetchLoop {
 
   #redirected({ cursor, leaderEpoch }: Asked, follower: number): void {
     this.#recovered(cursor);
-    // After an election, the new leader has to confirm what was read, and names a follower itself.
+    // Ignore the redirect if there was an election since the request. The new leader must first confirm what was read, and then names a follower itself.
     const isCurrent = cursor.leader === this.#nodeId && cursor.leaderEpoch === leaderEpoch;
     if (isCurrent && follower !== this.#nodeId) this.#context.near.follow(cursor, follower);
   }
@@ -438,7 +441,7 @@ export class FetchLoop {
     let found = fetchedBatches(bytes, fromOffset);
     const brings = found.count > 0 || found.fault !== undefined;
     if (!brings && bytes.length > 0 && (isFirst || !found.isCut)) {
-      // The first partition of a request always gets one whole batch (KIP-74).
+      // Treat this as a fault. A broker must not send only old batches, and must give the first partition at least one whole batch (KIP-74).
       const detail = found.isCut ? 'the broker sent only a part of it' : 'the broker sent only records before it';
       found = { ...found, fault: { reason: 'format', offset: fromOffset, detail } };
     }
@@ -482,7 +485,8 @@ export class FetchLoop {
     const { clock, outages, seekLeaders, outOfRange, unreadable, near, topic } = this.#context;
     const { partition, fetchOffset: offset } = cursor;
     const reason = `broker ${this.#nodeId} answered ${nameOf(errorCode)} for partition ${partition}`;
-    // A follower's errors say nothing about the topic, because it may lack offsets that the leader has. An election is not the follower's fault.
+    // If a follower returned the error, go back to the leader without reporting it, because a follower may lack offsets that the leader has. An error
+    // that an election caused is not held against the follower.
     const isElection = errorCode === kafkaErrors.FENCED_LEADER_EPOCH.code;
     if (cursor.follower === this.#nodeId && !isElection) near.leave(cursor, `it answered ${nameOf(errorCode)}`);
     if (near.hasLeft(cursor, this.#nodeId) && !isElection) {

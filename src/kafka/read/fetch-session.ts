@@ -22,8 +22,8 @@ const sessionless = -1;
 const epochMax = 0x7fff_ffff;
 
 /**
- * The reader's side of a fetch session (KIP-227). The broker remembers the partitions, so a request names only those that have changed,
- * and an answer only those with news. If the broker grants no session, every request names all partitions.
+ * The client's side of a fetch session (KIP-227). The broker remembers the partitions. So a request names only those whose offset or epoch has
+ * changed, and a response names only those with new data. If the broker grants no session, every request names all partitions.
  */
 export class FetchSession {
   #id = 0;
@@ -41,7 +41,10 @@ export class FetchSession {
     return this.#asked[partition];
   }
 
-  /** The next request for these partitions. Pass the same array while they stay the same. */
+  /**
+   * Returns the session fields of the next Fetch for these partitions. Pass the same array object while the partitions stay the same, which saves a
+   * comparison.
+   */
   request(cursors: readonly PartitionCursor[]): SessionRequest {
     const { isOpen } = this;
     const forgotten: number[] = [];
@@ -70,7 +73,7 @@ export class FetchSession {
     this.#epoch = sessionId === 0 ? opening : (this.#epoch % epochMax) + 1;
   }
 
-  /** The next request names all partitions, and replaces the session if the broker still has it. */
+  /** Restarts the session. The next request names all partitions, and replaces the old session if the broker still has it. */
   reset(): void {
     this.#epoch = opening;
   }

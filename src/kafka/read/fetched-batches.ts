@@ -11,7 +11,7 @@ export interface FetchedBatch {
 /** A summary of one partition's part of an answer, made from its batch headers alone. */
 export interface FetchedBatches {
   readonly count: number;
-  /** The batches are parsed lazily. An answer may have several hundred thousand, whose headers would take more memory than the answer. */
+  /** The batches, parsed lazily. An answer may have several hundred thousand batches, and their parsed headers would take more memory than the answer. */
   readonly batches: Iterable<FetchedBatch>;
   /** Where the next Fetch begins. */
   readonly nextOffset: number;
@@ -30,7 +30,10 @@ export interface BatchFault {
 /** The position of the format version in a batch. It is the same in all formats. */
 const magicAt = 16;
 
-/** Finds the batches from the position on. The last one may be cut off, because brokers limit the bytes of an answer. */
+/**
+ * Scans a partition's fetched bytes for the batches at or after `position`. It ignores an incomplete last batch, which the broker's size limit has
+ * cut off.
+ */
 export function fetchedBatches(records: Buffer, position: number): FetchedBatches {
   let count = 0;
   let nextOffset = position;

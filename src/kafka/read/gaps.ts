@@ -8,7 +8,7 @@ import type { Brokers } from '../connection/brokers.ts';
 import type { PartitionMetadata } from '../connection/topic-metadata.ts';
 import { listOffsets, places, readUncommitted } from './list-offsets.ts';
 
-/** The offsets from `offset` up to `end`, for which the leader has sent nothing in response to a Fetch of this partition alone. */
+/** A range of offsets, from `offset` up to `end`, for which the leader sent no records although the Fetch asked for this partition alone. */
 export interface EmptyRange {
   readonly topic: string;
   readonly led: PartitionMetadata;
@@ -57,7 +57,7 @@ export async function isGap(
   return ((await nextBatchOffset()) ?? offset) >= end;
 }
 
-/** Says why a range that is no gap cannot be read, and what to do. The text has no period at its end. */
+/** Returns a message for a range whose records exist but that Kafka does not send. It says why and what to do, and has no period at its end. */
 export function withheldText({ topic, led, offset, end }: EmptyRange): string {
   return (
     `Kafka sends no records from offset ${offset} of partition ${led.partition} of topic "${topic}", which ends at offset ${end}. ` +

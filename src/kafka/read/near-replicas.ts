@@ -10,7 +10,7 @@ export interface NearReplicasOptions {
   readonly brokers: Brokers;
   readonly topic: string;
   readonly rack: string | undefined;
-  /** The purpose of the reader's connections. The connections for checks have it as their prefix, so that they are closed together. */
+  /** The purpose of the reader's connections. Connections that check followers use it as a prefix of their own purpose, so they close with the reader's. */
   readonly connection: `fetch ${string}`;
   readonly cursors: readonly PartitionCursor[];
   /** Called when a partition has to be fetched from another broker. */
@@ -21,7 +21,7 @@ export interface NearReplicasOptions {
   readonly signal: AbortSignal;
 }
 
-/** Where a partition ended at its leader, and how far it had been read then. */
+/** A partition's end at its leader, and the reader's position at that moment. The next check compares the follower with it. */
 interface Mark {
   readonly cursor: PartitionCursor;
   readonly leaderEpoch: number;
@@ -47,9 +47,9 @@ const latest = -1;
 const consumerReplicaId = -1;
 
 /**
- * Decides which partitions are read from a follower (KIP-392). The leader names the follower. A follower that has lost touch with
- * the leader goes on answering that there is nothing new, so its high watermark is compared with the leader's. After any fault the
- * partition is read from its leader, until the follower passes that comparison again.
+ * Decides which partitions are read from a follower (KIP-392). The leader names the follower. A follower that has lost its connection to the leader
+ * keeps answering that there are no new records. To detect that, this class compares the follower's high watermark with the leader's. After any
+ * fault, the partition is read from its leader until the follower passes that comparison again.
  */
 export class NearReplicas {
   readonly #options: NearReplicasOptions;
@@ -62,15 +62,15 @@ export class NearReplicas {
   }
 
   /**
-   * Returns the rack to send in a Fetch of these partitions. It is empty if the follower of one of them has failed. Otherwise, the leader would redirect
-   * to that follower again instead of sending records.
+   * Returns the rack to send in a Fetch of these partitions. It is empty if one of the partitions has a failed follower. If the rack were sent, the
+   * leader would redirect to that follower again instead of sending records.
    */
   rackFor(cursors: readonly PartitionCursor[]): string {
     const avoids = this.#failures.size > 0 && cursors.some((cursor) => this.#failures.has(cursor));
     return avoids ? '' : (this.#options.rack ?? '');
   }
 
-  /** Reads the partition from the follower that its leader has named instead of sending records. */
+  /** Switches the partition to the follower `nodeId`. Call this when the leader has answered a Fetch with a redirect. */
   follow(cursor: PartitionCursor, nodeId: number): void {
     const { topic, logger, moved } = this.#options;
     if (!this.#wasRedirected)
@@ -187,7 +187,8 @@ export class NearReplicas {
       if (answered === undefined) throw new Error(`it did not answer within ${answerWithinMs} ms`);
       faults = answered;
     } catch (error) {
-      // Blame only followers that made no progress. Blame none during a throttle, which delays the leader's answers too.
+      // The check itself failed. Blame the follower only for partitions that made no progress. Do not blame it during a throttle, which delays the
+      // leader too.
       if (this.#options.brokers.throttles.current(['reads']) !== undefined) return;
       const stalled = marks.filter(({ cursor, position }) => cursor.position === position);
       faults = new Map(stalled.map((mark) => [mark, (error as Error).message]));
@@ -199,7 +200,10 @@ export class NearReplicas {
     }
   }
 
-  /** Checks a follower against the marks with a Fetch, the only request that tells consumers its high watermark. A throttled Fetch gives no verdict. */
+  /**
+   * Compares a follower's high watermarks with the marks. Maps each mark to a fault, or to undefined if the follower is healthy. It sends a Fetch,
+   * because no other request tells consumers a follower's high watermark. If the Fetch is throttled, the marks are missing from the result.
+   */
   async #faultsAt(nodeId: number, marks: readonly Mark[]): Promise<Map<Mark, string | undefined>> {
     const { brokers, topic, connection: purpose } = this.#options;
     const partitions = marks.map(({ cursor: { partition }, leaderEpoch, end }) => {

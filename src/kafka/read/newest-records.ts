@@ -36,7 +36,7 @@ export type SampleOptions = Pick<TopicReaderOptions, 'brokers' | 'topic' | 'logg
 };
 
 const partitionsMax = 8;
-/** The number of values in a sample, shared among its partitions. A sample may have the same number of tombstones in addition. */
+/** The number of values that a sample aims for, divided among its partitions. A sample may have the same number of tombstones in addition. */
 const valuesMax = 200;
 const bytesMax = 16 * 1024 * 1024;
 const readWithinMs = 15_000;
@@ -49,7 +49,7 @@ export async function newestRecords(options: SampleOptions): Promise<TopicSample
   const description = await admin.describe();
   if (description === undefined) return undefined;
   const bySize = (await admin.ends()).toSorted((a, b) => b.end - b.earliest - (a.end - a.earliest));
-  // This call rejects if the login may not read the topic. A reader would retry forever instead.
+  // Check the right to read first. This call rejects if the login lacks it, whereas a reader would retry forever.
   await admin.fingerprintAt(bySize[0]!.partition, bySize[0]!.end);
   const chosen = bySize.filter(({ earliest, end }) => end > earliest).slice(0, partitionsMax);
   if (chosen.length === 0) return { description, records: [], problem: undefined };
@@ -69,7 +69,10 @@ export async function newestRecords(options: SampleOptions): Promise<TopicSample
   return { description, records: tails.records, problem: tails.problem };
 }
 
-/** Reads the last `offsets` of each partition, and keeps the last `share` of its values and of its tombstones. */
+/**
+ * Reads the end of each partition, starting `offsets` offsets before it. For each partition, it keeps the last `share` values and the last `share`
+ * tombstones.
+ */
 async function readTails(
   { brokers, topic, clock, logger, signal }: SampleOptions,
   { topicId }: TopicDescription,

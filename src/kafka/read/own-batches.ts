@@ -2,7 +2,7 @@ import type { AppendedBatch, ProducerEpoch, ReadHandler } from '../log.ts';
 import { announcedBytes, assignOffset, batchHeaderBytes, readHeader } from '../protocol/record-batch.ts';
 import { BatchColumns } from './batch-columns.ts';
 
-/** All topics share this object, because it is only used within one synchronous call. */
+/** The parser for batches. All topics can share it, because it is only used within one synchronous call. */
 let columns: BatchColumns | undefined;
 
 /** Passes the batches that this process writes directly to a reader's handler, without waiting for a Fetch. */

@@ -20,7 +20,7 @@ export class PartitionCursor {
   leaderEpoch = -1;
   /** Whether the leader has yet to confirm that it has the records that were read before (KIP-320). */
   isUnchecked = false;
-  /** The loop whose answers may still hold records of this partition. No other loop fetches it meanwhile. */
+  /** The fetch loop that has requested or is delivering records of this partition. No other loop fetches the partition meanwhile. */
   holder: object | undefined;
   /** Nothing is fetched before this time, by the monotonic clock. */
   readyAtMs = Number.NEGATIVE_INFINITY;
@@ -53,13 +53,13 @@ export class PartitionCursor {
 
   moved(position: number, readEpoch: number): void {
     this.position = position;
-    // Records that are read again have an older epoch than those known beyond them.
+    // Keep `knownTo` and `readEpoch` while records below `knownTo` are read again, because these records may have an older epoch.
     if (position < this.knownTo) return;
     this.knownTo = position;
     if (readEpoch >= 0) this.readEpoch = readEpoch;
   }
 
-  /** Fetches from the position again. */
+  /** Makes the next Fetch start at the position again, without a delay. */
   rewind(): void {
     this.fetchOffset = this.position;
     this.readyAtMs = Number.NEGATIVE_INFINITY;

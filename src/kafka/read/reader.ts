@@ -49,7 +49,7 @@ export class ReaderStats {
   readonly unreadable: Record<UnreadableReason, number> = zeros();
 }
 
-/** The most bytes to which a batch may unpack. An answer has at most 50 MiB, and no ordinary batch in it unpacks to more. */
+/** The size limit for one batch after decompression. It is well above the 50 MiB limit of a whole answer, so no ordinary batch reaches it. */
 const unpackedBytesMax = 128 * 1024 * 1024;
 /** How often to look up the leaders when nothing is wrong. The look-up also detects a topic that was deleted and created again. */
 const leadersEveryMs = 180_000;
@@ -58,8 +58,8 @@ const commitWithinMs = 2_000;
 const restartPauseMs = 1_000;
 
 /**
- * Reads every partition of a topic from the given positions on: one loop of Fetch requests for each broker that is asked. It
- * never skips a batch that it cannot read (see `UnreadableBatchError`), and retries everything else until it is stopped.
+ * Reads every partition of a topic, starting at the given positions. It runs one loop of Fetch requests for each broker that it reads from. It never
+ * skips a batch that it cannot read (see `UnreadableBatchError`), and retries after all other errors until it is stopped.
  */
 export class TopicReader implements LogReader {
   static #readers = 0;
@@ -155,7 +155,7 @@ export class TopicReader implements LogReader {
     this.#search.abort();
   }
 
-  /** Returns cursors for the next partitions of the topic, and counts these partitions. */
+  /** Creates cursors for the next partitions of the topic, skipping those whose entry in `from` is undefined. Adds all entries to `#partitions`. */
   #cursorsFor(from: readonly (ReadFrom | undefined)[]): PartitionCursor[] {
     const first = this.#partitions;
     this.#partitions += from.length;
@@ -251,7 +251,7 @@ export class TopicReader implements LogReader {
     return this.#cursors.every(({ leader }) => leader !== undefined);
   }
 
-  /** Schedules one call of `#startLoops` for many calls of this method, because one response may move a thousand partitions to other brokers. */
+  /** Schedules a call of `#startLoops`, unless one is scheduled already. This batches the calls, because one response may move a thousand partitions. */
   #startLoopsSoon(): void {
     if (this.#isStartDue) return;
     this.#isStartDue = true;

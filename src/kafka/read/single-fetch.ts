@@ -47,7 +47,7 @@ const sentWithinMs = 8_000;
 /** How long a repeated Fetch lets the broker wait. Some versions of Kafka wait for their remote store only as long as the Fetch allows. */
 const remoteWaitMs = 2_000;
 
-/** Where a Fetch response says that the partition ends. */
+/** Returns the partition's end from a Fetch response: the last stable offset for `read_committed` if the broker reports one, or else the high watermark. */
 export function endOf(
   { highWatermark, lastStableOffset }: { readonly highWatermark: number; readonly lastStableOffset: number },
   isolation: IsolationLevel,
@@ -86,7 +86,7 @@ export async function batchesAt(
         .then((connection) => connection.request(apis.fetch, { ...request, topics }, { versionMax: byNameVersionMax })),
       { topic, partitions: [partition], leader },
     );
-    // A Fetch over the quota gets an empty answer. The connection holds the next one back.
+    // A throttled Fetch gets an empty answer. Throw a retriable error; the connection delays the retry until the throttle ends.
     if (answer.throttleTimeMs > 0 && answer.responses.length === 0) {
       throw new KafkaError('THROTTLING_QUOTA_EXCEEDED', 'consumer_byte_rate');
     }
@@ -115,8 +115,8 @@ export async function nextBatchOffset(brokers: Brokers, place: Place): Promise<n
 }
 
 /**
- * Returns the batches from the offset on, and waits a while if Kafka withholds them. An empty result shows that there are none up to its `end`.
- * Returns undefined if the offset is outside the partition.
+ * Fetches the batches from the offset on, and retries for a while if Kafka withholds them. If the result has no batches, the partition really has
+ * none between the offset and the result's `end`. Returns undefined if the offset is outside the partition.
  */
 export async function nextBatches(
   brokers: Brokers,
@@ -154,7 +154,7 @@ async function batchAt(brokers: Brokers, place: Place): Promise<{ header: BatchH
   const [batch] = fetched.found.batches;
   if (batch === undefined) {
     if (offset < fetched.end) return undefined;
-    // A new leader may briefly report an old end. Only ListOffsets reveals that, by returning an error (KIP-207).
+    // Double-check the end, because a new leader may briefly report an old one in a Fetch. ListOffsets returns an error in that case (KIP-207).
     const question = { topic, partitions: [fetched.led], timestamp: places.latest, isolationLevel: readUncommitted };
     if ((await listOffsets(brokers, question)).get(partition)! <= offset) return undefined;
     throw new KafkaError('OFFSET_NOT_AVAILABLE', `partition ${partition} has a new leader`);

@@ -28,8 +28,8 @@ const lookEveryMs = 1_000;
 const reportAfterMs = 30_000;
 
 /**
- * Watches the partitions for which a reader gets nothing although it has not reached their end. It moves the reader across a gap, and logs an error
- * if Kafka withholds records for long. The reader goes on fetching meanwhile.
+ * Watches for stalled partitions, for which Fetches bring nothing although the reader has not reached the end. If the cause is a gap in the offsets,
+ * it moves the reader across the gap. If Kafka withholds records for `reportAfterMs`, it logs an error. The reader goes on fetching meanwhile.
  */
 export class Stalls {
   readonly #options: StallsOptions;

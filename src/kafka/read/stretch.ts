@@ -12,7 +12,10 @@ const fetchBytesMax = 1024 * 1024;
 /** The limit for the unpacked bytes of one stretch. Compressed batches may unpack to far more than was fetched. */
 const readBytesMax = 4 * fetchBytesMax;
 
-/** Implements `Log.readStretch`. Only the Fetch can fail with a retriable error, so a retry never passes a record to `onRecords` twice. */
+/**
+ * Fetches once from `from` towards `to`, and passes the records to `onRecords`. It implements `Log.readStretch`. Only the Fetch can fail with a
+ * retriable error, so a retry never delivers a record twice.
+ */
 export async function readStretch(
   brokers: Brokers,
   topic: string,

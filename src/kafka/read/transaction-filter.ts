@@ -6,11 +6,11 @@ export interface AbortedTransaction {
 }
 
 /**
- * Drops the batches of aborted transactions (KIP-98), which a Fetch answer lists for readers of committed records. Call it for every
- * batch, in order. A producer has one transaction at a time, so its next control batch ends the aborted one.
+ * Filters out the batches of aborted transactions (KIP-98). A Fetch of committed records lists these transactions. Call `drops` for every batch, in
+ * order. A producer has one transaction at a time, so its next control batch ends the aborted one.
  */
 export class TransactionFilter {
-  /** The aborted transactions that have not begun yet. The earliest one is last. */
+  /** The aborted transactions whose first offset the filter has not reached yet. The earliest one is last. */
   readonly #coming: AbortedTransaction[];
   readonly #open = new Set<number>();
 

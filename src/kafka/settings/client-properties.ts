@@ -16,12 +16,12 @@ import { type Password, TlsFile } from './stores/tls-file.ts';
  * Translates a client.properties into the variables of options. Messages name settings and lines, but never show a value.
  */
 
-/** Maps each variable to the settings that can supply its value. The first of them that the file has counts. */
+/** Maps each environment variable to the names of the properties that can supply its value. The first name that the file has is used. */
 type Names = Readonly<Record<string, readonly string[]>>;
 
 const env = 'KAFKA_CONFIG_FILE';
 const bytesMax = 1024 * 1024;
-/** The prefix that names an option inside `sasl.jaas.config` as a setting of its own. */
+/** Each option inside `sasl.jaas.config` is treated as a separate setting with this prefix, such as `sasl.jaas.config/username`. */
 const jaas = 'sasl.jaas.config/';
 
 const general: Names = {
@@ -44,7 +44,7 @@ const passwordLogin: Names = {
   KAFKA_SASL_USERNAME: [`${jaas}username`, 'sasl.username'],
   KAFKA_SASL_PASSWORD: [`${jaas}password`, 'sasl.password'],
 };
-/** The names that begin with `oauth.` are Strimzi's. */
+/** The settings of an OAuth client. The JAAS options that begin with `oauth.` come from Strimzi. */
 const oauthClient: Names = {
   KAFKA_SASL_TOKEN_URL: ['sasl.oauthbearer.token.endpoint.url', `${jaas}oauth.token.endpoint.uri`],
   KAFKA_SASL_USERNAME: [
@@ -109,7 +109,7 @@ const onlyLibrdkafka =
 const appearsInMessages = /\.location$|^client\.(id|rack)$/;
 const onlyJava = /^(sasl\.jaas\.config|ssl\.truststore\..*)$/;
 
-/** Reads a file in the spelling of Java's client or of librdkafka. Throws a `FatalError`. */
+/** Reads a client.properties file, with the setting names of either Java's client or librdkafka. Throws a `FatalError` if it is invalid. */
 export function readClientProperties(path: string): SettingsFile {
   const file = new ClientProperties(path);
   file.map(general);
@@ -117,7 +117,7 @@ export function readClientProperties(path: string): SettingsFile {
   const isWritten = (name: string): boolean =>
     compressions.some((each) => each === file.peek(name)?.text.toLowerCase());
   file.map({ KAFKA_COMPRESSION: compressionNames.filter(isWritten) });
-  // Ignore a size that only other clients can parse. Writes are correct without it, so it must not stop the start.
+  // Ignore a size that this client cannot parse. Writes are correct without the setting, so it must not keep the node from starting.
   const isSize = (name: string): boolean => byteSize(1).parse(tidied(file.peek(name)?.text ?? '')) !== undefined;
   file.map({ KAFKA_REQUEST_BYTES_MAX: requestSizeNames.filter(isSize) });
   const protocol = protocolOf(file);
@@ -141,7 +141,7 @@ function protocolOf(file: ClientProperties): string {
   )?.toUpperCase();
   const expected = 'PLAINTEXT, SSL, SASL_PLAINTEXT or SASL_SSL';
   if (protocol === undefined) {
-    // Other clients would ignore these settings, and connect without them. A guess might send a password in the clear.
+    // Refuse SASL or TLS settings without a protocol. Other clients would ignore them, and guessing the protocol might send a password in the clear.
     if (!file.unused.some((name) => /^(sasl|ssl)\./.test(name))) return 'PLAINTEXT';
     throw file.fault(`has settings for SASL or TLS, but no security.protocol: add it, with ${expected}`);
   }
@@ -307,7 +307,10 @@ class ClientProperties {
     }
   }
 
-  /** Makes the options in `sasl.jaas.config` settings of their own. Returns the login module, or empty text. */
+  /**
+   * Parses `sasl.jaas.config`, and adds each of its options as a separate setting. Returns the login module's name, or an empty string if the setting
+   * is absent.
+   */
   openJaas(): string {
     const setting = this.take('sasl.jaas.config');
     if (setting === undefined) return '';

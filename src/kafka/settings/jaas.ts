@@ -9,7 +9,7 @@ const escapes: Readonly<Record<string, string>> = { a: '\x07', b: '\b', f: '\f',
 const start = /^(?:[\w$]+\.)*([\w$]+)\s+(?:required|requisite|sufficient|optional)\b/i;
 const option = /\s*([\w.$-]+)\s*=\s*(?:"((?:\\.|[^"\\])*)"|'((?:\\.|[^'\\])*)'|([^\s"';]+))/gy;
 
-/** Reads `CLASS required name="value" ...;`. Returns undefined for any other text, also for several modules, as Kafka's clients do. */
+/** Parses `CLASS required name="value" ...;`. Returns undefined for any other text. Like Kafka's clients, it does not accept several login modules. */
 export function parseJaas(text: string): Jaas | undefined {
   const [head, module] = start.exec(text) ?? [];
   if (head === undefined || module === undefined) return undefined;
@@ -19,7 +19,7 @@ export function parseJaas(text: string): Jaas | undefined {
     options.set(name!, bare ?? unescaped(double ?? single!));
     end += whole.length;
   }
-  // Without the semicolon, the file may have been cut off.
+  // Require the final semicolon, because its absence may mean that the file was cut off.
   return text.slice(end).trim() === ';' ? { module, options } : undefined;
 }
 

@@ -6,7 +6,7 @@ import { kafkaOptions } from './kafka-options.ts';
 
 type Values = ValuesOf<typeof kafkaOptions>;
 
-/** Options that only one mechanism takes. */
+/** Maps each option that belongs to only one SASL mechanism to that mechanism. */
 const mechanismByOption = {
   kafkaSaslTokenUrl: 'oauthbearer',
   kafkaSaslTokenCaFile: 'oauthbearer',

@@ -4,7 +4,7 @@ export interface Property {
   readonly value: string;
   /** The number of the line on which it begins. */
   readonly line: number;
-  /** False for a line such as `name value` or `name`, which Java accepts too. */
+  /** Whether `=` or `:` follows the name. It is false for a line such as `name value` or `name`, which Java accepts too. */
   readonly hasSeparator: boolean;
 }
 

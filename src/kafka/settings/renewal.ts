@@ -8,9 +8,9 @@ import { kafkaOptions } from './kafka-options.ts';
 import { checkTls } from './tls-files.ts';
 
 /**
- * Returns a copy of `connection` that has the current certificates and passwords from their files whenever a client connects. `environment` has the
- * variables from which `connection` was made. With a clock, the files are also checked every second. Throws a `FatalError` if they cannot be used
- * now.
+ * Returns a copy of `connection` whose certificates and passwords follow changes to their files. The files are checked whenever a client connects,
+ * and also every second if `clock` is given. `environment` has the variables from which `connection` was made. Throws a `FatalError` if the files
+ * cannot be used now.
  */
 export function withRenewal(
   connection: KafkaConnection,
@@ -36,7 +36,10 @@ export function withRenewal(
   };
 }
 
-/** Summarizes which credentials a connection has. This detects a half-written file, which may be valid but lack a certificate or the login. */
+/**
+ * Summarizes which kinds of credentials a connection has. Comparing two summaries detects a half-written file, which may parse but lack a certificate
+ * or the login.
+ */
 function kindOf({ tls, sasl }: KafkaConnection): string {
   const hasParts = tls && [tls.ca !== undefined, tls.cert !== undefined];
   return JSON.stringify([hasParts, sasl?.mechanism, Object.keys(sasl ?? {})]);

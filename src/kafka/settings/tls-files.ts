@@ -53,7 +53,10 @@ function identity(cert: TlsFile, key: TlsFile): TlsSettings {
   return isPlainPem ? { cert: cert.text, key: key.text } : key.identity(cert);
 }
 
-/** Checks the certificates and the key, and throws a `FatalError`. Node.js would skip a damaged authority, and fail each connection with a bad key. */
+/**
+ * Validates the certificates and the key, and throws a `FatalError` if one is unusable. Without this check, Node.js would silently skip a damaged
+ * authority, and a bad key would make each connection fail.
+ */
 export function checkTls({ ca, cert, key }: TlsSettings): void {
   const check = (env: string, expected: string, isValid: () => boolean): void => {
     if (!succeeds(isValid)) throw new FatalError(`${env} is incomplete or damaged: expected ${expected}`);

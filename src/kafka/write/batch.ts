@@ -7,11 +7,11 @@ export type SendOutcome =
   /** The request did not leave this process. */
   | { readonly kind: 'not-sent'; readonly error: unknown }
   /**
-   * Kafka did not append the batch. `retry` says what may help: the same batch later; the same batch with a new producer id (`anew`);
-   * the batch in two halves, because it is too large or has a bad record; or nothing.
+   * Kafka did not append the batch. `retry` says what may help. With `same`, send the same batch later. With `anew`, send it with a new producer id.
+   * With `split`, send it in two halves, because it is too large or has a bad record. With `never`, give up.
    */
   | { readonly kind: 'rejected'; readonly retry: 'same' | 'anew' | 'split' | 'never'; readonly error: BitacoraError }
-  /** The request left, but no answer tells its outcome. */
+  /** The request was sent, but it is unknown whether Kafka appended the batch. */
   | { readonly kind: 'unknown'; readonly error: unknown };
 
 export interface AppendedBatch {
@@ -20,18 +20,21 @@ export interface AppendedBatch {
   readonly logAppendTimeMs: number | undefined;
 }
 
-/** A record of a table has a key. */
+/** A record whose key is not null, as all records of a table are. */
 export type KeyedRecord = EncodableRecord & { readonly key: Buffer };
 
 /** Sends batches to one partition, one at a time. */
 export interface BatchSender {
-  /** The *same* batch may be sent again until it is appended: Kafka appends it at most once (KIP-98), unless `forget` is called. */
+  /**
+   * Sends a batch once. After a failure, the *same* batch may be sent again: Kafka appends it at most once (KIP-98), unless `forget` was called in
+   * between.
+   */
   send(batch: readonly KeyedRecord[]): Promise<SendOutcome>;
   /** Gives up a batch that may have been appended, so that Kafka does not mistake the next batch for a retry of it. */
   forget(): void;
 }
 
-/** A write in the queue of a partition. Its composer turns it into records when its batch is formed, and again if that batch fails. */
+/** A write in the queue of a partition. Its composer converts it into records when a batch is formed. If that batch fails, the conversion is repeated. */
 export interface QueuedWrite {
   readonly composer: Composer;
   /** The bytes of memory that the write holds while it waits. */
@@ -40,17 +43,20 @@ export interface QueuedWrite {
   readonly deadlineMs: number;
   /** Only the queue changes the state. `sent` means that the write's records may be in the topic. */
   state: 'queued' | 'sent' | 'settled';
-  /** Called once, by the deadline at the latest. Without an error, the batch has given the write its result. */
+  /** Reports the write's outcome. It is called once, by the deadline at the latest. If there is no error, `Batch.finish` has already stored the result. */
   settle(error?: BitacoraError): void;
 }
 
 /** Forms batches of one kind of write. */
 export interface Composer<Write extends QueuedWrite = QueuedWrite> {
-  /** Waits for what the next batch needs. A `log_unavailable` is retried; with any other error, the waiting writes fail. */
+  /**
+   * Does the asynchronous work that the next batch needs. If it rejects with `log_unavailable`, it is retried. Any other `BitacoraError` fails this
+   * composer's waiting writes.
+   */
   prepare?(waiting: readonly Write[]): Promise<void> | undefined;
   /** Returns the reason why the write must not go into the batch that has just begun, or undefined if it may. */
   refusalOf?(write: Write): BitacoraError | undefined;
-  /** `room` limits the records of the batch. */
+  /** Starts a new batch. `room` limits the size and number of its records. */
   begin(room: BatchRoom): Batch<Write>;
 }
 

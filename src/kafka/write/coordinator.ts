@@ -22,7 +22,7 @@ export interface Retries {
   readonly isPassing: (error: unknown) => boolean;
 }
 
-/** The timeouts to try, after which Kafka aborts a transaction. The first one that the broker's transaction.max.timeout.ms allows is used. */
+/** The transaction timeouts to request, longest first. The first one that the broker's transaction.max.timeout.ms allows is used. */
 const transactionTimeoutsMs = [60_000, 30_000, 15_000, 10_000, 5_000, 2_000, 1_000];
 
 /** The broker that coordinates a consumer group or a transactional id. */
@@ -60,7 +60,7 @@ export class Coordinator {
     return retried(attempt, this.#retries, signal);
   }
 
-  /** Gets a newer epoch than all other users of the transactional id, and ends their open transaction. */
+  /** Gets a new epoch for the transactional id. This fences all earlier users of the id, and ends their open transaction. */
   nextEpoch(signal?: AbortSignal): Promise<Transactional> {
     const transactionalId = this.#id;
     return this.ask(async (connection) => {

@@ -20,9 +20,12 @@ export interface GroupCommitOptions {
   /** The most records in one batch. kafkajs consumers fail at a hundred thousand, because kafkajs spreads the records on the stack. */
   readonly batchRecordsMax: number;
   readonly budget: QueueBudget;
-  /** Resolves when the requests that have already arrived have been read. Without this callback, batches are sent at once. */
+  /**
+   * Resolves once the node has read the client requests that have already arrived, so that their writes can share a batch. Without this callback,
+   * batches are sent at once.
+   */
   readonly gather?: () => Promise<unknown>;
-  /** The error for writes that fail while Kafka throttles this client; undefined while it does not. */
+  /** Returns the error to report for writes that fail while Kafka throttles this client. Returns undefined if there is no throttle. */
   readonly quotaError?: () => BitacoraError | undefined;
 }
 
@@ -33,13 +36,16 @@ export interface GroupCommitStats {
   readonly refused: number;
 }
 
-/** After failures for this long, new writes are refused at once instead of waiting for their timeout. */
+/** Once sending has been failing for this long, new writes are refused at once instead of waiting for their timeout. */
 const downAfterMs = 1_000;
 /** The pause before the next attempt when none of the waiting writes can go into a batch yet. */
 const recheckMs = 20;
-/** A write waits for a quota only if this fraction of the write timeout remains afterwards, so that Kafka can answer in time. */
+/** The fraction of the write timeout that is reserved for Kafka's answer. A write waits for a throttle only if at least this much time remains afterwards. */
 const answerFraction = 0.5;
-/** With fewer writes than this, the queue lets more arrive before it forms a batch, because a batch costs about as much as this many writes. */
+/**
+ * If fewer writes than this are queued, the queue lets more arrive before it forms a batch. The overhead of a batch equals the cost of about this
+ * many writes.
+ */
 const fewWrites = 64;
 
 /**
@@ -126,7 +132,7 @@ export class GroupCommit {
         const prepared = composer.prepare?.(writes.queue);
         if (prepared !== undefined) {
           await prepared;
-          // A quota may have used up the time of the writes.
+          // `prepare` may have waited for a throttle. Reject the writes that now have too little time left.
           const quotaError = this.#options.quotaError?.();
           if (quotaError !== undefined) writes.rejectQueued(quotaError, (write) => this.#isLate(write, 0));
         }
@@ -178,7 +184,7 @@ export class GroupCommit {
     return writing;
   }
 
-  /** Moves the writes of other composers to the front, or pauses if there are none. This composer's writes cannot be made yet. */
+  /** Called when none of this composer's writes can go into a batch yet. Moves the writes of other composers to the front, or pauses if there are none. */
   async #letOthersPass(composer: Composer): Promise<void> {
     const { queue } = this.#writes;
     const others = queue.filter((write) => write.composer !== composer && write.state !== 'settled');

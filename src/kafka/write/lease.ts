@@ -13,7 +13,7 @@ export interface LeaseOptions {
   readonly clock: Clock;
 }
 
-/** An owner may send a batch only within this time after it last knew that it had no successor. */
+/** The length of a lease. An owner may send a batch only within this time after it last confirmed that no other node has taken over. */
 const leaseMs = 1_000;
 /**
  * How long a new owner waits if its marker does not fence the old owner. One `leaseMs` lets the old lease expire, and the second lets a batch in flight
@@ -27,11 +27,14 @@ export const successorWaitMs = 2 * leaseMs;
  */
 export class Lease implements BatchSender {
   readonly #options: LeaseOptions;
-  /** No successor has a marker before this offset. */
+  /** The offset up to which the partition is known to have no marker of a later owner. */
   #end: number;
   /** The last moment at which the owner was known to have no successor. It is undefined until the first such proof. */
   #since: Moment | undefined;
-  /** When `renew` last ended. If Kafka is slow, the lease has expired by then, and `send` would gain nothing by renewing it again. */
+  /**
+   * When `renew` last finished. If Kafka is slow, the lease has already expired at that moment. `send` then skips a second renewal, which would be
+   * just as late.
+   */
   #renewedAt: Moment | undefined;
 
   constructor(options: LeaseOptions) {
@@ -66,7 +69,7 @@ export class Lease implements BatchSender {
     this.#options.sender.forget();
   }
 
-  /** Renews the lease before a batch is formed. A write that runs out of time while waiting in `send` would have an unknown outcome. */
+  /** Renews the lease before a batch is formed. Renewing in `send` is worse, because a write that times out there is reported with an unknown outcome. */
   async #renewAhead(): Promise<void> {
     await this.#renew();
     // Renew again if the lease is already old: the process may have been frozen while the answer was on its way.
@@ -74,7 +77,10 @@ export class Lease implements BatchSender {
     this.#renewedAt = momentNow(this.#options.clock);
   }
 
-  /** Renews the lease. It asks the coordinator only if others have written to the partition, so that most owners need only the leader. */
+  /**
+   * Renews the lease by checking the high watermark. Only if other records have appeared does it ask the coordinator whether the epoch is still
+   * current. So most owners need only the partition's leader.
+   */
   async #renew(): Promise<void> {
     const { highWatermark, checkEpoch, clock } = this.#options;
     const askedAt = momentNow(clock);

@@ -80,7 +80,7 @@ export class PendingWrites {
     for (const write of rejected) this.settle(write, error);
   }
 
-  /** Call this when no write is left. */
+  /** Clears the current batch and stops the deadline timer. Call this when no write is left. */
   rest(): void {
     this.taken = [];
     this.#deadlines.stop();

@@ -9,7 +9,7 @@ import type { MessageValue } from '../protocol/schema.ts';
 type Answer = MessageValue<typeof produceApi.response>;
 export type PartitionAnswer = Answer['responses'][number]['partitionResponses'][number];
 
-/** One batch on its way to the leader. Exactly one of `answered` and `failed` is called. */
+/** A batch that is queued or in flight to the partition's leader, with callbacks for its outcome. Exactly one of `answered` and `failed` is called. */
 export interface Parcel {
   readonly topic: string;
   readonly partition: number;
@@ -21,7 +21,7 @@ export interface Parcel {
   /** The most bytes that the batch's records can take when they are encoded. */
   readonly bytesMax: number;
   encode(encoder: BatchEncoder): Buffer;
-  /** `bytes` is the encoded batch, valid during the call. */
+  /** Called with the leader's answer for the partition. `bytes` is the encoded batch, which is valid only during the call. */
   answered(answer: PartitionAnswer, bytes: Buffer): void;
   failed(error: unknown, wasSent: boolean): void;
 }
@@ -41,11 +41,11 @@ type Load = Map<string, Map<number, { readonly parcel: Parcel; readonly records:
 
 /** The number of lanes to each broker. With the two connections of a take-over, writes need eight connections for each broker. */
 const laneCount = 6;
-/** The most lanes that stuck partitions may use, so that the others stay free. */
+/** The most lanes that stuck partitions may use, so that the other lanes stay free. A partition is stuck if its last batch timed out waiting for replicas. */
 const stuckLanesMax = 3;
 /**
- * The limit for requests in flight that a batch could have shared and that are not overdue. More would make each request smaller, and each record
- * costlier.
+ * A batch waits if this many requests that it could have shared are in flight. Overdue requests do not count. A higher limit would make each request
+ * smaller, and so raise the cost of each record.
  */
 const promptLanesMax = 2;
 /** A request is overdue after this long, and later batches no longer wait for it. */
@@ -66,18 +66,22 @@ const answerGraceMs = 1_000;
 
 const lanesByCluster = new WeakMap<Brokers, Map<number, ProduceLanes>>();
 
-/** How many bytes of records a batch may combine, so that it fits the topic and a request. A larger record or atomic batch goes alone. */
+/**
+ * Returns the size limit for the records of one batch, so that the batch fits both the topic's limit and a request. A larger record or atomic batch
+ * is sent alone.
+ */
 export function batchRoomBytes(brokers: Brokers, maxMessageBytes = Number.POSITIVE_INFINITY): number {
   const bytes = Math.min(maxMessageBytes, brokers.requestBytesMax - requestHeaderBytes) - batchHeaderBytes;
   return Math.max(1, Math.min(batchBytesMax, bytes));
 }
 
 /**
- * The connections on which all topics write to one broker. Batches that are ready at the same time share a Produce request. A broker
- * answers it only when the replicas of all its partitions have the records, and holds back the requests behind it. So a lane carries one
- * request at a time, later batches pass an overdue one on another lane, and partitions that are known to be stuck travel apart.
+ * The connections, called lanes, on which all topics write to one broker. Batches that are ready at the same time share a Produce request. A broker
+ * answers that request only when the replicas of all its partitions have the records, and later requests on the connection wait meanwhile. So each
+ * lane carries one request at a time. Later batches overtake an overdue request on another lane. Partitions that are known to be stuck do not share a
+ * request with healthy ones.
  *
- * A quota covers all connections to a broker. While one of them is throttled, all parcels fail unsent with `Throttled`.
+ * A quota covers all connections to a broker. While one lane is throttled, all waiting parcels fail with `Throttled` without being sent.
  */
 export class ProduceLanes {
   readonly #brokers: Brokers;
@@ -119,7 +123,7 @@ export class ProduceLanes {
     await this.#brokers.fromLeader(this.#brokers.node(leader, purpose), { topic, partitions: [partition], leader });
   }
 
-  /** Dispatches at the end of this turn of the event loop, which may bring more batches. */
+  /** Schedules a dispatch for the end of this turn of the event loop, so that batches that arrive meanwhile can share a request. */
   #schedule(): void {
     if (this.#isScheduled) return;
     this.#isScheduled = true;
@@ -242,7 +246,7 @@ function produce(connection: BrokerConnection, { transactionalId, timeoutMs }: P
   return connection.request(apis.produce, request, { timeoutMs: timeoutMs + answerGraceMs });
 }
 
-/** Gives each parcel that the response names its answer, and removes it from the load. */
+/** Passes each partition's answer to its parcel, and removes that parcel from `load`. Parcels that the response omits stay in `load`. */
 function handOut({ responses }: Answer, load: Load): void {
   for (const { name, partitionResponses } of responses) {
     const partitions = load.get(name);

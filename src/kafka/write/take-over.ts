@@ -58,7 +58,7 @@ export async function checkEpoch(
   }
 }
 
-/** Rejects as `takeOver` would if Kafka has no coordinator or refuses the transactional id. It disturbs no owner. */
+/** Tests whether a take-over is possible, without fencing the current owner. Rejects if Kafka has no coordinator or refuses the transactional id. */
 export async function checkTakeOver(options: TakeOverOptions): Promise<void> {
   // Kafka checks the right to the transactional id first, and only then finds that this producer does not exist.
   const nobody = { transactionalId: idOf(options), producerId: Number.MAX_SAFE_INTEGER, producerEpoch: 0 };
@@ -78,7 +78,7 @@ function coordinatorOf(options: TakeOverOptions): Coordinator {
   const { brokers, timeoutMs: withinMs, clock } = options;
   return new Coordinator(brokers, ['transaction', idOf(options)], 'transactions of owners', {
     ...{ clock, withinMs },
-    // Retry while Kafka answers, because a new cluster first has to create the coordinator's topic.
+    // Retry after Kafka's retriable errors, because a new cluster first has to create the coordinator's topic.
     isPassing: (error) => isRetriable(error) || isRetriable((error as Error).cause),
   });
 }

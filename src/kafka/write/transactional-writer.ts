@@ -38,7 +38,7 @@ const fencedBy: ReadonlySet<KafkaErrorName> = new Set([
   'INVALID_TXN_STATE',
 ]);
 
-/** Whether another process has called `begin`, or Kafka has ended the transaction because it took too long. */
+/** Whether the error means that this producer was fenced: another process has called `begin`, or Kafka has ended the transaction after its timeout. */
 export function isFenced(error: unknown): boolean {
   return error instanceof KafkaError && fencedBy.has(error.error);
 }
@@ -72,8 +72,8 @@ export class TransactionalWriter {
   }
 
   /**
-   * Returns the group's next offset in each of the partitions, or undefined where it has read nothing. After `begin`, no other process changes
-   * them. With `requireStable`, it waits for transactions that are open or have just ended (KIP-447).
+   * Returns the group's committed position in each of the partitions, or undefined for a partition without one. After `begin`, no other process
+   * changes these positions. With `requireStable`, it waits for transactions that are open or have just ended (KIP-447).
    */
   positions(name: string, partitionIndexes: number[], requireStable = true): Promise<readonly (number | undefined)[]> {
     const { groupId } = this.#options;

@@ -19,7 +19,10 @@ export interface PartitionWriterOptions {
   /** How long the leader waits for the other replicas. */
   readonly requestTimeoutMs: number;
   readonly compression?: Compression | undefined;
-  /** If this is set, the writer uses only this epoch, and fails once it has ended. Otherwise, it gets a new producer id whenever it needs one. */
+  /**
+   * A fixed producer id and epoch. If it is set, all sends fail once that epoch has ended. Otherwise, the writer gets a new producer id whenever it
+   * needs one.
+   */
   readonly producer?: ProducerEpoch & { readonly transactionalId?: string };
   /** Gets each batch that Kafka acknowledges, uncompressed, before `send` resolves. The bytes are valid during the call. */
   readonly onAppended?: (bytes: Buffer, appended: AppendedBatch) => void;
@@ -37,7 +40,7 @@ interface Packed {
   readonly compressed: Buffer;
 }
 
-/** All writers share this encoder, because each copies its batch at once. */
+/** All writers can share this encoder, because each writer copies the encoded batch immediately. */
 let sharedEncoder: BatchEncoder | undefined;
 
 const noTransactionTimeoutMs = 0;
@@ -53,8 +56,8 @@ export const identityLost: ReadonlySet<KafkaErrorName> = new Set([
 ]);
 const tooLarge: ReadonlySet<KafkaErrorName> = new Set(['MESSAGE_TOO_LARGE', 'RECORD_LIST_TOO_LARGE']);
 /**
- * Only these errors mean that nothing was appended. NOT_LEADER_OR_FOLLOWER does not: a leader also returns it if it was deposed
- * after it had appended the records.
+ * Maps the errors that mean that nothing was appended to the kind of retry that may help. `identityLost` and `tooLarge` list the other such errors.
+ * NOT_LEADER_OR_FOLLOWER is not among them, because a leader also returns it if it was replaced after it had appended the records.
  */
 const refusals: ReadonlyMap<KafkaErrorName, 'same' | 'split' | 'never'> = new Map([
   ['NOT_ENOUGH_REPLICAS', 'same'],
@@ -67,8 +70,8 @@ const refusals: ReadonlyMap<KafkaErrorName, 'same' | 'split' | 'never'> = new Ma
 ]);
 
 /**
- * Writes batches to one partition. Each partition has its own producer id, so that a lost one concerns no other partition.
- * `send` tries once; the caller decides what to do about the outcome.
+ * Writes batches to one partition. Each partition has its own producer id, so that losing the id affects no other partition. `send` tries once, and
+ * the caller decides whether to retry.
  */
 export class PartitionWriter implements PlainSender {
   readonly #options: PartitionWriterOptions;
@@ -90,7 +93,7 @@ export class PartitionWriter implements PlainSender {
     return identity && lanes ? this.#produce(lanes, identity, batch) : this.#prepareAndSend(batch);
   }
 
-  /** The next batch gets a new producer id. */
+  /** Drops the producer id, so that the next batch gets a new one. If `options.producer` is set, all later batches are rejected instead. */
   forget(): void {
     this.#identity = undefined;
   }
@@ -239,7 +242,7 @@ export class PartitionWriter implements PlainSender {
   }
 }
 
-/** Sequence numbers are int32; 2^31 - 1 is followed by 0 (KIP-98). */
+/** Returns the sequence number `count` records after `sequence`. Sequence numbers wrap around from 2^31 - 1 to 0 (KIP-98). */
 export function sequenceAfter(sequence: number, count: number): number {
   return (sequence + count) % 2 ** 31;
 }

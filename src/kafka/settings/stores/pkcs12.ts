@@ -4,8 +4,8 @@ import { Der } from './der.ts';
 import { type KeyStore, pemBlock, StoreError } from './key-store.ts';
 
 /*
- * PKCS12 files (RFC 7292). Node.js has the option `pfx` for them, but it refuses a trust store, which has no key, and it trusts the
- * authorities of a key store.
+ * Parses PKCS12 files (RFC 7292). The TLS option `pfx` of Node.js cannot be used instead. It refuses a trust store, which has no key, and it would
+ * trust the certificate authorities in a key store.
  */
 
 const pkcs = '1.2.840.113549.1';
@@ -120,7 +120,7 @@ function derive(hash: string, purpose: number, { password, salt, iterations }: S
     let digest: Buffer = Buffer.concat([Buffer.alloc(blockBytes, purpose), input]);
     for (let round = 0; round < iterations; round += 1) digest = createHash(hash).update(digest).digest();
     output = Buffer.concat([output, digest]);
-    // Each block of the input is a number, to which the repeated digest and 1 are added.
+    // Treat each block of the input as a big-endian number, and add the repeated digest plus 1 to it.
     const addend = repeated(digest);
     for (let start = 0; start < input.length; start += blockBytes) {
       for (let at = blockBytes - 1, carry = 1; at >= 0; at -= 1, carry >>= 8) {

@@ -15,7 +15,7 @@ export interface Password {
 
 const magics = { jks: 'feedfeed', jceks: 'cececece' } as const;
 
-/** A file with certificates or a key in any format, or PEM that stands in place of its path. Methods throw a `FatalError`. */
+/** A file with certificates or a key, in any supported format. The setting may also hold PEM text instead of a path. Methods throw a `FatalError`. */
 export class TlsFile {
   /** The file's text, or undefined if the file is binary or the PEM was given in place of a path. */
   readonly text: string | undefined;
@@ -44,7 +44,7 @@ export class TlsFile {
     }
   }
 
-  /** The private key, decrypted, and the chain that `certFile` has for it. Both are in PEM format. */
+  /** Returns this file's decrypted private key, and the key's certificate chain from `certFile`. Both are in PEM format. */
   identity(certFile: TlsFile = this): { readonly cert: string; readonly key: string } {
     const key = this.#key();
     const certificates = certFile.certificates();
@@ -104,7 +104,10 @@ export class TlsFile {
     return this.#store;
   }
 
-  /** Calls `use` with the first of the passwords that is set. `locked` is what the password opens. */
+  /**
+   * Calls `use` with the first password that is set, and converts its errors into messages for users. `locked` names the protected thing in such a
+   * message, such as "its key".
+   */
   #unlock<T>(passwords: readonly Password[], use: (password: string | undefined) => T, locked: string): T {
     const given = passwords.find(({ text }) => text !== undefined);
     try {
