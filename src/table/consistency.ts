@@ -23,7 +23,10 @@ export class Deadline {
   }
 }
 
-/** Returns how long one wait of a request may take. A request without a deadline waits only once, and gets all of `readTimeoutMs`. */
+/**
+ * Returns the timeout for one wait of a request: the time left until the deadline. A request without a deadline waits only once, and gets all of
+ * `readTimeoutMs`.
+ */
 export function waitMsOf(deadline: Deadline | undefined, readTimeoutMs: number): number {
   return Math.max(0, deadline?.leftMs ?? readTimeoutMs);
 }
@@ -56,7 +59,7 @@ export function timed(asked: Consistency, limit: { readonly clock: Clock; readon
 export const local = { level: 'local' } as const;
 export const linearizable = { level: 'linearizable' } as const;
 
-/** Returns the session consistency with which a read sees these records. */
+/** Returns a session consistency that makes a read wait until these records are applied. */
 export function sessionAfter(records: readonly Pick<KeyCopy, 'partition' | 'offset'>[]) {
   const positions = new Map<number, number>();
   for (const { partition, offset } of records) raisePosition(positions, partition, offset + 1);

@@ -17,17 +17,17 @@ export interface Partitioning {
 }
 
 const names = Object.keys(partitioners) as PartitionerName[];
-/** Limits the sampled keys times the partitions, so that checking a sample takes one or two milliseconds. */
+/** Limits the number of sampled keys multiplied by the number of partitions, so that checking a sample takes one or two milliseconds. */
 const sampleMax = 200_000;
 const sampleKeysMin = 100;
 const sampleKeysMax = 1_000;
-/** Another partitioner replaces murmur2 only if it leads by this share of the keys, because every partitioner fits some keys by chance. */
+/** To be chosen over murmur2, a partitioner must fit more keys than murmur2 by this fraction of the sample. Every partitioner fits some keys by chance. */
 const leadMin = 0.05;
 
-/** Knows the home of each key, which is the partition that this node writes it to. Other producers may write it to any. */
+/** Computes the home of each key: the partition that this node writes the key to. Other producers may write the key to any partition. */
 export class Homes {
   readonly records = new OldRecords();
-  /** Returns the agreement in the side topic. */
+  /** Returns the agreement that is stored in the side topic, or undefined if there is none. */
   agreedInSide: () => Generation | undefined = () => undefined;
   readonly #store: Pick<Store, 'sample' | 'size'>;
   /** The partitioner that the user has named, or undefined for `auto`. */
@@ -103,7 +103,7 @@ export class Homes {
       this.#keptPartitionCount = 0;
   }
 
-  /** Returns, for a snapshot, the partitioner under which all records are in their homes, or `auto` if none is known. */
+  /** Returns the partitioner that all records so far have followed, or `auto` if none is known. Snapshots save this value. */
   keptBy(partitions: number): PartitionerChoice {
     return this.#chosen !== undefined && this.areKept(partitions) ? this.#chosen : 'auto';
   }
@@ -145,7 +145,7 @@ export class Homes {
     const fits = names.map((name) => {
       // A partitioner returns `hash % partitions`, so passing 2^32 partitions yields the whole hash.
       const hashes = sample.map(({ key }) => partitioners[name](key, 2 ** 32));
-      // Keys stay where they are when partitions are added, so the topic may have had fewer when they were written.
+      // Tries each smaller partition count too. Keys do not move when partitions are added, so they may have been written under an earlier count.
       let best = 0;
       for (let before = partitions; before > 0; before -= 1) {
         let fitting = 0;

@@ -8,13 +8,16 @@ import { View } from './view.ts';
 /** Decodes each record as the table applies it. Memory then depends on the schemas by which `format` has read the records. */
 export interface Decoding {
   readonly format: Format;
-  /** A phrase for the log that says which records a schema change may affect. */
+  /** Describes the records that a schema change may affect. The text completes the log line "the registry has another schema for some ...". */
   readonly dependents: string;
-  /** Returns the row to store in place of the value, or else the kind of the record. If the value names a schema, call `format.prepare` first. */
+  /**
+   * Decodes a record's value. Returns the row to store if the table keeps only rows, and otherwise the record's kind, such as `deletion`. If the value
+   * names a schema, call `format.prepare` first.
+   */
   rowOf(value: Buffer, contentType: string | undefined): KeptRow | RecordKind;
-  /** Whether the value of a record without a key tells that the database has emptied the table. */
+  /** Returns whether a record without a key is a truncation event, which says that the database has emptied the table. */
   isTruncation?(value: Buffer, contentType: string | undefined): boolean;
-  /** Returns the columns that have Debezium's placeholder. `row` is what `rowOf` has returned for the value. */
+  /** Returns the columns in which Debezium sent a placeholder instead of the value. `row` is the result of `rowOf` for the same value. */
   unavailableIn?(value: Buffer, contentType: string | undefined, row: KeptRow | 'row'): readonly string[];
 }
 
@@ -22,12 +25,15 @@ export interface Decoding {
 export interface TableKind {
   /** Tells users why the table takes no writes. It is undefined if the table takes writes. */
   readonly whyReadOnly?: string;
-  /** Whether a request with several writes is refused as a whole, and not each write by itself. */
+  /** If set, a request with several writes fails as a whole with `read_only`. Otherwise each write gets its own error. */
   readonly refusesRequests?: true;
   readonly decoding?: Decoding;
-  /** Holds `Keeper.settings`. Nodes take values and watches from each other only if this member is the same on both. */
+  /**
+   * With `keep: rows`, the settings that decide what rows contain (`Keeper.settings`). Two nodes exchange values and continue each other's watches only if
+   * this text is the same on both.
+   */
   readonly kept?: string;
-  /** The settings that decide what is in memory, as a snapshot notes them. */
+  /** The settings that decide what is in memory. A snapshot saves them, so that a node with other settings does not load it. */
   readonly settings: readonly string[];
   /** Whether this is a table of records: each record is a row that never changes, and its key is its place in the topic. */
   readonly hasRecords?: true;
@@ -36,7 +42,7 @@ export interface TableKind {
    * read-only ones.
    */
   viewOf(granted: readonly Buffer[], known?: readonly Buffer[]): View;
-  /** Throws `parameter_invalid` for a field that would seem to be missing from every row. */
+  /** Throws `parameter_invalid` if the query names a field that the table does not keep. Such a field would seem to be missing from every row. */
   checkQuery?(query: Parameters<typeof checkKeptQuery>[1]): void;
   /** Throws `parameter_invalid` if the table lacks the feature. `bytes` means raw keys and values, as Redis, Avro and peers exchange them. */
   refuse?(what: 'prefix' | 'history' | 'bytes', table: string): void;
@@ -89,8 +95,8 @@ function ofChangeEvents(deletions: Deletions): TableKind {
 
 /** Wraps `kind` so that it stores only the decoded rows (`keep: rows`). */
 function keepingRows(keep: Keeper, kind: TableKind, valueFormat: string): TableKind {
-  // "columns 2" rejects older snapshots, which have Debezium's placeholders as values and some of Connect's Avro decimals as base64.
-  // Peers may differ in this marker.
+  // The marker "columns 2" makes the node reject older snapshots. Those store Debezium's placeholders as values, and some of Connect's Avro decimals as
+  // base64. The marker is not compared between peers.
   const hasColumns = valueFormat === 'debezium' || (valueFormat === 'connect' && keep.source.schemas !== undefined);
   return {
     whyReadOnly: `This table keeps only rows (keep: rows), and so takes no writes. ${producersOnly}`,

@@ -30,7 +30,7 @@ export interface OpenTableOptions extends Omit<TableParts, Made | 'missLookup'>,
   readonly missLookup?: MissLookupPolicy;
 }
 
-/** Room in a record batch for its header, the longest key and the fields of a record. */
+/** The bytes that a record batch needs besides the value: for the batch header, the longest key, and the record's other fields. */
 const batchOverheadBytes = keyBytesMax + 4096;
 
 /** Returns the `max.message.bytes` that a topic needs for values of this size. */
@@ -38,7 +38,7 @@ export function maxMessageBytesFor(valueBytesMax: number): number {
   return valueBytesMax + batchOverheadBytes;
 }
 
-/** Makes a table with all its parts. Nothing happens before `run`. */
+/** Creates a table with all its parts. The table does nothing until `run` is called. */
 export function openTable(options: OpenTableOptions): Table {
   const { log, partitions, partitioner, ordered, snapshots, missLookup = 'always', valueBytesMax } = options;
   const { records, memory, share, shard, clock } = options;

@@ -37,7 +37,7 @@ export interface Peers {
 /** A node that keeps a part of a table. */
 export interface Holder {
   readonly shard: Shard;
-  /** Whether the node has found all keys in their homes. */
+  /** Whether every record that the node has read is in its key's home partition. */
   readonly areHomesKept: boolean;
   /** Whether requests skip this holder because it does not respond. */
   readonly isLeftAlone: boolean;
@@ -45,7 +45,7 @@ export interface Holder {
   hold(question: SentQuestion): Promise<HolderAnswer | BitacoraError | undefined>;
 }
 
-/** Asks a holder for keys or their values, in partitions that it keeps. */
+/** A request to a holder for keys or values from partitions that the holder keeps. */
 export interface HolderQuestion {
   /** The topic, as `Replica.memoryName` names it. */
   readonly topic: string;
@@ -57,18 +57,21 @@ export interface HolderQuestion {
   readonly range?: KeyRange | undefined;
   /** Asks for the stored keys that each of `texts` may refer to, and for all spellings of `keys`. */
   readonly meant?: { readonly texts: readonly Buffer[]; readonly keys: readonly Buffer[] } | undefined;
-  /** Asks for the keys whose values in these partitions match. */
+  /** Asks for the keys whose values match this query. Only the values in `partitions` are tested. */
   readonly query?: HolderQuery | undefined;
   /**
-   * Applies to `meant`. If set, the holder must fail if some keys still lack their schema at the timeout. Writes and local look-ups do not set
-   * it, and ignore those keys.
+   * Makes a request with `meant` fail if some of the holder's keys still lack their schema at the timeout. If it is not set, the holder ignores those keys.
+   * Writes and local look-ups do not set it.
    */
   readonly needsAllKeys?: boolean | undefined;
-  /** For a range by value, the orders of key fields that the sender has seen. */
+  /** The orders of key fields that the sender has seen. It is set for a range that is sorted by the keys' decoded values. */
   readonly orders?: FieldNames | undefined;
-  /** For a range by value, an example of a key with a schema. A holder that keeps no such key would otherwise treat its own keys as plain bytes. */
+  /**
+   * An example of a key with a schema, for a range that is sorted by the keys' decoded values. Without it, a holder that keeps no such key would treat its
+   * own keys as plain bytes.
+   */
   readonly example?: Buffer | undefined;
-  /** How long the sender still waits. A sender of a release before 0.3.0 does not say. */
+  /** How much longer the sender waits for the answer. It is undefined if the sender runs a release before 0.3.0. */
   readonly timeoutMs: number | undefined;
 }
 
@@ -79,12 +82,15 @@ export interface HolderQuery extends Pick<QueryTexts, 'sort' | 'limit' | 'after'
   readonly where: string;
   /** The grouping. `count` is sent with it, because a node that does not know groups returns only the count. */
   readonly group?: string | undefined;
-  /** Is sent instead of `group` if the grouping uses `every`. An older node then returns no groups, so the sender can tell that the node is too old. */
+  /**
+   * Replaces `group` if the grouping uses `every`. An older node ignores this member and returns no groups, so the sender can tell that the node is too
+   * old.
+   */
   readonly rangeGroup?: string | undefined;
   /** The current time, against which relative times in `where` are resolved. It is set only if `where` has any. */
   readonly nowMs?: number | undefined;
   readonly prefixes: readonly Buffer[];
-  /** The `typesText` of the fields that the query names. */
+  /** The configured types of the fields that the query names, as `typesText` formats them. The holder refuses the query if its own types differ. */
   readonly types?: string | undefined;
 }
 
@@ -94,13 +100,16 @@ export interface HeldMatches {
   readonly places: readonly string[];
   readonly after: string | undefined;
   readonly count: number | undefined;
-  /** All groups, as version 1 of `Groups.stateOf` writes them. */
+  /** The intermediate state of each group, for the sender to merge. The states are in version 1 of the format of `Groups.stateOf`. */
   readonly groups1?: readonly string[] | undefined;
-  /** The holder's `Groups.passedOver`, from which the sender makes hints about values that the grouping skipped. Older nodes do not send it. */
+  /** The kinds of values that the holder's grouping skipped (`Groups.passedOver`). The sender makes hints from them. Older nodes do not send this member. */
   readonly passedOver?: readonly (readonly string[])[] | undefined;
-  /** Repeats `HolderQuery.nowMs`. Older nodes mistake a relative constant for an object, and do not send this member. */
+  /**
+   * Echoes `HolderQuery.nowMs`, to confirm that the holder understands relative times. Older nodes mistake a relative time for an object, and do not echo
+   * it.
+   */
   readonly nowMs?: number | undefined;
-  /** Repeats `HolderQuery.types`. Older nodes know no types, and do not send it. */
+  /** Echoes `HolderQuery.types`, to confirm that the holder has applied the types. Older nodes know no types, and do not echo it. */
   readonly types?: string | undefined;
   readonly index: string | undefined;
   readonly examined: number;
@@ -116,7 +125,10 @@ export interface HolderAnswer {
   readonly positions: readonly number[];
   /** The `host:port` of the owner of each of the question's partitions. An item is undefined if there is no owner, or none is known. */
   readonly owners: readonly (string | undefined)[];
-  /** The copies of each of the question's keys in the asked partitions. If not all fit into the answer, it covers only the first keys, but at least one. */
+  /**
+   * For each key of the question, its copies in the asked partitions. If the answer would be too large, the list covers only the first keys, but at least
+   * one.
+   */
   readonly copies: readonly (readonly KeyCopy[])[];
   /** The keys that the question asked for: those of `range` in order, those of `meant`, or the matches of `query`. */
   readonly keys: readonly Buffer[];
@@ -146,7 +158,10 @@ export interface OwnerCall {
   readonly topic: string;
   readonly partition: number;
   readonly calls: readonly NamedCall[];
-  /** The sender passes null to ask for a ticket. A sender of a release before 0.3.0 omits the member, and its calls run without a ticket. */
+  /**
+   * The ticket that limits when the owner may run the calls, or null to ask for one. A sender of a release before 0.3.0 omits the member, and its calls run
+   * without a ticket.
+   */
   readonly ticket?: ShownTicket | null | undefined;
   /** How long the sender waits. */
   readonly timeoutMs: number;
@@ -171,7 +186,7 @@ export interface PeerAnswer {
 export interface Reading {
   /** The partition of the key's latest record, or its home if it has none. */
   readonly partition: number;
-  /** The position in that partition at which the reading holds. It is the applied position of the node that answered. */
+  /** The position in that partition up to which the answering node had applied records when it read the key. */
   readonly position: number;
   /** The value, or undefined if the key has none. */
   readonly found: StoredValue | undefined;
@@ -191,14 +206,14 @@ export function topicName({ clusterId, topic }: Pick<TopicDescription, 'clusterI
 }
 
 /**
- * Returns the part of a `Replica.memoryName` before the `topicName`.
- * It differs between nodes with different `keep` settings, so that they take no values from each other.
+ * Returns the prefix of a `Replica.memoryName`, which is a hash of the `keep` settings, or empty without them. Nodes with different settings thus have
+ * different names, and take no values from each other.
  */
 export function memoryPrefix(kept: string | undefined): string {
   return kept === undefined ? '' : `keep=${createHash('sha256').update(kept).digest('hex').slice(0, 12)};`;
 }
 
-/** Returns the `topicName` in a `Replica.memoryName`. */
+/** Removes the `keep` prefix from a `Replica.memoryName`, which leaves the `topicName`. */
 export function topicIn(name: string): string {
   return name.replace(/^keep=\w+;/, '');
 }

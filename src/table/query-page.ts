@@ -39,11 +39,11 @@ export interface QueryPage extends Omit<QueryResult, 'entries' | 'after' | 'hori
 }
 
 export interface PageOptions {
-  /** Decoded values may be much larger than the stored ones, so a page ends when its JSON has this many characters. */
+  /** A page ends when its JSON has this many characters. The limit is needed because decoded values may be much larger than stored ones. */
   readonly lengthMax: number;
   /** Whether to fetch the schemas of the keys, so that the format can show them. */
   readonly showsKeys: boolean;
-  /** Whether to look for the hints that need a sample of the values. */
+  /** Whether to also compute the hints that require sampling the table's values. */
   readonly explains?: boolean;
   /** Whether the page is a live result. Its client cannot ask for a next page, so slow includes must not end the page early. */
   readonly isLive?: boolean;
@@ -76,7 +76,7 @@ export function* cutPage(
     while (isNamed && i === read.length && after !== undefined && !query.grouping && entries.length < query.limit) {
       const more: QueryResult | undefined = yield* readOn(table, query, after, entries, options.deadline, mayEnd);
       if (more === undefined) break;
-      // A session must not go back behind any row that it has seen, so the page gets the latest positions.
+      // The page takes the latest positions, so that the session's later reads are at least as new as every row on the page.
       ({ entries: read, after, positions } = more);
       i = 0;
     }
@@ -86,7 +86,7 @@ export function* cutPage(
     if (length >= lengthMax || (mayEnd && inclusion?.isLate)) break;
     const waiting = (showsKeys ? format.key.prepare?.(key.toString('latin1')) : undefined) ?? pace();
     if (waiting !== undefined) yield waiting;
-    // The query may have matched a record without a look at its value.
+    // Fetches the value's schema, because the query may have matched a record without decoding its value.
     const schemas = kind.hasRecords ? format.value.prepare?.(stored.latin1, stored.contentType) : undefined;
     if (schemas !== undefined) yield schemas;
     const json = shownJson(format.value, stored, query.fields);
@@ -117,7 +117,7 @@ export function* cutPage(
     notJson: isNamed ? 0 : notJson,
     positions,
     hints,
-    // The positions promise that the rows have every earlier write. That holds only for the positions of the first result, not those from `readOn`.
+    // These positions promise that the page's rows reflect every earlier write. Only the first result's positions do so. Those from `readOn` are too new.
     included: inclusion?.end(result.positions),
   };
 }
@@ -146,7 +146,7 @@ function* readOn(
   }
 }
 
-/** Says why a result may be empty, incomplete, or not what was meant. */
+/** Returns the hints that explain why a result may be empty, incomplete, or not what was meant. */
 export function* hintsOf(
   table: Table,
   query: ViewedQuery,
@@ -168,7 +168,7 @@ export function* hintsOf(
   }
   if (result.undecodedField !== undefined && query.view.named === undefined)
     hints.push(undecodedHint(result.undecodedField));
-  // These hints count over all keys, so a client with a private view must not get them.
+  // These hints report counts over the whole table, so a client with a private view must not get them.
   if (query.after === undefined && !query.view.isPrivate)
     for (const hint of table.replica.unavailable.hints(query)) hints.push(hint);
   return hints;

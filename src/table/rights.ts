@@ -12,9 +12,12 @@ export interface Client {
   readonly isNode?: boolean;
   /** Returns the client's current rights, for long-running requests. */
   latestEntry(): Entry;
-  /** Only a JWT has this. It calls `onEnd` when the token expires or is no longer trusted, unless the returned function was called. */
+  /**
+   * Registers `onEnd`, which is called when the token expires or is no longer trusted. Returns a function that unregisters it. Only a client with a JWT has
+   * this member.
+   */
   readonly whenLoginEnds?: ((onEnd: (error: BitacoraError) => void) => () => void) | undefined;
-  /** Counts a request against one of the user's limits, as `UserLimits.hold` does. */
+  /** Counts a request against one of the user's concurrency limits, until the returned function is called. Throws `too_many_requests` at the limit. */
   hold?(place: Place): (() => void) | undefined;
   /** Logs a refusal. */
   audit(right: Right, table: string, reason?: string): void;
@@ -23,7 +26,7 @@ export interface Client {
 export type RightsSummary = { readonly name: string } & Partial<Record<Right, readonly string[]>>;
 
 const everyKey = Buffer.alloc(0);
-/** An entry of the access file never changes, so its views are made once for each table. */
+/** Caches the views of each table, by entry of the access file and by right. An entry never changes, so its views stay valid. */
 const views = new WeakMap<Table, WeakMap<Entry, Partial<Record<Right, View>>>>();
 /** Caches each named view after it is bound to the claims of an access entry. For clients without an entry, `everyKey` is the key of the inner map. */
 const boundViews = new WeakMap<NamedView, WeakMap<object, View | BitacoraError | undefined>>();
@@ -47,7 +50,7 @@ export class Rights {
     this.#hasRefused = isQuiet;
   }
 
-  /** Returns the author's name for the client's records, or undefined if they get none. */
+  /** Returns the name to put into the author header of the client's records, or undefined if they get no such header. */
   get author(): string | undefined {
     return this.table.recordsAuthors && !this.client?.isNode ? this.#entry?.name : undefined;
   }
@@ -63,7 +66,10 @@ export class Rights {
     return this.named?.name ?? this.table.name;
   }
 
-  /** Returns the rows that exist for a request with this right. It throws for a named view, so requests refuse views unless they use `readable`. */
+  /**
+   * Returns the view of the rows that the client can see with this right. Throws for a named view, so only requests that use `readable` support named
+   * views.
+   */
   view(right: Right): View {
     this.checkIsTable();
     return viewOf(this.table, this.#entry, right);
@@ -81,7 +87,7 @@ export class Rights {
     if (this.named === undefined) return this.view('read');
     const view = boundViewOf(this.table, this.named, this.#entry);
     if (view instanceof View) return view;
-    // `refusal` also writes the audit log, so it is called even if the claims have their own error.
+    // `refusal` is called even if the claims' own error is thrown instead, because it also writes the audit log.
     const refusal = this.client && this.refusal('read', view?.detail);
     throw view ?? refusal;
   }
@@ -128,7 +134,10 @@ export class Rights {
     for (const key of writes) this.check('write', key);
   }
 
-  /** Returns the rows that the status pages may report on. A monitoring client gets all rows: it has the right `status`, or neither rights nor a JWT. */
+  /**
+   * Returns the rows that the status pages may report on to this client. A monitoring client gets all rows. That is a client with the right `status`, or
+   * one that has neither rights nor a JWT.
+   */
   get shown(): View {
     const { grants = [], login } = this.#entry ?? {};
     if (grants.length === 0 ? login === undefined : grants.some(({ right }) => right === 'status')) return View.all;

@@ -29,15 +29,15 @@ export class Samples {
   }
 
   /**
-   * Returns the settings that would show records of Kafka Connect or Debezium as rows.
-   * Returns undefined if the table has no such records, or has these settings.
+   * If the table has records of Kafka Connect or Debezium, returns the format settings that would show them as rows. Returns undefined if it has no such
+   * records, or already uses these settings.
    */
   get betterFormats(): string | undefined {
     const { format } = this.#options;
     return format.hasRecords ? undefined : betterFormats(format, this.#take());
   }
 
-  /** Logs `betterFormats`, if there are any. */
+  /** Logs a warning if other format settings would show the table's records as rows. */
   async advise(topic: string, logger: Logger): Promise<void> {
     const [first] = this.#take();
     if (first !== undefined) await this.#options.format.value.prepare?.(first.latin1, first.contentType);

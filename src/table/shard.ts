@@ -1,4 +1,4 @@
-/** Which partitions a node keeps in memory: those that SHARD and REPLICAS give it. Nodes need not agree on anything at run time. */
+/** Computes from SHARD and REPLICAS which partitions a node keeps in memory. The settings alone decide, so nodes need not coordinate at run time. */
 export class Shard {
   readonly index: number;
   readonly total: number;
@@ -16,7 +16,8 @@ export class Shard {
   }
 
   /**
-   * Returns whether this node reads the partition. Every node reads partition 0 for the records that nodes write for each other, even if it does not keep it.
+   * Returns whether this node reads the partition. Every node reads partition 0, even if it does not keep it, because that partition may have records that
+   * nodes write for each other.
    */
   reads(partition: number): boolean {
     return partition === 0 || this.holds(partition);
@@ -33,7 +34,7 @@ export class Shard {
     return `${this.index}/${this.total}`;
   }
 
-  /** Returns a text that differs between nodes that keep different partitions. */
+  /** Returns the settings as text. Comparing two such texts shows whether snapshots or watch positions cover the same partitions. */
   get coverage(): string {
     return `SHARD=${this}, REPLICAS=${this.replicas}`;
   }

@@ -50,7 +50,7 @@ export interface Batch<Out> {
   readonly results: Promise<Out[]>;
 }
 
-/** Begins the work slice by slice without waiting for results, and gives other requests a turn in between. */
+/** Starts `work` for each item without waiting for its result. Yields to the event loop between slices, so that other requests can run. */
 export function beginInSlices<In, Out>(items: readonly In[], work: (item: In) => Promise<Out>): Batch<Out> {
   const all: Promise<Out>[] = [];
   const beginAll = async () => {
@@ -77,7 +77,7 @@ export async function errorAsAnswer<Out>(work: () => Out | Promise<Out>): Promis
   }
 }
 
-/** Turns a caught error of one item into its result, and throws any other. */
+/** Returns a caught `BitacoraError` as the result of one item. Rethrows any error that must fail the whole request. */
 export function asAnswer(error: unknown): BitacoraError {
   // `position_unknown` concerns the whole request, not one item.
   if (error instanceof BitacoraError && error.code !== 'position_unknown') return error;

@@ -2,7 +2,7 @@ import { SharedWork } from '../runtime/promises.ts';
 import { nextTurn } from '../runtime/turns.ts';
 import type { Store } from '../store/store.ts';
 
-/** The places of the records of one split key. The first place is that of a beaten copy. */
+/** The partitions and offsets of the copies of one split key. The first item is a beaten copy. */
 export type SplitKey = readonly { readonly partition: number; readonly offset: number }[];
 
 export const splitExamplesMax = 3;
@@ -36,7 +36,7 @@ export class SplitKeys {
     });
   }
 
-  /** Searches until `examples` has as many split keys as it can. Concurrent callers share one search. */
+  /** Searches the store until `examples` has `splitExamplesMax` keys, or all split keys if there are fewer. Concurrent callers share one search. */
   async find(): Promise<void> {
     const wanted = Math.min(splitExamplesMax, this.#store.size.splitKeys);
     if (this.#store.rows === undefined || this.examples.length >= wanted) return;

@@ -77,7 +77,7 @@ export interface TableParts extends Omit<Basics, 'format'>, Omit<WritesOptions, 
   readonly window?: RecordWindow | undefined;
 }
 
-/** One reading for each of many keys, or the error that prevented it. */
+/** The results of reading many keys. Each item is a reading, or the error with which that key's read failed. */
 export type Readings = readonly (Reading | BitacoraError)[];
 
 /**
@@ -214,7 +214,7 @@ export class Table implements Service {
     await log.stop();
   }
 
-  /** Whether this node has found all keys in the partitions that the configured partitioner gives. */
+  /** Whether the user has named a partitioner, and every record that this node has read is in the partition that it chooses. */
   get areHomesKept(): boolean {
     const { homes, replica } = this.#parts;
     return homes.areKept(replica.partitions ?? 0);
@@ -259,19 +259,19 @@ export class Table implements Service {
     return this.keys.finder?.isPlain === false;
   }
 
-  /** Whether this node can answer every kind of read from what it keeps, without a wait. */
+  /** Whether this node's own part of the table can serve every kind of read at once: it has caught up, and has prepared its keys and columns. */
   get isReadyHere(): boolean {
     const { store } = this;
     const isPrepared = this.keys.finder?.delay === undefined && !this.columns?.isPreparing;
     return this.replica.status().ready && isPrepared && (store.isOrdered || !store.keepsOrder);
   }
 
-  /** The first partition that no known node keeps. */
+  /** With SHARD, the first partition that no responding node keeps. It is undefined if there is none. */
   get orphan(): number | undefined {
     return this.#parts.holders?.orphan;
   }
 
-  /** Returns how old the answers of local reads are, if Kafka has not answered since the start. Otherwise it returns undefined. */
+  /** Returns the age of the data while the node serves a snapshot because Kafka has not answered since the start. Otherwise it returns undefined. */
   get staleMs(): number | undefined {
     return this.replica.staleMs;
   }
@@ -307,8 +307,8 @@ export class Table implements Service {
   }
 
   /**
-   * Returns the headers of the record of a value that `read` has found, without those that nodes make. Returns undefined if Kafka has removed the record.
-   * Headers are not in memory, so it rejects with `log_unavailable` if the record may have some and Kafka is down.
+   * Returns the record headers of a value that `read` has found, except the headers that nodes add themselves. Returns undefined if Kafka has removed the
+   * record. Headers are fetched from Kafka, so it rejects with `log_unavailable` if the record may have headers and Kafka is down.
    */
   async headersOf(key: Buffer, { partition, offset, hasHeaders }: StoredValue): Promise<HeaderList | undefined> {
     if (hasHeaders === false) return [];
@@ -340,8 +340,9 @@ export class Table implements Service {
   }
 
   /**
-   * Reads many keys. Each gets what `read` returns, or its error. All that comes from this node's memory is read at one moment, so it never shows a
-   * part of an atomic batch. Values beyond `valueBytesMax`, except the first, get `answer_too_large`; with 0, all values are empty.
+   * Reads many keys, and returns a reading or an error for each. All values from this node's memory are read at one moment, so the result never shows a
+   * part of an atomic batch. Once the values exceed `valueBytesMax`, further values get `answer_too_large`, but the first value always fits. If
+   * `valueBytesMax` is 0, values are returned without their bytes.
    */
   async readMany(keys: readonly Buffer[], consistency: Consistency, valueBytesMax: number): Promise<Readings> {
     const { store, replica, clock } = this.#parts;
@@ -373,8 +374,8 @@ export class Table implements Service {
   }
 
   /**
-   * Waits until this node has applied the values that came from peers, because one may belong to an atomic batch whose other keys are still old here.
-   * A healthy node needs only milliseconds.
+   * Waits until this node has applied the values that came from peers. Such a value may belong to an atomic batch, whose other keys would otherwise be read
+   * here in their old state. A healthy node needs only milliseconds.
    */
   async #catchUpWith(readings: readonly (Reading | BitacoraError | undefined)[]): Promise<void> {
     const { replica, peers } = this.#parts;
@@ -394,7 +395,7 @@ export class Table implements Service {
     return this.scanHere(consistency, of);
   }
 
-  /** Scans whatever part of the table this node keeps, by default its rows. */
+  /** Returns a scan of the partitions that this node keeps, without asking other nodes. By default, it lists each row once. */
   async scanHere(consistency: Consistency, of: 'bytes' | 'rows' = 'rows'): Promise<Scan> {
     const scan = of === 'rows' ? this.keys.scan() : new Scan(this.#parts);
     await Promise.all([scan.sorted(undefined, consistency.deadline), this.reads.reach(consistency)]);
@@ -410,7 +411,7 @@ export class Table implements Service {
   /** Runs a query on the partitions that this node keeps, without asking other nodes. */
   async queryHere(query: ViewedQuery, asked: Consistency, end?: GroupsEnd): Promise<QueryResult> {
     const consistency = timed(asked, this);
-    // Memory may be cleared between the end of the wait and this step.
+    // The scan is checked again, because memory may have been cleared since its wait ended.
     (await this.scanHere(consistency, 'bytes')).check();
     return runQuery(this.#queryParts, query, consistency.deadline, end);
   }
@@ -422,9 +423,8 @@ export class Table implements Service {
   }
 
   /**
-   * Returns the changes since a position as soon as there are any, and the position for the next call, which may go to any node.
-   * Without `rows`, keys are watched as bytes.
-   * Rejects as `scan` does, with `position_not_reached`, or with `position_gone`, after which the client must start again.
+   * Waits for changes since a position. Returns them with the position for the next call, which may go to any node. Without `rows`, each spelling is
+   * watched as a key of its own. Rejects as `scan` does, with `position_not_reached`, or with `position_gone`, after which the client must start again.
    */
   watch(request: WatchRequest, rows?: WatchedRows): Promise<ChangePage> {
     const ofBytes = (each: WatchRequest): Promise<ChangePage> => watchStoredKeys(this, each);
@@ -438,7 +438,7 @@ export class Table implements Service {
     return listenToKeys(this.store.listeners, prefix, listener);
   }
 
-  /** Answers a node that keeps another part of the table. */
+  /** Answers a question from a node that keeps other partitions. Only `ShardedTable` does so. This class rejects with `path_not_found`. */
   async hold(_question: HolderQuestion): Promise<HolderAnswer> {
     const detail = 'This node has no SHARD. Only nodes that have one ask each other for keys.';
     throw new BitacoraError('path_not_found', detail);
@@ -450,7 +450,7 @@ export class Table implements Service {
     const known = store.look(key, clock.nowMs());
     if (known !== undefined) return readingOf(known, 0, replica);
     const home = this.#partitionOf(key);
-    // After the wait of a linearizable read, no peer can know better.
+    // A linearizable read asks no peers, because after its wait no peer can have anything that the read must see.
     const reading = reached.level === 'linearizable' ? undefined : this.#lookups?.find(key, home);
     if (reading !== undefined) return reading;
     if (!replica.hasCaughtUp) throw notCaughtUp('No peer was asked.');

@@ -5,10 +5,13 @@ import { hasRecordKey } from '../formats/records/record-row.ts';
 import type { EntryCursor } from '../store/entry-layout.ts';
 import type { StoredValue } from '../store/store.ts';
 
-/** A query, and the rows that exist for it. Only `View.ask` makes one, so no query reaches a table without a view. */
+/** A query together with the view that restricts its rows. Only `View.ask` creates one, so no query reaches a table without a view. */
 export interface ViewedQuery extends Query {
   readonly view: View;
-  /** Lists the query's paths that lead into a shown field of a named view. Indexes and columns are made from whole rows, and must not serve these paths. */
+  /**
+   * The query's paths that go deeper than a field that a named view shows, such as `a.b` if the view shows `a`. Indexes and columns are made from whole
+   * rows, and must not serve these paths.
+   */
   readonly inner: readonly Path[];
 }
 
@@ -29,7 +32,7 @@ export class View {
   readonly hasAllKeys: boolean;
   /** The named view from the configuration file, if any. Only `ask` applies it. The other methods ignore its filter and fields. */
   readonly named: BoundView | undefined;
-  /** With SHARD, another node may ask for the rows of some partitions only. */
+  /** If set, the view has only the rows in these partitions. With SHARD, another node may ask for just some of them. */
   readonly #partitions: readonly number[] | undefined;
   #name: string | undefined;
   #hasRow: ((key: Buffer) => boolean) | undefined;
@@ -75,7 +78,7 @@ export class View {
     return this.hasAllKeys && this.recordKeys === undefined && this.#partitions === undefined;
   }
 
-  /** Views with equal names have the same rows. */
+  /** A text that identifies the view. Views with equal names have the same rows. */
   get name(): string {
     const texts = (keys: Prefixes | undefined) => keys?.map((key) => key.toString('latin1'));
     this.#name ??= JSON.stringify([
@@ -149,7 +152,7 @@ export class View {
     return false;
   }
 
-  /** Whether a value that was read under a key of this view exists for the client. */
+  /** Returns whether the client may see this value, whose row key has passed `has`. Only in a table of records can this be false. */
   seesRecord(stored: StoredValue | undefined): boolean {
     return this.recordKeys === undefined || (stored !== undefined && hasRecordKey(stored.value, 0, this.recordKeys));
   }

@@ -35,7 +35,7 @@ export interface PlainWrite {
   readonly expiresAtMs: number | undefined;
 }
 
-/** A write with the bytes of its value, and all headers that its record needs. */
+/** A write whose value is encoded as bytes, with all headers that its record needs. */
 export interface EncodedWrite extends Omit<OwnedWrite, 'key' | 'beatsMs' | 'author'> {
   readonly key: Key;
   /** Set if the client may not write the key. The value is then not encoded, because an encoding error could reveal something about the stored value. */
@@ -71,7 +71,7 @@ function encodeSlice(rights: Rights, writes: readonly Write[]): EncodedWrites {
   try {
     for (const write of writes) all.push(encode(rights, write));
   } catch (error) {
-    // Throwing here would leave the rejections of earlier writes unhandled.
+    // The error becomes a rejection, because throwing it would leave the rejections of earlier writes unhandled.
     all.push(Promise.reject(error));
   }
   return all.some((each) => each instanceof Promise) ? Promise.all(all) : (all as EncodedWrite[]);

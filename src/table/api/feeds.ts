@@ -17,7 +17,7 @@ import type { View } from '../view.ts';
 import { ApiGroup } from './api-group.ts';
 import { BatchWriter, type Lacking, type RowBatch, type StoredRow, shownKey } from './row-batch.ts';
 
-/** Holds what a reader has to know of a table besides its rows. */
+/** The metadata of a table that the reader of a feed needs besides the rows. */
 export interface FeedFacts {
   readonly hasRecords: boolean;
   readonly types: TypeList;
@@ -44,11 +44,11 @@ export interface FeedBatch {
   /** Each of these rows replaces the reader's row with the same id. */
   readonly rows: RowBatch;
   readonly removedIds: readonly number[];
-  /** Set only in the last batch of a pass. The reader then has the table as it was at this moment. */
+  /** Set only in the last batch of a pass. After that batch, the reader's copy equals the table as it was at this moment. */
   readonly moment: Moment | undefined;
 }
 
-/** A copy of a row, or of its absence, at the moment of the pass. */
+/** A row as it was when the pass began, saved before it changed. `row` is undefined if the id had no row then. */
 type Saved = readonly [id: number, row?: StoredRow, contentType?: string | undefined];
 
 const sliceMs = 4;
@@ -60,7 +60,7 @@ const batchSlicesMax = 64;
 const savedBytesMax = 16 * 1024 * 1024;
 const savedRowBytes = 256;
 
-/** Feeds the rows that the client may read to somebody who keeps a copy of them. */
+/** Opens feeds, which send the rows that the client may read to a reader that keeps its own copy, such as the SQL engine. */
 export class FeedApi extends ApiGroup {
   /** Waits until memory meets the consistency `asked`. Rejects as a query does. */
   async reach(asked: Consistency): Promise<void> {
@@ -126,16 +126,16 @@ export class RowFeed {
   /** The ids that have changed since the pass began. */
   readonly #changed = new IdSet();
   #hasChanged = false;
-  /** The ids that the pass has yet to look at. None is below `#next`. */
+  /** The row ids that the current pass has yet to process. None is below `#next`. */
   readonly #due = new IdSet();
   #next = 0;
   /** The ids that the reader may have received. Removals of other ids are not sent. */
   #sent = new IdSet();
   #saved: Saved[] = [];
   #savedBytes = 0;
-  /** The moment that the pass shows. It is undefined if the pass has given up its moment, and another pass follows then. */
+  /** The point in time that the current pass shows. It is undefined if the pass can no longer show one point in time. Another pass follows then. */
   #moment: Moment | undefined;
-  /** The last batch, which may not have arrived. `after` is the serial of the batch before it. */
+  /** The last batch that was sent. Its ids are kept in case the reader did not receive it. `after` is the serial of the batch before it. */
   #last = { serial: 0, after: 0, ids: [] as number[] };
 
   constructor(table: Table, view: View) {
@@ -149,7 +149,7 @@ export class RowFeed {
       rowChanged: (id) => {
         this.#changed.add(id);
         this.#hasChanged = true;
-        // An id that is still due here belongs to a new key, so it had no row at the moment of the pass.
+        // If the id is still due, `rowChanging` was not called, so the key is new. The id had no row when the pass began.
         if (this.#due.delete(id)) this.#save(id, undefined);
       },
       // The key index is rebuilt if the schemas of the keys change, which ends the feed.
@@ -176,8 +176,8 @@ export class RowFeed {
   }
 
   /**
-   * Returns the batch after the one with the serial `received`, or the first of all rows if that is 0. With `beginsPass`, the pass takes
-   * the present moment. Returns undefined if the feed has ended. Rejects with `schema_unavailable` or `not_caught_up`.
+   * Returns the batch that follows the one with the serial `received`. If `received` is 0, the feed starts over with all rows. With `beginsPass`, a new
+   * pass begins at the present moment. Returns undefined if the feed has ended. Rejects with `schema_unavailable` or `not_caught_up`.
    */
   async pull(received: number, beginsPass: boolean): Promise<FeedBatch | undefined> {
     const last = this.#last;
@@ -200,7 +200,7 @@ export class RowFeed {
       for (let goesOn = true; goesOn && lacking === undefined && hasRoom(); ) {
         const before = writer.byteLength;
         lacking = this.#step(writer, removedIds);
-        // Reading the clock takes longer than skipping an id without a row.
+        // The time budget is not checked for every id without a row, because reading the clock takes longer than skipping such an id.
         if (writer.byteLength > before || this.#next % 256 === 0 || this.#view.named !== undefined)
           goesOn = budget.spend(256 + writer.byteLength - before);
       }
@@ -238,7 +238,7 @@ export class RowFeed {
     const { finder } = keys;
     const bytes = Buffer.from(text);
     const asShown = [bytes, Buffer.from(text, 'base64')];
-    // Reads refuse such a text too, and parsing it would take long.
+    // A text above the key limit is not parsed, because that would take long. Reads refuse such a text too.
     if (bytes.length > keyBytesMax) return asShown;
     if (finder === undefined || finder.values.areUnique)
       return [...asShown, attempt(() => keys.bytesOf({ text: bytes })) ?? bytes];

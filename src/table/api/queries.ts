@@ -58,7 +58,10 @@ export class QueryApi extends ApiGroup {
     return this.running(() => table.queryLog.measure(within, false, run));
   }
 
-  /** Returns the fields of each schema that a page's rows have, as far as the client may see them. A view and an empty table use the latest schema. */
+  /**
+   * Returns the declared fields of each schema that the page's rows use, without fields that are hidden from the client. For a named view or an empty
+   * table, it uses the latest schema.
+   */
   async declaredFields({ entries }: QueryPage): Promise<DeclaredFields[]> {
     const { format, rowCount } = this.table;
     const { isPrivate, named } = this.rights.readable;
@@ -69,7 +72,7 @@ export class QueryApi extends ApiGroup {
       schemas.add(format.value.fieldsOf?.(Buffer.from(stored.latin1, 'latin1'), stored.contentType));
       await pace();
     }
-    // A client that sees only some rows must not learn whether there are others.
+    // Only a client that sees all rows gets the schema of an empty table. Otherwise the schema would reveal whether hidden rows exist.
     if (named !== undefined || (!isPrivate && rowCount === 0)) schemas.add(await format.value.latestFields?.());
     return [...schemas].flatMap((fields) =>
       fields === undefined ? [] : [named?.definition.declared(fields) ?? fields],
@@ -92,7 +95,7 @@ export class QueryApi extends ApiGroup {
     return page;
   }
 
-  /** Keeps the client up to date with the result of a query. See `LiveResults.subscribe`. */
+  /** Subscribes the client to a query's result, which is sent again when it changes. The subscription counts against the user's limits until it is closed. */
   async live(results: LiveResults, request: Omit<LiveRequest, 'query'> & { query: Query }): Promise<Subscription> {
     const query = this.#readable(request.query);
     const includes = this.#includes(query.texts.include);
@@ -131,7 +134,10 @@ export class QueryApi extends ApiGroup {
     return found instanceof BitacoraError ? timeFieldsOf(table, view, []) : found;
   }
 
-  /** Returns, as JSON, the relations to tables in which the client may read something, or undefined if there are none. It logs no refusal. */
+  /**
+   * Returns the table's relations as JSON, without those to tables in which the client may read nothing. Returns undefined if none is left. It logs no
+   * refusal.
+   */
   get relations(): string | undefined {
     const listed = this.rights.named?.settings.relations;
     if (listed !== undefined) {
@@ -146,7 +152,8 @@ export class QueryApi extends ApiGroup {
     if (this.rights.view('read').isEmpty) return undefined;
     const usable = [...membersOf(json)].filter(([name]) => {
       const includes = orError(() => this.#includes(name, true));
-      // `parameter_invalid` comes only after all rights have passed. The relation stays listed, so that the client can learn that its key parts do not fit.
+      // `parameter_invalid` means that all checks of rights have passed. Such a relation stays listed, so that the client can learn that its key parts do
+      // not fit.
       return !(includes instanceof BitacoraError) || includes.code === 'parameter_invalid';
     });
     return usable.length === 0 ? undefined : `{${usable.map(([name, each]) => `${JSON.stringify(name)}:${each}`)}}`;
@@ -164,7 +171,7 @@ export class QueryApi extends ApiGroup {
   /** Restricts the query to the client's view, and resolves its relative times against the current time. */
   #viewed(query: Query): ViewedQuery {
     const view = this.rights.readable;
-    // A named view skips this check, whose error lists all kept fields. `ask` refuses the fields that the view lacks.
+    // A named view skips this check, because its error would list all kept fields, even hidden ones. `ask` refuses the fields that the view lacks.
     if (view.named === undefined) this.table.kind.checkQuery?.(query);
     return view.ask(queryAt(typedQuery(query, this.table.format.value.types), this.table.clock.nowMs()));
   }

@@ -34,9 +34,9 @@ export interface EachFound {
   readonly reading: Reading | BitacoraError;
 }
 
-/** Reads keys. A record outside of the client's view is like one that does not exist. */
+/** Reads keys for one client. A record outside the client's view is treated as if it did not exist. */
 export class ReadApi extends ApiGroup {
-  /** Reads a row by its text. Returns at once if it is in memory. */
+  /** Reads a row by its key text. Returns a promise only if it has to wait. */
   get(text: Buffer, consistency: Consistency): Found | Promise<Found> {
     const { table } = this;
     const view = this.rights.view('read');
@@ -99,7 +99,7 @@ export class ReadApi extends ApiGroup {
     });
   }
 
-  /** Rejects if a text is no key of the table. */
+  /** Rejects if a key text is not valid in the table's key format. */
   async checkKeys(keys: readonly Key[]): Promise<void> {
     await this.table.keys.rowsToRead(keys, this.rights.view('read'), local);
   }
@@ -128,7 +128,7 @@ export class ReadApi extends ApiGroup {
     return this.table.keys.recallOrAbsent(text);
   }
 
-  /** Returns the headers of a value that a read has returned. See `Table.headersOf`. */
+  /** Returns the record headers of a value that a read has returned, or undefined if Kafka has removed the record. It may have to fetch them from Kafka. */
   async headersOf({ key, reading: { found } }: Found): Promise<HeaderList | undefined> {
     this.rights.checkIsTable();
     return found === undefined ? [] : this.table.headersOf(key, found);

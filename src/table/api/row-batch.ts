@@ -21,7 +21,7 @@ import type { EntryCursor } from '../../store/entry-layout.ts';
  */
 type RowForm = 'stored' | 'typed' | 'partial' | 'text' | 'bytes' | 'undecoded';
 
-/** Holds rows as plain data, with one item for each row in each list. */
+/** A batch of rows as plain data, in parallel lists. Each list has one item for each row. */
 export interface RowBatch {
   readonly ids: number[];
   readonly forms: RowForm[];
@@ -29,9 +29,9 @@ export interface RowBatch {
   readonly partitions: number[];
   readonly offsets: number[];
   readonly timestampsMs: number[];
-  /** An item is infinite if its row never expires. */
+  /** The time at which each row expires, or infinity if it never does. */
   readonly expiriesMs: number[];
-  /** In `bytes`, each row has the text of its key and then its value. The next row follows at once. */
+  /** The offsets in `bytes` at which each row's key text ends. The row's value follows, up to its item in `valueEnds`, where the next row begins. */
   readonly keyEnds: number[];
   readonly valueEnds: number[];
   readonly bytes: Uint8Array;
@@ -43,7 +43,7 @@ export type StoredRow = Pick<
   'keyText' | 'valueStart' | 'valueEnd' | 'partition' | 'offset' | 'timestampMs' | 'droppableAtMs'
 > & { readonly chunk: { readonly bytes: Buffer } };
 
-/** Names bytes whose schema has to be fetched first. */
+/** A key or value that cannot be decoded until its schema has been fetched, together with its format. */
 export type Lacking = readonly [format: Format, bytes: Bytes];
 
 const noBytes = Buffer.alloc(0);

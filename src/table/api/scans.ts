@@ -84,7 +84,7 @@ export class ScanApi extends ApiGroup {
       const detail = 'A scan with "where" goes by the bytes of keys, so leave "from", "to" and "order" out.';
       throw new BitacoraError('parameter_invalid', detail);
     }
-    // Without a sort, the place of an entry is its key.
+    // The query has no sort, so its cursor is simply the key.
     const query = {
       ...parseQuery({ where, prefix, limit }),
       after: after && { text: after.toString('latin1'), first: '' },
@@ -97,12 +97,12 @@ export class ScanApi extends ApiGroup {
     return { positions: result.positions, notJson: result.notJson, hints: result.hints, pages: () => [page] };
   }
 
-  /** Returns the table for its counts, or undefined if they would reveal keys that the client may not read. */
+  /** Gives access to whole-table figures, such as the number of keys. Returns undefined if they would reveal keys that the client may not read. */
   get totals(): Pick<Table, 'count' | 'randomKey' | 'expiring'> | undefined {
     return this.rights.allow('read') ? this.table : undefined;
   }
 
-  /** Counts this node's rows among those that the status pages may show to the client. Returns undefined if it cannot count them now. */
+  /** Counts the rows at this node that the status pages may report on to the client. Returns undefined if it cannot count them now. */
   async rowCount(): Promise<number | undefined> {
     const { table, shown } = this.rights;
     if (!shown.isPrivate) return table.rowCount;

@@ -18,8 +18,8 @@ import { type EachFound, type FoundIncluding, including, ReadApi } from './reads
 const copiedBytesMax = 4 * 1024 * 1024;
 
 /**
- * Reads keys through a named view. A table asks peers, or responds with 503 while loading, only for a missing key. That would let a client
- * tell a missing row from a hidden one. So a view never asks peers, and serves no reads until the node has read the whole topic.
+ * Reads keys through a named view. A plain table asks peers, or responds with 503 while loading, only if a key is missing. From that difference a client
+ * could tell a missing row from a hidden one. A view therefore never asks peers, and serves no reads until the node has read the whole topic.
  */
 export class ViewReadApi extends ReadApi {
   override get(text: Buffer, consistency: Consistency): FoundIncluding | Promise<FoundIncluding> {
@@ -71,7 +71,7 @@ export class ViewReadApi extends ReadApi {
     return (stored && (await inSteps(this.#shown(key!, stored, inclusion)))) ?? this.#missing({ text });
   }
 
-  /** Waits as `consistency` asks. Returns for each key the bytes to read, its refusal, or undefined if it names no row. */
+  /** Waits until memory meets `consistency`, and resolves the keys. Each result is the key bytes to read, a refusal, or undefined if the key names no row. */
   async #keysOf(keys: readonly Key[], consistency: Consistency): Promise<(Buffer | BitacoraError | undefined)[]> {
     const { table, rights } = this;
     const view = rights.readable;
@@ -83,7 +83,7 @@ export class ViewReadApi extends ReadApi {
       const stored = table.view(key)?.copy();
       return stored !== undefined && view.named!.has(table.format, key, stored) !== false;
     });
-    // The store also has the former spellings of a key, whose values may still match after the row has left the view.
+    // Bytes are resolved to the row's current spelling too. A former spelling may have an old value that still matches after the row has left the view.
     const rowsOf = async (key: Key): Promise<readonly Row[]> =>
       Buffer.isBuffer(key) && table.keys.finder?.haveSpellings
         ? table.keys.finder.find([key], { purpose: 'read', consistency: here, view: own })
@@ -91,7 +91,8 @@ export class ViewReadApi extends ReadApi {
     return inSlices(keys, async (key) => {
       checkKey(bytesOf(key));
       const found = await errorAsAnswer(() => rowsOf(key));
-      // A key with several spellings is encoded only if no row has it. An error from encoding would reveal that, so it counts as a missing row.
+      // If keys have several spellings, a key text is encoded only if no row has it. An encoding error would reveal that fact, so it is treated as a
+      // missing row.
       const { haveSpellings, isWhole } = table.keys.finder ?? {};
       const isUnspelled = hasCode(found, 'parameter_invalid') || (isWhole && hasCode(found, 'schema_unavailable'));
       if (haveSpellings && isUnspelled) return undefined;

@@ -14,9 +14,9 @@ export type NextChanges = (request: Omit<WatchRequest, 'keys' | 'needsAll'>) => 
 
 type Prefix = { readonly prefix: Buffer };
 
-/** Follows changes. A client gets nothing after it has lost its rights. */
+/** Watches a table for changes. A client gets no more changes once it has lost its rights. */
 export class WatchApi extends ApiGroup {
-  /** Returns the filter for one watcher. It is in use until the signal aborts. */
+  /** Creates the filter for one watcher. The node tracks changes for the filter until `signal` aborts. */
   filter(filter: Filter, signal: AbortSignal): WatchFilter {
     const { kind, format } = this.table;
     kind.checkQuery?.({ filter });
@@ -78,7 +78,8 @@ export class WatchApi extends ApiGroup {
       const before = latestView();
       const page = await table.watch(request, rows && { text: rows.text, showsBytes: rows.showsBytes, view: before });
       const view = latestView();
-      // A text may name rows under other prefixes of the client, so the key of each change is checked too.
+      // A key text may match rows under several of the client's prefixes, and the client may have lost one of them. So the key of each change is checked
+      // too.
       if ('key' in keys && page.changes.some(({ key }) => !view.has(key))) throw rights.refusal('read');
       return page;
     };

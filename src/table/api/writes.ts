@@ -16,7 +16,7 @@ import { checkHash, checkValueSize, checkWrittenKey } from '../write/write-check
 import { ApiGroup } from './api-group.ts';
 import { type EncodedWrite, encode, encodeAll, expiryOf, type PlainWrite, type Write } from './encoding.ts';
 
-/** A change to the value that a key has. */
+/** A change to an existing value: a patch, a new time to live, or both. */
 export interface Amendment {
   readonly key: Key;
   /** A JSON merge patch (RFC 7396). */
@@ -81,7 +81,7 @@ export class WriteApi extends ApiGroup {
     return this.#reportWritten(written, written);
   }
 
-  /** Whether `all` begins these writes at once if their keys are bytes, so that later writes cannot overtake them. */
+  /** Returns whether `all` would start these writes synchronously, so that later writes cannot overtake them. It assumes that their keys are bytes. */
   beginsAtOnce(writes: readonly Write[]): boolean {
     return this.table.keys.beginsAtOnce(writes);
   }
@@ -106,7 +106,7 @@ export class WriteApi extends ApiGroup {
     });
   }
 
-  /** How many writes may begin at once, as those of `setEach` do, without keeping other requests waiting. */
+  /** The most writes that a caller should start in one turn, for example with `setEach`. More would keep other requests waiting. */
   get atOnceMax(): number {
     const { keys, shard } = this.table;
     return keys.areBytes && shard === undefined ? Number.POSITIVE_INFINITY : costlyWritesMax;
@@ -129,7 +129,7 @@ export class WriteApi extends ApiGroup {
     await encodeAll(this.rights, writes);
   }
 
-  /** Returns the bytes of the keys that the writes would go to, and writes nothing. Rejects if one of them is beyond a limit. */
+  /** Resolves the keys of the writes to bytes, and writes nothing. Rejects if a key or value exceeds its size limit, or if a key is empty or reserved. */
   async plan(writes: readonly Write[]): Promise<Buffer[]> {
     const encoded = await encodeAll(this.rights, writes);
     return (await this.#rowsOf(encoded)).map(({ key }, i) => {
@@ -160,8 +160,8 @@ export class WriteApi extends ApiGroup {
   }
 
   /**
-   * Runs an operation on exact bytes, and resolves when this node's reads see its writes.
-   * `replaced` lists the keys that the operation overwrites, whatever value they have.
+   * Runs an operation on keys that are given as bytes, and resolves when this node's reads see its writes. `replaced` lists the keys that the operation
+   * overwrites regardless of their present value.
    */
   execute<Args, Result>(operation: Operation<Args, Result>, args: Args, replaced = noKeys): Promise<Executed<Result>> {
     try {
@@ -258,7 +258,7 @@ export class WriteApi extends ApiGroup {
     const changes = operation
       .keys(args)
       .writes.map((key): RowChange => ({ key, effect: names.has(key.toString('latin1')) ? 'put' : 'unknown' }));
-    // An operation treats two spellings as two keys, so its change to one would miss the other.
+    // Refuses an operation that names two spellings of one row. It would treat them as separate keys, and not see its own change under the other spelling.
     const check = (rows: readonly Row[]): void => {
       const keys = new Map<string | undefined, number>();
       for (const { value } of rows) keys.set(value, (keys.get(value) ?? 0) + 1);
@@ -285,7 +285,10 @@ export class WriteApi extends ApiGroup {
     return { changes, view: rights.view('write'), author: rights.author, wait, check, make, recordsOf };
   }
 
-  /** Returns what the writes wait for. Deletions wait until they are applied, because only then does memory show all spellings that a tombstone hides. */
+  /**
+   * Returns the `Wait` mode for the writes. If keys have several spellings, a deletion always waits until it is applied. Only then does memory show all
+   * spellings that its tombstone hides.
+   */
   #waitFor(writes: readonly EncodedWrite[], wait: Wait): Wait {
     const { finder } = this.table.keys;
     return finder?.haveSpellings && writes.some(({ value }) => value === null) ? 'applied' : wait;

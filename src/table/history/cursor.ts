@@ -6,7 +6,7 @@ import { BitacoraError } from '../../runtime/errors.ts';
 export interface Place {
   /** The offsets below this one have yet to be searched. */
   readonly below: number;
-  /** The latest time that the partition's next version is expected to have. It only decides which partition is searched first. */
+  /** An estimate of the latest timestamp that the next version found in this partition can have. It only decides which partition is searched first. */
   readonly latestMs: number;
 }
 
@@ -20,7 +20,7 @@ export interface Cursor {
 const formatVersion = '1';
 const finished: Place = { below: 0, latestMs: 0 };
 
-/** Ties a cursor to its key and topic, since offsets mean nothing in another topic. */
+/** Returns a hash of the topic and key. A cursor includes it, so that its offsets cannot be used with another topic or key. */
 export function searchName({ topic, topicId }: TopicDescription, key: Buffer): string {
   return createHash('sha256').update(`${topic} ${topicId} `).update(key).digest('hex').slice(0, 12);
 }

@@ -37,7 +37,7 @@ export interface KeyVersion extends FoundRecord, Verdict {
 }
 
 export interface HistoryPage {
-  /** The bytes by which the table knows the key now. */
+  /** The key's bytes, in the spelling that the table uses now. */
   readonly key: Buffer;
   /** The versions, the newest first. The list may be empty even if `after` is set. */
   readonly versions: readonly KeyVersion[];
@@ -84,7 +84,7 @@ export class History {
     const row = await find();
     checkWrittenKey(row.key);
     const contest = await this.#contestOf(row, view, request.consistency);
-    // The ends are fetched last, so that they include every record that memory has shown.
+    // The ends are fetched after memory was read, so that they include every record that was found in memory.
     const ends = await log.ends();
     const { topic } = replica;
     if (topic === undefined) throw notCaughtUp('It is opening the topic again.');
@@ -176,7 +176,7 @@ export class History {
     const { replica, homes, holders, finder } = this.#parts;
     const home = homes.of(row.key, replica.partitions ?? 1);
     const knowsAll = holders === undefined && replica.status().skipped === undefined && !finder?.index.working;
-    // No record follows a key's only value in its partition, so the search need not begin at the end.
+    // If the key has just one copy and that copy is live, its partition has no later record of the key. The search there can begin at that copy.
     const only = knowsAll && lasts.length === 1 && winner?.copy.isLive ? winner.copy : undefined;
     const places = ends.map(({ partition, end }) => {
       const times = lasts.flatMap(({ copy }) => (copy.partition === partition ? [rankMs(copy.timestampMs)] : []));

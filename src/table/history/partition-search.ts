@@ -23,7 +23,9 @@ export interface SearchParts {
 
 /** The search reads a range of offsets, called a window, at a time. If a window exceeds this many bytes, the search retries with a shorter one. */
 const windowBytesMax = 4 * 1024 * 1024;
-/** A window keeps only its newest records once they have this many headers, because even a header of two bytes takes a hundred in memory. */
+/**
+ * Limits the headers of the records kept from one window. Older records are left for the next window. Even a header of two bytes takes a hundred in memory.
+ */
 const windowHeadersMax = 50_000;
 const firstSpan = 1_024;
 const growthMax = 8;
@@ -68,7 +70,7 @@ export class PartitionSearch {
     return this.#found.pop();
   }
 
-  /** Searches at least one more offset. */
+  /** Reads the next window of offsets from Kafka. If that fails because the window is too large, it retries with shorter ones. */
   async readWindow(): Promise<void> {
     while (this.#below > this.#earliest && !(await this.#tryWindow()));
   }
@@ -136,7 +138,7 @@ function foundAt(slices: RecordSlices, i: number): FoundRecord {
   return { ...recordAt(slices, i), headers: headers === undefined ? [] : copyOfHeaderList(headers) };
 }
 
-/** Finds the records of a row, in each spelling that is within the view. Rejects with `schema_unavailable`. */
+/** Returns a function that finds the row's records in a batch, under every spelling within the view. The function may reject with `schema_unavailable`. */
 export function matchesOf(row: Row, values: KeyValues | undefined, view: View): SearchParts['matches'] {
   if (values === undefined || row.value === undefined) return async (slices) => withBytes(slices, row.key);
   const pace = paced();
@@ -149,7 +151,7 @@ export function matchesOf(row: Row, values: KeyValues | undefined, view: View): 
       if (!view.has(key)) continue;
       const waiting = values.prepare(key) ?? pace();
       if (waiting !== undefined) await waiting;
-      // A new order of fields changes all sort texts.
+      // The wanted sort text is computed again if the order of key fields has changed, because that changes all sort texts.
       if (version !== values.version) [version, wanted] = [values.version, values.valueOf(row.key, false)];
       if (key.equals(row.key) || (typeof wanted === 'string' && values.valueOf(key, false) === wanted)) found.push(i);
     }

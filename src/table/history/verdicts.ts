@@ -11,7 +11,10 @@ export interface Contest {
 export interface Verdict {
   /** Whether the record is the current state of the key. */
   readonly isCurrent: boolean;
-  /** Says why the record is not current, although no record with the same key bytes follows it in its partition. */
+  /**
+   * Tells users why the record is not current. It is set if the record was skipped, or lost to another partition or spelling, and not if it was simply
+   * overwritten.
+   */
   readonly lost: string | undefined;
 }
 
@@ -24,7 +27,7 @@ export function verdictOn(record: KeyRecord, { lasts, winner }: Contest): Verdic
     : { isCurrent: false, lost: whyLost(record, lasts, winner) };
 }
 
-/** Explains to users why `beats` and `ranked` have preferred the winner to this record. */
+/** Explains to users which rule made the winner count instead of this record. The rules are those of `beats` and `ranked`. */
 function whyLost(record: KeyRecord, lasts: readonly Spelled[], winner: Spelled): string {
   const named = ({ copy }: Spelled): string => `offset ${copy.offset} of partition ${copy.partition}`;
   const later = lasts.find(({ copy }) => copy.partition === record.partition && copy.offset > record.offset);

@@ -13,8 +13,8 @@ const turnMsMax = 15;
 const keysMax = 2_000;
 const bytesMax = 16 * 1024 * 1024;
 /**
- * After the backlog was full, it accepts no keys until this long has passed without a turn that exceeds `turnMsMax`. A full backlog means that
- * changes arrive faster than they are indexed.
+ * Once the backlog has been full, it accepts no keys until no turn has exceeded `turnMsMax` for this long. A full backlog means that changes arrive faster
+ * than they are indexed.
  */
 const restMs = 1_000;
 
@@ -26,7 +26,7 @@ interface Waiting {
 
 /** Holds the changed keys whose index entries still belong to an earlier value. A query waits for the backlog, and examines the keys that are left in it. */
 export class Backlog {
-  /** Whether the backlog has turned the last key away because it is, or recently was, full. */
+  /** Whether the last `offer` was refused because the backlog is full, or recently was. */
   isOverrun = false;
   /** The waiting keys, by their ids. */
   readonly #waiting = new Map<number, Waiting>();
@@ -34,7 +34,10 @@ export class Backlog {
   readonly #clock: Clock;
   #bytes = 0;
   #taken = 0;
-  /** All waiting queries share one turn. With a turn each, they would crowd out the turns that empty the backlog. */
+  /**
+   * Lets all waiting queries share one wait for the next turn of the event loop. With a turn for each query, too few turns would be left to empty the
+   * backlog.
+   */
   readonly #turn = new SharedWork();
   /** The time budget of this turn. It starts with the turn's first change. */
   #budget: WorkBudget | undefined;
@@ -92,7 +95,7 @@ export class Backlog {
   async workedOff(msMax: number): Promise<void> {
     const [takenThen, budget] = [this.#taken + this.size, new WorkBudget(this.#clock, msMax)];
     while (this.size > 0 && this.#taken < takenThen && budget.spend(stepUnits)) await this.#turn.join(nextTurn);
-    // The queries must not all begin in one turn.
+    // Each query waits for a turn of its own, so that they do not all start at once and block the event loop.
     await nextTurn();
   }
 

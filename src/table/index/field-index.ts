@@ -6,7 +6,7 @@ import { copyText, IdSet, SortedTexts, TextList, TextSorter } from '../../store/
 
 /** The sections of an index. The first character of an entry names its section, and a query looks into all sections. */
 export const sections = {
-  /** Holds documents with one uncut value for each field. Only this section is in the order of a sort. */
+  /** Holds documents that have exactly one value for each field, none of them truncated. Only this section can give a query its sort order. */
   single: 's',
   /** Holds documents with arrays, or with values that were cut. They have an entry for each combination of values. */
   several: 'm',
@@ -14,7 +14,7 @@ export const sections = {
   unindexed: 'u',
 } as const;
 
-/** Longer sort texts are cut. */
+/** Sort texts in an index are truncated to this many bytes. */
 export const textBytesMax = 256;
 const entriesMax = 256;
 export const idBytes = 4;
@@ -27,7 +27,7 @@ const values = new TextList();
 const firstValues = [0];
 let valuesMax = 0;
 
-/** An index as a snapshot has it. */
+/** The saved form of an index, as read from a snapshot. */
 export interface SavedIndex {
   /** The pieces of `SortedTexts` that are not loaded yet. */
   readonly pieces: Buffer[];
@@ -44,7 +44,10 @@ export class FieldIndex {
   readonly texts = new SortedTexts();
   /** The index is complete for the ids below this one. */
   builtTo = 0;
-  /** The entries of ids below this one are loaded in bulk, from `sorter` or `saved`. The index has those that are loaded so far and have not changed. */
+  /**
+   * The entries of ids below this one are loaded in bulk, from `sorter` or `saved`. During the load, `texts` has only the entries that are loaded so far
+   * and whose rows have not changed.
+   */
   sortedTo = 0;
   /** The ids below `sortedTo` whose sorted entries are out of date. */
   changed = new IdSet();

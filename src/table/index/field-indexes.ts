@@ -40,19 +40,22 @@ export class FieldIndexes implements Listener, Indexes {
   all: readonly FieldIndex[] = [];
   /** Whether memory has the whole topic, and the table is in use. */
   isComplete = false;
-  /** Counts how often the store was cleared, or its values got another meaning. */
+  /** Counts how often all indexes were rebuilt, because the store was cleared or a schema change altered how values decode. */
   clearings = 0;
   /** The changed keys that are not indexed yet. The backlog grows only while no index is being built, and builds wait until it is empty. */
   readonly backlog: Backlog;
   readonly #options: FieldIndexesOptions;
   readonly #reader: DocumentReader;
-  /** For each index, the entries of the key that is changing. */
+  /** For each index, the entries that the changing row had before its change. */
   #before: readonly TextList[] = [];
   readonly #entries = new TextList();
   readonly #builder: IndexBuilder;
   /** The rows whose values `isSurelyDocument` has checked since they last changed. */
   #checked = new IdSet();
-  /** The ids for which an index may keep entries of a former value, whose schema the node had forgotten when the row changed. */
+  /**
+   * The ids of rows that may have stale index entries. Those entries could not be removed, because the schema of the old value was unavailable when the row
+   * changed.
+   */
   #withLeftovers = new IdSet();
   #isBuilding = false;
   #cancelRetry: () => void = () => {};
@@ -122,12 +125,15 @@ export class FieldIndexes implements Listener, Indexes {
     return this.#options.rows.listeners.add({ rowChanged: (id) => void changes.add(id) });
   }
 
-  /** Returns whether an entry with this id may be that of a former value. */
+  /** Returns whether the indexes may still have entries for an earlier value of this row. */
   mayBeOutdated(id: number): boolean {
     return this.backlog.has(id) || this.#withLeftovers.has(id);
   }
 
-  /** Returns whether the value of an indexed row is known to be a document, and caches a yes. See `DocumentReader.staysDocument`. */
+  /**
+   * Returns whether the value of an indexed row is known to be a valid document, as `DocumentReader.staysDocument` decides. A true result is cached until
+   * the row changes.
+   */
   isSurelyDocument(id: number, entry: EntryCursor): boolean {
     if (this.#checked.has(id)) return true;
     const reader = this.#reader;
@@ -141,7 +147,7 @@ export class FieldIndexes implements Listener, Indexes {
     if (this.all.length > 0 && !this.#defersToBacklog(id, false)) this.#noteEntries(id);
   }
 
-  /** Whether the key is in the backlog, or is put there now. */
+  /** Defers the row's indexing to the backlog if this turn has used up its time. Returns whether the row is in the backlog afterwards. */
   #defersToBacklog(id: number, isNew: boolean): boolean {
     if (this.backlog.has(id)) return true;
     if (!this.isComplete || this.all.some(needsBuild) || !this.backlog.offer(id, isNew)) return false;
@@ -163,15 +169,15 @@ export class FieldIndexes implements Listener, Indexes {
       }
       const entries = index.writeEntries(document, id, this.#before[i]!.clear());
       if (id < builtTo) continue;
-      // The build may have loaded the row's former entries already. It will insert the new ones.
+      // Removes the row's old entries, which the build may have loaded already. The build will insert the new ones.
       texts.deleteAll(index.writeEntries('lacking', id, entries));
       entries.clear();
     }
   }
 
   /**
-   * Removes the `unindexed` entry of a former value that cannot be decoded.
-   * If the value was decodable when it was indexed, its entries cannot be found, and the id is noted instead.
+   * Removes the index entry of an old value that cannot be decoded now. Normally that entry is in the section `unindexed`. If the value could be decoded
+   * when it was indexed, its entries cannot be found, so the id is added to `#withLeftovers`.
    */
   #removeUnread({ texts }: FieldIndex, id: number): void {
     if (!texts.delete(sections.unindexed + uint32Text(id))) this.#withLeftovers.add(id);
@@ -183,7 +189,8 @@ export class FieldIndexes implements Listener, Indexes {
     if (isNew ? this.#defersToBacklog(id, true) : this.backlog.has(id)) this.backlog.changed(id);
     else {
       this.#replaceEntries(id);
-      // Queries that a backlog slows down would take the turns that it needs, so each change also indexes a part of the backlog.
+      // Each change also indexes a part of the backlog. Otherwise the queries, which a backlog slows down, would use up the turns that are needed to empty
+      // it.
       if (this.backlog.isOverrun && this.backlog.size > 0) this.#catchUp(keysPerChange);
     }
   }
@@ -201,7 +208,7 @@ export class FieldIndexes implements Listener, Indexes {
       const { texts } = index;
       const after = index.writeEntries(document, id, this.#entries.clear());
       const before = this.#before[i]!;
-      // The schema of the value may have come since it was indexed.
+      // The old value may be in the section `unindexed`, because its schema arrived only after it was indexed.
       if (this.#reader.decodes && before.count > 0 && texts.delete(sections.unindexed + uint32Text(id))) before.clear();
       if (!before.equals(after)) {
         texts.deleteAll(before);
@@ -274,11 +281,11 @@ export class FieldIndexes implements Listener, Indexes {
       const open = this.all.filter(needsBuild);
       if (open.length === 0) break;
       try {
-        // An index from a snapshot does not wait for new ones.
+        // Indexes from a snapshot are finished first, so that they do not wait for indexes that are built from scratch.
         const loaded = open.filter(({ sorter, saved }) => sorter === undefined && saved === undefined);
         const first = loaded.length > 0 ? undefined : open.find(({ saved }) => saved !== undefined);
         const next = loaded.length > 0 ? loaded : open;
-        // An index from a snapshot has its memory already, so it is given up only when a built index would be.
+        // Only new builds are given up here for lack of room. An index from a snapshot already has its memory, so it is treated like a finished index.
         const fresh = open.filter(({ isRestored }) => !isRestored);
         if (fresh.length < open.length || memory?.hasRoomForIndex(0) !== false)
           await (first === undefined ? this.#builder.buildSome(next) : this.#loadSome(first, first.saved!));
@@ -311,7 +318,7 @@ export class FieldIndexes implements Listener, Indexes {
     const { pieces, schemas } = saved;
     const { changed } = index;
     try {
-      // A write has to decode the former value of its row to remove its entries.
+      // The saved schemas are needed, because a write has to decode the row's old value to remove its entries.
       if (schemas !== undefined && !(await format.schemas?.adopt(schemas, true)))
         throw new Error('a schema of its values is missing or has changed');
       if (index.saved !== saved) return;

@@ -16,7 +16,7 @@ export interface IndexParts extends Pick<Basics, 'memory' | 'clock'> {
 
 type IndexBuilderOptions = IndexParts & { documentOf(entry: EntryCursor): Document | NoDocument };
 
-/** A turn reads the clock each time that it has handled this many bytes of values and entries. */
+/** The builder checks its time budget each time that it has processed this many bytes of values and entries. */
 const bytesPerLook = 32 * 1024;
 
 /**
@@ -34,7 +34,7 @@ export class IndexBuilder {
     this.#options = options;
   }
 
-  /** Builds for one turn. If it meets a value whose schema is missing, it returns the request for that schema. */
+  /** Continues the build for one turn. If a value's schema is missing, it stops early and returns a promise that resolves when the fetch has ended. */
   buildSome(open: readonly FieldIndex[]): Promise<unknown> | undefined {
     this.#budget = new WorkBudget(this.#options.clock);
     this.#bytes = 0;

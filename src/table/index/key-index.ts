@@ -21,18 +21,17 @@ export interface KeyIndexOptions extends Pick<Basics, 'store' | 'memory' | 'cloc
 const hashChars = 4;
 /** Indexing this many keys takes a few milliseconds. */
 const keysPerTurn = 1_024;
-/** Listing more spellings than this is too slow to do for each record. */
+/** The most spellings that `fewSpellings` returns. Listing more for every applied record would be too slow. */
 const fewSpellingsMax = 8;
 /** One entry of `#lasts` takes about this many bytes. */
 const lastsBytes = 400;
 const retryMs = 1_000;
-/** If more keys than this wait for their schema, it is cheaper to index all keys again. */
+/** If more keys than this wait for their schema, the index is rebuilt from scratch, which is cheaper. */
 const waitingMax = 100_000;
 
 /**
- * Finds stored keys by their decoded values, and lists them in the order of these values.
- * For each key, it has the sort text and the hash by which the store finds the bytes.
- * It alone decides which spelling of a row is current, and stores that in `Rows`. See docs/adr/0025-keys-by-value.md.
+ * Finds stored keys by their decoded values, and lists them in the order of these values. Each entry has the key's sort text, and the hash by which the
+ * store finds the key's bytes. This index alone decides which spelling of a row is current, and stores that in `Rows`. See docs/adr/0025-keys-by-value.md.
  */
 export class KeyIndex implements Listener {
   /** Whether the index has all keys, except those that came after the build and wait for their schema. */
@@ -43,7 +42,7 @@ export class KeyIndex implements Listener {
   problem: string | undefined;
   /** The newest key, if it decodes to a value. It shows how producers spell their keys. */
   example: Buffer | undefined;
-  /** How many stored keys are a further spelling of another stored key. */
+  /** The number of extra spellings. A row that is stored under three spellings adds two. */
   respelled = 0;
   /** How many stored values do not count, because another spelling has a later record. */
   hidden = 0;
@@ -51,7 +50,7 @@ export class KeyIndex implements Listener {
   readonly #texts = new SortedTexts();
   /** Has an entry for each key whose value has several spellings: the key's hash, followed by the sort text. */
   readonly #shared = new SortedTexts();
-  /** The entries of `#shared` whose values are superseded, if the store has no ids. */
+  /** The entries of `#shared` whose values are superseded. It is used only if the store has no row ids. Otherwise `Rows` keeps this flag. */
   readonly #superseded = new SortedTexts();
   /** Maps each value to the hashes of its spellings that have changed in this batch. */
   readonly #unsettled = new Map<string, number[]>();
@@ -148,12 +147,12 @@ export class KeyIndex implements Listener {
     this.respelled -= 1;
   }
 
-  /** Decides which spellings are current. */
+  /** Decides which spelling is current, for each row that had a spelling changed in this batch. */
   batchEnded(): void {
     for (const [value, changed] of this.#unsettled) {
       const contenders = this.#contenders(value, changed);
       const spellings = contenders ?? this.spellings(value);
-      // Reading the keys may have shown that a schema has changed, and the index has begun again then.
+      // Stops if the index has restarted, which happens if decoding the keys revealed a schema change.
       if (!this.#unsettled.delete(value)) return;
       const lasts = lastsOf(spellings);
       if (contenders !== undefined || spellings.length > fewSpellingsMax * lasts.length) this.#lasts.set(value, lasts);
@@ -163,7 +162,10 @@ export class KeyIndex implements Listener {
     }
   }
 
-  /** Ranks only the changed spellings and the former last ones, since all others stay superseded. Returns undefined if any other spelling may be last now. */
+  /**
+   * Returns the spellings that can be current now, ranked: the changed ones, and those that were last in their partitions. All others stay superseded.
+   * Returns undefined if this shortcut does not apply, and all spellings must be ranked.
+   */
   #contenders(value: string, changed: readonly number[]): HashedKey[] | undefined {
     const lasts = this.#lasts.get(value);
     if (lasts === undefined) return undefined;
@@ -226,7 +228,7 @@ export class KeyIndex implements Listener {
     );
   }
 
-  /** Returns the spellings of a stored key, or none if it is the only spelling of its value. */
+  /** Returns all spellings of a stored key's row, the current one first. Returns an empty list if the row has only one spelling. */
   respelledAs(key: Buffer): Spelled[] {
     for (const value of this.#sharedValuesOf(key)) {
       const spellings = this.spellings(value);
@@ -271,8 +273,8 @@ export class KeyIndex implements Listener {
     const value = values.valueOf(key);
     if (value === null) return false;
     if (rankMs(timestampMs) >= this.#exampleMs && (value !== undefined || !values.mayHaveValue(key))) {
-      // During the build, keys come in any order, so the time decides.
-      // Later the time is ignored, so that a producer with a fast clock cannot pin the example.
+      // During the build, keys come in any order, so the timestamp decides which is newest. After the build, the last added key wins, so that a key from a
+      // producer with a fast clock does not stay the example.
       this.#exampleMs = this.isBuilt ? 0 : rankMs(timestampMs);
       this.example = values.mayHaveValue(key) ? Buffer.from(key) : undefined;
     }

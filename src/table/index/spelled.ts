@@ -15,7 +15,10 @@ export function spelledOf(key: Buffer, copies: readonly KeyCopy[]): Spelled {
   return copy.isTombstone && copies.some(({ isLive }) => isLive) ? { key, copy, hidesValue: true } : { key, copy };
 }
 
-/** Whether Kafka would still have a value under these bytes after it has removed their tombstones. */
+/**
+ * Whether some partition still has a value under these key bytes. A value that a tombstone hides counts, because it comes back when Kafka removes the
+ * tombstone.
+ */
 export function holdsValue({ copy, hidesValue }: Spelled): boolean {
   return !copy.isTombstone || hidesValue === true;
 }

@@ -34,7 +34,7 @@ export interface KeyFinderOptions extends ReadParts {
   read(key: Buffer, consistency: Consistency): Reading | Promise<Reading>;
 }
 
-/** Asks the holders of the table for all stored keys that the texts and keys may mean. */
+/** Asks the table's holders for all stored keys that the given key texts may refer to, and for all spellings of the given keys. */
 export type Gather = (texts: readonly Buffer[], keys: readonly Buffer[], consistency: Consistency) => Promise<Lookup>;
 
 const sampledKeys = 16;
@@ -47,7 +47,7 @@ export class KeyFinder implements Lookup {
   gather: Gather | undefined;
   readonly #options: KeyFinderOptions;
   readonly #newKeys: NewKeys;
-  /** Caches the part of the sort text that follows the number in `#shortMeaning`, with the versions for which it is valid. */
+  /** The cache of `#shortMeaning`. `ending` is the part of a key's sort text after the number. It is valid while `lessons` and `version` are unchanged. */
   #short: { readonly lessons: number; readonly version: number; readonly ending: string | undefined } | undefined;
 
   constructor(options: KeyFinderOptions) {
@@ -59,7 +59,7 @@ export class KeyFinder implements Lookup {
     if (key === 'connect') this.index.buildEarly();
   }
 
-  /** Whether the format is `auto`, and no key seems to name a schema. */
+  /** Whether keys can be treated as plain bytes: the format is `auto`, and no key seems to name a schema. */
   get isPlain(): boolean {
     const { format, values, store } = this.#options;
     if (format.names.key !== 'auto' || values.hasAny) return false;
@@ -151,7 +151,7 @@ export class KeyFinder implements Lookup {
     return value === null ? undefined : this.#rowOfKey(key, value, this, view);
   }
 
-  /** Returns the row of a key that is given as bytes, judged by the spellings that this node has indexed so far. */
+  /** Returns the row of a key that is given as bytes, without waiting. It uses only the spellings that this node has indexed so far. */
   rowSoFar(key: Buffer, view: View): Row {
     return this.#rowOfKey(key, this.values.valueOf(key, false) ?? undefined, this, view);
   }
@@ -191,7 +191,7 @@ export class KeyFinder implements Lookup {
     return this.gather !== undefined && version !== this.placesVersion ? this.find(keys, search) : rows;
   }
 
-  /** Returns the sort texts of the rows that the text names, or would name if they were written, the closest match first. */
+  /** Returns the sort texts of all rows that a key text may refer to, the closest match first. It includes rows that do not exist yet. */
   candidates(text: Buffer, view: View): readonly string[] {
     const { exact, short } = this.values.meanings(text);
     const value = this.#stored(text, this, view)?.value;
@@ -201,8 +201,9 @@ export class KeyFinder implements Lookup {
   }
 
   /**
-   * Waits until the index is built. With `isWhole`, it also waits for keys that came after the build and lack their schema.
-   * With `givesUp`, it does not wait while the registry is down. Returns false if the time ran out while the index lacked only such later keys.
+   * Waits until the index is built. With `isWhole`, it also waits for keys that were added after the build and lack their schema. With `givesUp`, it does
+   * not wait while the registry is down. Returns false if the wait timed out with only such later keys missing. Rejects if the index is not built in time,
+   * or has a `problem`.
    */
   async ready(isWhole: boolean, givesUp = false, deadline?: Deadline): Promise<boolean> {
     const { replica, readTimeoutMs, clock } = this.#options;
@@ -246,8 +247,8 @@ export class KeyFinder implements Lookup {
       // Another request, or a schema that these look-ups have met, may have made the index begin again.
     } while (!isPlain && !this.index.isBuilt);
     const hasSchema = (key: Buffer): boolean => this.values.mayHaveValue(key);
-    // The asking node needs an example: it treats a key in plain text as a spelling only once it has met a schema, and it may have no key
-    // to model new ones on.
+    // The answer may include an example key, for two reasons. The asking node treats a plain-text key as a spelling only once it has seen a schema. It may
+    // also have no key of its own to model new keys on.
     const needsSchema = keys.some(hasSchema) && !stored.some(hasSchema);
     const example = this.index.example ?? (needsSchema ? this.values.example : undefined);
     return example !== undefined && (needsSchema || stored.length < texts.length) ? [...stored, example] : stored;
@@ -256,7 +257,7 @@ export class KeyFinder implements Lookup {
   /** Returns the sort texts that the index would have for keys that other nodes keep. */
   async placesOf(keys: readonly Buffer[]): Promise<string[]> {
     for (const key of keys) await this.values.prepare(key);
-    // A key may change the order of fields, and no request may use the index before it knows that.
+    // Decoding a key may change the order of fields. `learn` then restarts the index, before any request can use its outdated sort texts.
     for (const key of keys) this.values.valueOf(key, true);
     this.index.learn([]);
     return keys.map((key) => this.index.placeOf(key));
@@ -291,8 +292,8 @@ export class KeyFinder implements Lookup {
   }
 
   /**
-   * Returns the stored row that the text names.
-   * An exact match counts even if it is deleted, because a repeated deletion would otherwise delete the next closest row.
+   * Returns the stored row that a key text refers to. An exact match is returned even if it is deleted. Otherwise, repeating a deletion would delete the
+   * next closest row.
    */
   #stored(text: Buffer, lookup: Lookup, view: View): Row | undefined {
     const likely = this.#shortMeaning(text);
@@ -304,7 +305,8 @@ export class KeyFinder implements Lookup {
       const [first] = spellings;
       if (first === undefined || !view.has(first.key)) continue;
       if (first.copy.isLive) return { key: first.key, value, spellings };
-      // If the table's keys are records with a schema, a bare key was written by mistake, and its tombstone must not keep hiding a row.
+      // If the table's keys are records with a schema, such as `{"id":42}`, then a bare key such as `42` was written by mistake. Its tombstone must not
+      // hide the real row.
       const isMistake = short.length > 0 && this.#options.format.names.key !== 'json';
       if (!isMistake) return { key: first.key, value, spellings, isAbsent: true };
     }
@@ -342,7 +344,8 @@ export class KeyFinder implements Lookup {
       const isAstray = this.isAgreed && !home?.equals(found.key);
       return { key: found.key, value: found.value, spellings: withCopies(found.spellings, lookup), isAstray };
     }
-    // An expired value keeps its bytes, because it is about to get a tombstone whose condition protects only these bytes.
+    // A row whose value has expired is rewritten under the same key bytes. Its expiry tombstone is about to be written, and that tombstone's condition
+    // notices only a write to these bytes.
     const isExpired = stored !== undefined && !stored.spellings[0]!.copy.isTombstone;
     let key = home ?? (isExpired ? stored.key : await this.#newKey(text, view, stored));
     if (key === undefined) return { ...rowOfBytes(text), isRefused: true };
@@ -410,7 +413,7 @@ function liveAmong(values: readonly string[], lookup: Lookup, view: View): Row |
   return undefined;
 }
 
-/** Adds to each tombstone whether it hides a value in another partition. Writes have to know that; reads do not. */
+/** Sets `hidesValue` on each tombstone that hides a value in another partition. Only writes need that flag. */
 function withCopies(spellings: readonly Spelled[], lookup: Lookup): readonly Spelled[] {
   return spellings.map((each) => (each.copy.isTombstone ? (lookup.exactly(each.key) ?? each) : each));
 }

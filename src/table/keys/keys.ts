@@ -22,11 +22,11 @@ export interface RowChange extends Intent {
   readonly key: Key;
 }
 
-/** Writes that are made together or not at all. */
+/** A request for one or more row writes that all succeed or all fail. */
 export interface RowRequest<T> {
   readonly changes: readonly RowChange[];
   readonly view: View;
-  /** The name of the client. The tombstones of other spellings get it too. */
+  /** The client's name, for the author header. It also goes on the tombstones that are written for other spellings. */
   readonly author: string | undefined;
   readonly wait: Wait;
   /** Throws if the client may not write these rows. There is one row for each change. */
@@ -112,7 +112,7 @@ export class Keys {
     return hasCode(bytes, 'parameter_invalid') && names.key === 'auto' ? text : orThrow(bytes);
   }
 
-  /** Turns a watch of stored keys into one of rows. */
+  /** Wraps a watch of stored keys so that it reports changes of rows. In this class each key is a row, so the watch is returned unchanged. */
   watch(watch: Watch, _rows: WatchedRows): Watch {
     return watch;
   }
@@ -157,7 +157,7 @@ export class Keys {
     await this.options.writes.write(tombstone, 'logged');
   }
 
-  /** Encodes a key without a wait. Use it only if keys are not identified by value, because other formats may have to ask the registry. */
+  /** Encodes a key synchronously. Do not use it if keys are identified by value, because those formats may have to ask the registry. */
   bytesOf(key: Key): Buffer {
     return Buffer.isBuffer(key) ? key : (this.options.format.key.bytesOf(key.text, 'text') as Buffer);
   }

@@ -29,7 +29,7 @@ export class NewKeys {
    */
   example(view: View): Buffer | undefined {
     const { index, values, store, clock } = this.#options;
-    // With SHARD, only other nodes may have keys.
+    // With SHARD, this node may have no keys, so it falls back on an example that it has seen from another node.
     if (!view.isPrivate) return index.example ?? (store.size.values === 0 ? values.example : undefined);
     for (const prefix of store.isOrdered ? (view.granted ?? []) : []) {
       const [key] = store.scan({ prefix, limit: 1, keysOnly: true }, clock.nowMs()).entries[0] ?? [];
@@ -39,15 +39,15 @@ export class NewKeys {
   }
 
   /**
-   * Spells a new key. It tries, in this order, the spelling of the example, that of the format, and that of any stored key or of one of
-   * the client's prefixes.
-   * Returns undefined if no result is within the view. Rejects with `parameter_invalid` or `schema_unavailable`.
+   * Chooses the bytes of a new key. It first tries to encode the text like the example key, and then by the format alone. Last, it tries the encoding of
+   * any stored key or, for a private view, of one of the client's prefixes. Returns undefined if no result is within the view. Rejects with
+   * `parameter_invalid` or `schema_unavailable`.
    */
   async spell(text: Buffer, view: View): Promise<Buffer | undefined> {
     const { values, format } = this.#options;
     const example = this.example(view);
     const encoded = await this.encoded(text);
-    // These bytes name their schema themselves.
+    // A text that begins with byte 0 or 1 is already encoded, and names its own schema.
     const isFramed = encoded === text && text[0]! < 2;
     const like = example && !isFramed ? values.spell(text, example, false) : undefined;
     if (!view.isPrivate) {

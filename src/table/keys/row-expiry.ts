@@ -14,7 +14,7 @@ import { planWrite, tombstoneIfUnchanged } from './write-plan.ts';
 export interface RowParts extends Pick<ReplicaParts, 'replica' | 'writeTimeoutMs' | 'clock'> {
   readonly finder: KeyFinder;
   readonly writes: Writes;
-  /** Reads linearizably. */
+  /** Returns the key's value, by a linearizable read. */
   latest(key: Buffer): Promise<StoredValue | undefined>;
 }
 
@@ -53,7 +53,10 @@ function hasValue({ spellings }: Row): boolean {
   return spellings[0]?.copy.isLive ?? false;
 }
 
-/** Rewrites a value that was written under any spelling while the row expired, if one of the expiry's tombstones hides it. */
+/**
+ * Repairs a race with an expiry. If a new value was written under any spelling meanwhile, and one of the expiry's tombstones hides it, the value is written
+ * again.
+ */
 async function restore(parts: RowParts, before: Row, now: Row, tombstones: readonly Written[]): Promise<void> {
   const { writes, latest } = parts;
   const [first, ...others] = now.spellings;

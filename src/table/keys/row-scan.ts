@@ -48,7 +48,7 @@ export class RowScan extends Scan {
     const { after, limit } = range;
     const prefix = range.prefix?.length ? range.prefix : undefined;
     const { version } = values;
-    // Keys that are only bytes are in no range.
+    // A range with a bound leaves out the keys that are plain bytes, which sort from `bytesTag` on.
     const [from = '', to = range.from && bytesTag] = [range.from, range.to].map(
       (text) => text && (values.bound(text) ?? ''),
     );
@@ -89,7 +89,8 @@ export class RowScan extends Scan {
       if (next === undefined) break;
       await nextTurn();
       if (prefix === undefined) continue;
-      // There may be many rows outside the prefix, or many keys within it. Both sets are walked in turns, so the smaller one finds the next row.
+      // Two searches for the next row take turns: one through all rows in value order, and one through the keys with the prefix. Either set may be huge,
+      // and this way the faster search decides.
       search ??= this.#firstFrom(next, prefix);
       const { done, value: first } = await search.next();
       if (!done) continue;

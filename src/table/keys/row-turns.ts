@@ -12,7 +12,7 @@ interface Turn {
 }
 
 export interface Work<T> {
-  /** The rows as they were found before the turn. */
+  /** The rows as they were looked up before the work was queued. */
   readonly rows: readonly Row[];
   /** Whether the work needs exclusive access to these rows, because it involves more than one plain record for each row. */
   needsRowsAlone(rows: readonly Row[]): boolean;
@@ -30,7 +30,7 @@ export interface Work<T> {
 export class RowTurns {
   readonly #turns = new Map<string, Turn>();
 
-  /** Whether a write of one record to the row's bytes would begin at once. */
+  /** Returns whether a single-record write to the row's key bytes could start now, without waiting for earlier writes. */
   isOpen({ key, value }: Row): boolean {
     const earlier = value === undefined ? undefined : this.#turns.get(value);
     return earlier === undefined || (earlier.begun === undefined && earlier.key?.equals(key) === true);
@@ -54,7 +54,7 @@ export class RowTurns {
       }
     }
     const opens = mustFind || waits.length > 0 ? Promise.all(waits) : undefined;
-    // The object keeps the promise of the result from being awaited here.
+    // The result's promise is wrapped in an object, so that `started` resolves when the work begins, and not when it ends.
     const started = opens?.then(async () => {
       const finding = find();
       const [isOld] = await Promise.all([

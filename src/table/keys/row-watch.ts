@@ -9,7 +9,7 @@ import type { KeyFinder } from './key-finder.ts';
 
 /** The options that make a watch follow rows instead of stored keys. */
 export interface WatchedRows {
-  /** The key's text, from which the bytes in the request were found. It is undefined for a watch of a prefix. */
+  /** The key text that the client asked to watch, before it was resolved to bytes. It is undefined for a watch of a prefix. */
   readonly text: Buffer | undefined;
   /** Whether the watcher gets the bytes of keys. Two spellings then differ even if their texts are the same. */
   readonly showsBytes: boolean;
@@ -31,7 +31,8 @@ export async function watchRows(options: RowWatchOptions, request: WatchRequest)
   for (let { after } = request; ; ) {
     const page = await nextPage(options, { ...request, after, waitMs: Math.max(0, untilMs - clock.monotonicMs()) });
     if (page === undefined) continue;
-    // `respelled` no longer counts a spelling that Kafka has deleted, so an expiry always goes through `rowChanges`.
+    // An expiry always goes through `rowChanges`, even if `respelled` is 0. The expiry may be that of a spelling that Kafka has deleted, which `respelled`
+    // no longer counts.
     const isAsItIs =
       finder.index.respelled === 0 && page.changes.every(({ key, gone }) => gone !== 'expired' && isWatched(key));
     if (page.changes.length === 0 || finder.isPlain || isAsItIs) return page;
@@ -56,7 +57,7 @@ async function nextPage(options: RowWatchOptions, request: WatchRequest): Promis
   const isPart = isWalking || ('prefix' in given ? given.prefix.length > 0 : view.isPrivate);
   const needsIndex = text !== undefined || isPart || request.query !== undefined;
   if (needsIndex && !finder.isPlain) await finder.ready(true);
-  // A change of one spelling may hide or uncover the value of another, whatever its own bytes and value are.
+  // If rows have several spellings, the watch needs all changes, whatever the filter. A change of one spelling may hide or uncover the value of another.
   const needsAll = index.respelled > 0;
   const spellingsOf = isPart && needsAll ? (key: Buffer) => index.respelledAs(key) : undefined;
   const values = text === undefined ? [] : finder.candidates(text, view);
@@ -92,8 +93,8 @@ function listen({ listeners }: RowWatchOptions['store'], values: readonly string
 }
 
 /**
- * Turns the change of one spelling into changes of its row. The watcher has the row as long as `isWatched` accepts its current spelling.
- * `before` is the position from which a watcher would get the change again.
+ * Converts the change of one spelling into the row changes that the watcher must get. A row is in the watch while `isWatched` accepts its current spelling.
+ * `before` is the position just before the change, from which a watcher would get it again.
  */
 function rowChanges(
   { finder, showsBytes, store, clock }: RowWatchOptions,
@@ -113,20 +114,20 @@ function rowChanges(
   // Kafka may have deleted the record.
   const isDropped = seen.length > 0 && store.state(key, clock.nowMs()) === undefined;
   const first = ranked(isDropped ? seen : [own, ...seen])[0]!;
-  // The watcher's former value is that of this spelling only if it cannot have had the value of another spelling.
+  // The change's transition is kept only if the watcher cannot have had its former value from another spelling.
   const isFormerKnown = change.transition === firstSight || !others.some((each) => isWatched(each.key));
   const ownChange = isFormerKnown ? change : { key, record, gone, position };
   const counting = first === own ? ownChange : { ...store.state(first.key, clock.nowMs())!, position };
   const isShown = isWatched(first.key);
   if (isFirstWalk || (isWalked && isShown && first !== own)) return first === own ? [counting] : [];
-  // The watcher may have had the value of another spelling.
+  // The watcher may have the row under another spelling's key text, so it gets a deletion for each such text.
   const text = isShown && !showsBytes ? values.textOf(first.key) : undefined;
   const mayHaveHad = (each: Spelled): boolean => isWatched(each.key) && (!each.copy.isTombstone || each === own);
   const deletions = [own, ...seen]
     .filter((each) => each !== first && mayHaveHad(each) && values.textOf(each.key) !== text)
     .map((each, i, all): Change => {
       const isLast = !isShown && i === all.length - 1;
-      // A live query that is in step can have had only the value that this spelling still has.
+      // If a live query has seen all earlier changes, its former value for another spelling is the one that the store still has.
       const isInStep = !isWalked && position.walk?.since === undefined;
       const isKnown = each !== own && isInStep && change.transition !== undefined;
       const former = isKnown ? new Decoded(store.state(each.key, Number.NEGATIVE_INFINITY)!.record) : undefined;

@@ -34,7 +34,10 @@ export abstract class RowWrites extends Keys {
   declare readonly finder: KeyFinder;
   readonly #options: RowParts;
   readonly #turns = new RowTurns();
-  /** Resolves when the earlier writes by bytes have found their rows, since clients of Avro and Redis rely on their order. */
+  /**
+   * Resolves when all earlier writes with keys given as bytes have looked up their rows. Later ones wait for it, because Avro and Redis clients rely on the
+   * order of their writes.
+   */
   #finding: Promise<unknown> | undefined;
 
   constructor(options: KeyFinderOptions & Omit<RowParts, 'finder'>) {
@@ -81,7 +84,8 @@ export abstract class RowWrites extends Keys {
     const { finder } = this;
     const keys = changes.map(({ key }) => key);
     const areBytes = keys.every((key) => Buffer.isBuffer(key));
-    // Writes by bytes wait for each other, so none waits for a registry that is down. They go by the spellings that are known.
+    // While the registry is down, writes with keys given as bytes use the spellings that are known so far. These writes are queued, so one that waited
+    // would block all others.
     const soFar = (): Row[] => keys.map((key) => finder.rowSoFar(key as Buffer, view));
     if (areBytes && finder.gather === undefined && consistency === local) {
       const known = keys.map((key) => finder.rowAtOnce(key, view));
@@ -133,7 +137,8 @@ export abstract class RowWrites extends Keys {
   }
 
   /**
-   * Plans and writes the records. With `isAlone`, no later write to the rows has begun, so none can come before the tombstones that this request writes last.
+   * Plans and writes the request's records. `isAlone` says that later writes to the rows wait for this request. Only then does it write the tombstones of
+   * `WritePlan.after`, which could otherwise hide a later write.
    */
   async #make<T>(request: RowRequest<T>, found: readonly Row[], isAlone: boolean): Promise<Made<T>> {
     const { changes, view } = request;
@@ -147,7 +152,7 @@ export abstract class RowWrites extends Keys {
       try {
         const isDirect = planned.every(({ before, refusal }) => before.length === 0 && refusal === undefined);
         const prepared = isDirect ? undefined : await this.#prepare(planned, request);
-        // Another node has written a spelling, whose time the write has to beat.
+        // Another node has written a spelling meanwhile. The write is planned again, because it must be dated later than that record.
         if (prepared?.hasChanged && attempt === 1) {
           rows = await findAgain();
           continue;
@@ -192,7 +197,7 @@ export abstract class RowWrites extends Keys {
   ): Promise<{ plans: readonly WritePlan[]; hasChanged: boolean }> {
     this.#options.writes.admission.begin();
     for (const { refusal } of planned) if (refusal !== undefined) throw refusal;
-    // The write's own bytes may have a later value, which this node has not read yet.
+    // A tombstone for the write's own key bytes must be conditional, because they may have a newer value that this node has not read yet.
     const buriesOwn = planned.some(({ key, before }) => before.some((each) => each.key.equals(key)));
     const spellings = planned.flatMap(({ before }) => before);
     const tombstones = await this.#buryAll(spellings, manner, buriesOwn).catch((error: unknown) => {
@@ -214,7 +219,7 @@ export abstract class RowWrites extends Keys {
   async #sweep<T>({ result, deleted, buried }: Made<T>, manner: WriteSettings): Promise<T> {
     const changes = deleted.map(({ key }): RowChange => ({ key, effect: 'delete' }));
     const findHere = (): Promise<readonly Row[]> => this.#find(changes, View.all);
-    // A later write may be acknowledged, and not applied yet. A tombstone after it would hide it.
+    // This look-up is linearizable. A later write may be acknowledged but not applied yet, and a tombstone written after it would hide it.
     const find = (): Promise<readonly Row[]> => this.#find(changes, View.all, linearizable);
     const leftIn = (rows: readonly Row[]): Spelled[] =>
       rows.flatMap(leftoversOf).filter(({ copy }) => !buried.has(versionOf(copy)));
@@ -254,7 +259,7 @@ export abstract class RowWrites extends Keys {
 
 /** Returns whether the plan differs from the single record that the client asked for: it has further tombstones, another condition, or a refusal. */
 function needsMore({ before, after, onlyIf, refusal }: WritePlan, intent: Intent): boolean {
-  // An earlier write that is under way may change what the condition has to be.
+  // A condition or refusal that depends on the row must wait for earlier writes, because they may change the row.
   const dependsOnRow = refusal !== undefined || onlyIf !== intent.onlyIf;
   return dependsOnRow || before.length > 0 || (after.length > 0 && intent.effect === 'delete');
 }
@@ -265,7 +270,7 @@ function hasMoved(before: Row, now: Row): boolean {
 
 function purposeOf(changes: readonly RowChange[]): Purpose {
   if (changes.some(({ key, onlyIf }) => onlyIf !== undefined && !Buffer.isBuffer(key))) return 'condition';
-  // The owner of a key checks what an operation needs, so a node that is still reading the topic can send it on.
+  // An operation counts as a put, because the key's owner checks its conditions. A node that is still reading the topic can therefore forward it.
   return changes.every(({ effect }) => effect === 'put' || effect === 'unknown') ? 'put' : 'change';
 }
 

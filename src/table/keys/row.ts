@@ -30,7 +30,7 @@ export interface Row {
 /** The stored keys of a table, at one moment. */
 export interface Lookup {
   spellings(value: string): readonly Spelled[];
-  /** Returns the spelling with exactly these bytes, judged by all its copies. */
+  /** Returns the stored key with exactly these bytes and its winning copy, or undefined if there is none. It also sets `hidesValue`. */
   exactly(key: Buffer): Spelled | undefined;
 }
 
@@ -41,7 +41,7 @@ export function rowOfBytes(key: Buffer): Row {
   return { key, value: undefined, spellings: none };
 }
 
-/** Whether the client may ask for the row. */
+/** Returns whether the row's key is within the client's view. */
 export function isWithin(view: View, { key, isRefused }: Row): boolean {
   return !isRefused && view.has(key);
 }

@@ -50,7 +50,7 @@ export function planWrite(row: Row, intent: Intent): WritePlan {
   let { onlyIf } = intent;
   let refusal: BitacoraError | undefined;
   if (isElsewhere && effect === 'delete' && onlyIf === 'present') onlyIf = undefined;
-  // The owner would check these bytes, which do not hold the row's value.
+  // The write is refused if it would hide another row, or if the owner would check it against bytes that do not hold the row's value.
   else if (wouldHide || (isElsewhere && (onlyIf !== undefined || effect === 'change' || effect === 'unknown')))
     refusal = ambiguous();
   else if (isAstray) onlyIf = onlyIf === 'absent' ? impossible : (onlyIf ?? 'present');
@@ -61,7 +61,8 @@ export function planWrite(row: Row, intent: Intent): WritePlan {
       refusal = new BitacoraError('condition_failed', 'The key has no value now, so nothing was written.');
     }
   }
-  // Leftover values are deleted first, because a tombstone for one of them may be on its way, and would hide the new value if it came after it.
+  // Before a deleted row is written again, the values left under its other spellings are deleted. Otherwise a tombstone for one of them, which may be on
+  // its way, could arrive after the new value and hide it.
   const mayCreate = effect === 'put' || effect === 'unknown' || effect === 'expire';
   const isClearedFirst = mayCreate && first !== undefined && !first.copy.isLive;
   return {
@@ -91,7 +92,7 @@ export function leftoversOf({ spellings }: Row): readonly Spelled[] {
  * Without the condition, a second tombstone could come after the row's next value, and hide it.
  */
 export function tombstoneIfUnchanged({ key, copy }: Spelled, nowMs: number, author?: string): OwnedWrite {
-  // Only the tombstone of an expiry can have a condition on a record without a live value.
+  // If the record has no live value, the tombstone is marked as an expiry. Only an expiry can be conditional on the version of such a record.
   const expiresAtMs = copy.isLive ? undefined : nowMs;
   // Without `beatsMs`, the owner would backdate the tombstone, which might then replace a later tombstone that hides another spelling.
   return { key, value: null, author, onlyIf: copy, expiresAtMs, beatsMs: expiresAtMs };

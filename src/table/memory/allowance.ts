@@ -3,7 +3,7 @@ import { BitacoraError } from '../../runtime/errors.ts';
 import { deferred } from '../../runtime/promises.ts';
 import type { Deadline } from '../consistency.ts';
 
-/** A query that holds no more than this is never kept waiting. */
+/** A query that uses at most this much memory never has to wait for memory. */
 const lightBytesMax = 64 * 1024;
 const mebibyte = 1024 * 1024;
 
@@ -11,8 +11,8 @@ const mebibyte = 1024 * 1024;
 export type Fits = (bytes: number) => boolean;
 
 /**
- * Limits the memory of concurrent queries, which share a fixed pool. In addition, one query at a time holds the *turn*, a lock that exempts it
- * from the pool's limit. A query that fits neither way discards its work, waits for the turn, and restarts.
+ * Limits the memory of concurrent queries, which share a fixed pool. In addition, one query at a time holds the *turn*, a lock that exempts it from the
+ * pool's limit. If a query does not fit into the pool and the turn is taken, it discards its work, waits for the turn, and restarts.
  */
 export class Allowance {
   #freeBytes: number;

@@ -21,7 +21,7 @@ export function defaultMemoryMax(): number {
 
 type Counted = Pick<Store, 'memory' | 'rows'>;
 
-/** Memory that can be filled again from the stores. */
+/** A cache whose content can be rebuilt from the stores, so the budget may evict it at any time. */
 export interface Cache {
   readonly bytes: number;
   /** When the part that `dropOldest` would drop was last used. */
@@ -44,11 +44,11 @@ export interface Indexes {
 export class MemoryBudget {
   readonly bytesMax: number;
   /**
-   * The memory of running queries, which is in addition to `bytesMax`.
-   * Queries that merge the results of several nodes wait for local ones, so the two kinds must not share a turn.
+   * The memory limits of running queries, in addition to `bytesMax`. Queries that merge the results of several nodes have their own limit. They wait for
+   * local queries, so sharing one turn could deadlock.
    */
   readonly queries: { readonly local: Allowance; readonly merging: Allowance };
-  /** Caches use the room that keys and values leave free, and never keep keys or values out. */
+  /** The registered caches. They use only memory that keys and values leave free, and are evicted when keys and values need it. */
   readonly caches = new Set<Cache>();
   /** The running index builds. Their sorted runs use only free memory, so they never cause a write to be refused or a record to be dropped. */
   readonly builds = new Set<{ readonly runBytes: number }>();
@@ -60,7 +60,7 @@ export class MemoryBudget {
   makeRoom: ((store: Counted) => boolean) | undefined;
   readonly #stores = new Set<Counted>();
   readonly #guests = new Set<Counted>();
-  /** Tables of records, each with the function that begins to drop what exceeds its share. */
+  /** Maps the store of each table of records to a callback that starts to drop its oldest records if it exceeds its share. */
   readonly #recordStores = new Map<Counted, () => void>();
 
   constructor(bytesMax: number) {
@@ -119,7 +119,7 @@ export class MemoryBudget {
     return rows && this.indexes.get(rows);
   }
 
-  /** Returns the memory that cannot be taken back from these stores. */
+  /** Returns the bytes that the rows of these stores take. Field indexes are not counted, because they can be given up. */
   #rowBytes(stores = this.#keyStores): number {
     return stores.reduce((bytes, store) => bytes - (this.#indexesOf(store)?.bytes ?? 0), bytesOf(stores));
   }
@@ -172,7 +172,7 @@ export class MemoryBudget {
     return bytesOf(this.#keyStores) + bytes <= this.bytesMax * writableShare;
   }
 
-  /** Throws `memory_full` unless there is room for another value, once all else has been taken back. */
+  /** Throws `memory_full` if a value of this size would not fit, even after caches, old records and indexes were freed. */
   requireRoom(valueBytes: number): void {
     if (this.hasRoom(valueBytes)) return;
     const usedBytes = this.#rowBytes();
@@ -187,7 +187,7 @@ export class MemoryBudget {
     if (this.makeRoom?.(store) === false) return true;
     const isGuest = this.#guests.has(store);
     const rowBytes = this.#rowBytes(this.#keyStores.filter((each) => isGuest || !this.#guests.has(each)));
-    // A store that is given up frees its memory, so the others keep their indexes.
+    // This returns before `takeBack`. Giving the store up frees its memory, so other tables need not lose their indexes.
     if (!this.#recordStores.has(store) && rowBytes > this.bytesMax * (isGuest ? writableShare : 1)) return true;
     this.takeBack();
     return false;

@@ -2,7 +2,7 @@ import type { RecordHeaders, RecordSlices } from '../../kafka/log.ts';
 import { timeHeaders } from '../../store/expiry.ts';
 import type { Version } from './operation.ts';
 
-/** The header in which the tombstone of an expired value names the record that it ends. See docs/adr/0040-expiry.md. */
+/** The name of a header on the tombstone of an expired value. The header identifies the record that expired. See docs/adr/0040-expiry.md. */
 export const endingHeader = 'bitacora-ends';
 
 export interface Ending {
@@ -13,7 +13,7 @@ export interface Ending {
   readonly ended: Version;
   /** The owner's position in the tombstone's partition. The owner did not know of the records from there on. */
   readonly readTo: number;
-  /** Whether the next record of the batch belongs to the tombstone, and gives the key a new state. */
+  /** Whether the next record in the batch was written together with the tombstone and has the same key, as in the restore of an overrun. */
   readonly isFollowed: boolean;
 }
 
@@ -33,7 +33,7 @@ export function readEnding(
   batch: Pick<RecordSlices, 'producerId'>,
 ): Ending | undefined {
   const text = headers.get(endingHeader)?.toString('latin1');
-  // Nodes of earlier releases let clients set `endingHeader`, but never on a tombstone that also has the expiry header.
+  // The header counts only together with the expiry header. Earlier releases let clients set `endingHeader`, but never on a tombstone that has both.
   const fields = text !== undefined && headers.has(timeHeaders.expiresAt) ? version1.exec(text) : null;
   if (fields === null || fields[1] !== (topicId ?? '-')) return undefined;
   const producerId = Number(fields[2]);

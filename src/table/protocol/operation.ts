@@ -9,11 +9,14 @@ import type { KeyCopy, StoredValue } from '../../store/store.ts';
  */
 export interface Operation<Args = never, Result = unknown> {
   readonly name: string;
-  /** Returns the keys, which decide the partition and the rights. `reads` are the keys whose values the result may show; `run` may look at both kinds. */
+  /**
+   * Returns the operation's keys, which decide its partition and the rights that it needs. `reads` lists the keys whose values the result may reveal. `run`
+   * may read the keys in `writes` too.
+   */
   keys(args: Args): OperationKeys;
   /** Estimates the size of the arguments, faster than a walk through all their members would. */
   bytesOf?(args: Args): number;
-  /** Whether `run` looks at no key. It then need not wait until the owner has read the partition. */
+  /** Returns true if `run` reads no key. The operation then need not wait until the owner has read the partition. */
   isBlind?(args: Args): boolean;
   /** Whether a write of `run` may have `keepsHeaders`. The owner then fetches the headers first. */
   keepsHeaders?(args: Args): boolean;
@@ -22,7 +25,7 @@ export interface Operation<Args = never, Result = unknown> {
    * change before `run` reads it.
    */
   prepare?(found: StoredValue): Promise<unknown> | undefined;
-  /** Checks arguments from another node. */
+  /** Returns whether arguments that came from another node are valid for this operation. */
   accepts(args: unknown): boolean;
   /**
    * Performs the operation. It may be called several times, and only one call takes effect, so it must change nothing but the transaction. If
@@ -61,7 +64,7 @@ export interface KeyWrite {
   readonly headers?: HeaderList | undefined;
   /** Whether the record also gets the headers of the present value, except ids and those that `headers` names. */
   readonly keepsHeaders?: boolean | undefined;
-  /** The time of another spelling of the key, which the record has to beat. */
+  /** The timestamp of another spelling of the key. The record must be dated later to win over that spelling. */
   readonly beatsMs?: number | undefined;
   /** The name of the client, for the record's header. In an operation, the author of the call is used instead. */
   readonly author?: string | undefined;

@@ -18,7 +18,7 @@ const authorHeader = 'bitacora-author';
 /** Authors are cut to this length. No token has a longer name, but any producer may set the header. */
 const authorBytesMax = 1_024;
 
-/** The headers that nodes make from a value's expiry, content type and place. */
+/** The names of the headers that nodes set themselves, such as those for a value's expiry, content type and schema. */
 const ownHeaders: ReadonlySet<string> = new Set([
   ...Object.values(timeHeaders),
   endingHeader,
@@ -81,8 +81,8 @@ export function endingRecord(record: HomeRecord, write: KeyWrite, ending: Ending
 }
 
 /**
- * Returns the time that a record needs to beat other copies and spellings, if any.
- * It goes into a header, because Kafka may replace the timestamp, and rejects one far in the future.
+ * Returns the time that a record must carry to win over other copies and spellings, or undefined if its own timestamp is enough. The time goes into a
+ * header, because Kafka may replace a record's timestamp, and rejects one that is far in the future.
  */
 function winningTime(write: KeyWrite, home: number, copies: readonly KeyCopy[], nowMs: number): number | undefined {
   const { beatsMs = 0 } = write;
@@ -111,7 +111,10 @@ export function headersOf(
   return all;
 }
 
-/** Returns the headers that a changed value keeps from its record, followed by the added ones, which replace those of the same name. */
+/**
+ * Returns the headers for a changed value: those of its old record, followed by `added`. Old headers are left out if nodes set them, if they hold a message
+ * id, or if `added` has the same name.
+ */
 export function keptHeaders(before: HeaderList, rules: Authorship, added: HeaderList = []): HeaderList | undefined {
   const isKept = (name: string): boolean =>
     !isOwnHeader(name, rules) && !idHeader.test(name) && !added.some(([other]) => other === name);
@@ -162,7 +165,7 @@ export function withBytes({ count, buffer, keyStarts, keyLengths }: RecordSlices
   const found: number[] = [];
   for (let i = 0; i < count; i += 1) {
     if (keyLengths[i] !== key.length) continue;
-    // Keys mostly differ at their ends, and a call of `compare` takes longer than this loop.
+    // Compares from the last byte backwards, because keys mostly differ at their ends. This loop is faster than a call of `compare`.
     let at = key.length - 1;
     while (at >= 0 && buffer[keyStarts[i]! + at] === key[at]) at -= 1;
     if (at < 0) found.push(i);

@@ -132,7 +132,7 @@ export class SideRecords {
     if (version !== formatVersion || !isName(topic) || !isName(node) || !(from === undefined || isName(from))) return;
     if (before === undefined && this.#entryCount >= entriesMax) return;
     if (before === undefined) this.#entryCount += 1;
-    // A record that changes the topic begins a swap, even if its node had not read the one before.
+    // A record that changes the topic always begins a swap, even if it has no `from` because its writer had not read the previous record.
     const former = before?.topic === topic ? undefined : (before?.from ?? before?.topic);
     const named = Array.isArray(nodes) ? nodes.filter(isName).slice(0, choiceNodesMax) : [];
     const choice = { topic, from: from ?? former, node, nodes: [...new Set([node, ...named])], entry };
@@ -170,7 +170,10 @@ function agreed(side: TableSide, generation: number, fields: Fields): void {
   if (generation >= pending) side.pending = undefined;
 }
 
-/** Returns the later of two owners. Nodes that compete for a partition may announce themselves in another order than that of their epochs. */
+/**
+ * Returns the more recent of two owner records. The epoch decides if both have the same producer id, because competing nodes may write their records out of
+ * epoch order. Otherwise the timestamp decides.
+ */
 export function laterOwner(a: Fence | undefined, b: Fence): Fence {
   if (a?.producerId === b.producerId) return a.producerEpoch > b.producerEpoch ? a : b;
   return a !== undefined && a.timestampMs > b.timestampMs ? a : b;

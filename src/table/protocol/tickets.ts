@@ -16,7 +16,7 @@ export interface ShownTicket extends Ticket {
   readonly deadlineMs: number;
 }
 
-/** The owner's answer that it has written nothing. It runs the call if the sender repeats it with this ticket. */
+/** The error by which an owner refuses a call and issues a new ticket. Nothing was written. The sender may repeat the call with this ticket. */
 export class NewTicket extends BitacoraError {
   readonly ticket: Ticket;
 
@@ -35,7 +35,7 @@ export class NoOutcome extends BitacoraError {
   }
 }
 
-/** A ticket is renewed at this age, because the allowance for clock drift grows with its age, and shortens deadlines. */
+/** A ticket is renewed at this age. The margin for clock drift grows with a ticket's age, so an old ticket would shorten the deadlines of calls. */
 const ticketAgeMsMax = 60_000;
 
 export function isSameEpoch(a: EpochId, b: EpochId): boolean {

@@ -50,7 +50,8 @@ export class ConsistentReads {
       if (missing.length === 0) return;
       const startedMs = clock.monotonicMs();
       const isAhead = missing.some(([partition]) => partition >= replica.positions.length);
-      // Clients can send any partition number, so session reads do not ask Kafka each time.
+      // Session reads look for new partitions only at intervals, because a client can name any partition and would otherwise cause a request to Kafka each
+      // time.
       if (isAhead && (!isSession || startedMs - this.#lookedAtMs >= patienceMs)) {
         this.#lookedAtMs = startedMs;
         replica.look();

@@ -25,7 +25,7 @@ interface Share<T> {
   readonly holder?: Holder;
 }
 
-/** Sends the question, with its keys or range, to one node. */
+/** Sends a question to one holder. `what` has the specific members, such as keys or a range. The topic, partitions and consistency are filled in. */
 export type Send = (what: Partial<SentQuestion>) => Promise<HolderAnswer | BitacoraError | undefined>;
 type AskHolder<T> = (holder: Holder, partitions: readonly number[]) => Asking<T>;
 
@@ -57,7 +57,7 @@ export class Holders {
   /** The holder that stands for this node itself. */
   self: Holder | undefined;
   readonly #options: HoldersOptions;
-  /** Maps each partition to the offset after the last write that this node's reads must show. */
+  /** Maps each partition to the offset after the last write that was made through this node. Later reads at this node must include that write. */
   #written = new Map<number, number>();
   #writtenTo: object | undefined;
   /** The owner of each partition, as other nodes last reported it. This node does not read the owner records of partitions that it does not keep. */

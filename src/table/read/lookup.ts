@@ -20,7 +20,7 @@ export interface LocalView {
 }
 
 export type LookupOutcome =
-  /** Kafka delivered the key, value or tombstone: the store has the answer. */
+  /** A record of the key (a value or a tombstone) arrived from Kafka, so the store has the answer. */
   | { readonly kind: 'log' }
   /** A peer reported that the key had this value at `position` of the value's partition. */
   | { readonly kind: 'found'; readonly position: number; readonly value: StoredValue }
@@ -111,7 +111,7 @@ export class LookupRace {
     this.#decide(here, false);
   }
 
-  /** The peer returned nothing that can be used. */
+  /** Notes that the peer returned no usable answer. */
   failed(peer: string, here: LocalView): void {
     if (this.outcome === undefined && this.#pending.delete(peer)) this.#decide(here, false);
   }
@@ -122,7 +122,7 @@ export class LookupRace {
     for (const waiting of this.#ahead) if (this.#partitionOf(waiting.answer) === this.#asked) waiting.inquiry = 'open';
   }
 
-  /** The partition ended at `end` when `endAsked` was called, or later. */
+  /** Notes the partition's end, as Kafka reported it after `endAsked`. Answers that were waiting for it and lie beyond it are dropped. */
   endIs(end: number, here: LocalView): void {
     const partition = this.#asked!;
     this.#asked = undefined;
@@ -144,7 +144,7 @@ export class LookupRace {
     this.#decide(here, false);
   }
 
-  /** A record of the key was applied. */
+  /** Notes that a record of the key was applied, which ends the look-up. */
   logDelivered(): void {
     this.outcome ??= { kind: 'log' };
   }
@@ -268,7 +268,7 @@ export function readingOf(known: ReturnType<Store['look']>, home: number, replic
   return { partition, position: replica.position(partition), found, source: 'log' };
 }
 
-/** Asks peers for keys that are not in memory: once for each key, however many callers wait for it. */
+/** Asks peers for keys that are not in memory. Concurrent reads of the same key share one look-up. */
 export class Lookups {
   readonly #options: LookupsOptions;
   readonly #current = new Map<string, Promise<Reading>>();

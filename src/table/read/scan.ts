@@ -8,7 +8,7 @@ import { notCaughtUp } from './lookup.ts';
 
 /** The most entries in one response. */
 export const scanLimitMax = 10_000;
-/** A page of this size takes a millisecond or two, including the time to encode it for the client. */
+/** The most entries in one page. Such a page takes a millisecond or two, including the time to encode it for the client. */
 export const pageEntriesMax = 500;
 /**
  * A response ends after the page with which its keys and values reach this many bytes. The limit is needed because a response stays in memory until a
@@ -18,7 +18,7 @@ const responseBytesMax = 1024 * 1024;
 /** A response ends after this many pages, even if most entries were expired or deleted. */
 const responsePagesMax = 64;
 
-/** Throws unless a page may have this many entries. */
+/** Throws `parameter_invalid` unless `limit` is from 1 to `scanLimitMax`. */
 export function checkLimit(limit: number): void {
   if (limit >= 1 && limit <= scanLimitMax) return;
   throw new BitacoraError('parameter_invalid', `limit must be from 1 to ${scanLimitMax}.`);

@@ -33,12 +33,15 @@ const skipFactor = 2;
 const searchStepsMax = 24;
 
 /**
- * Decides where a table of records begins in each partition, and tracks the time since which the table is complete. The follower sees a
- * later beginning as if Kafka's retention had deleted the records. See docs/adr/0033-tables-of-records.md.
+ * Decides the first offset that a table of records keeps in each partition, and tracks the time since which the table is complete. To the follower, the
+ * records before that offset look as if Kafka's retention had deleted them. See docs/adr/0033-tables-of-records.md.
  */
 export class RecordWindow {
   readonly #options: RecordWindowOptions;
-  /** `clear` replaces this object, which lets `#raiseFloors` recognize a late answer about an earlier topic of the same name. */
+  /**
+   * The sizes and ages of the records in memory. `clear` replaces this object, so `#raiseFloors` can detect that memory was cleared while it waited for
+   * Kafka.
+   */
   #stretches = new Stretches();
   /** The first offset of each partition that the table keeps. */
   #floors: number[] = [];

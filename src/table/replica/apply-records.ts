@@ -8,7 +8,7 @@ const noHeaders = Buffer.alloc(0);
 /** A reusable buffer in which rows are assembled, unless they are too large for it. */
 const scratch = Buffer.allocUnsafeSlow(64 * 1024);
 
-/** Makes each record a row of its own, whatever its key, value and headers say. */
+/** Applies records to a table of records. Each record becomes its own row, even a tombstone or a record without a key. */
 export function applyAsRows({ store, counters, changes }: ApplyContext, slices: RecordSlices, nowMs: number): void {
   const { partition, count, buffer, offsets, timestampsMs, keyStarts, keyLengths, valueStarts, valueLengths } = slices;
   const record = emptyRecord(scratch, partition);
@@ -17,7 +17,7 @@ export function applyAsRows({ store, counters, changes }: ApplyContext, slices: 
   let json: Buffer = noHeaders;
   for (let i = 0; i < count; i += 1) {
     const headers = slices.headers?.get(i);
-    // Records with the same headers share one object.
+    // The headers are converted only when they change. Records with the same headers share one object, so comparing identities is enough.
     if (headers !== lastHeaders) {
       lastHeaders = headers;
       json = headers === undefined ? noHeaders : Buffer.from(headersJson(headers));

@@ -18,7 +18,7 @@ import type { UnavailableColumns } from './unavailable-columns.ts';
 /** A record whose timestamp is more than this far in the future counts as `misdated`: its producer's clock is wrong. */
 const aheadMsMax = 3_600_000;
 
-/** How many records to prepare the store for at once. */
+/** How many records' keys are hashed and prefetched in the store at once. */
 const groupRecords = 256;
 
 /** A reusable buffer in which a row is joined to its key, unless they are too large for it. */
@@ -117,7 +117,7 @@ export function applyRecords(context: ApplyContext, slices: RecordSlices, nowMs:
     record.keyStart = keyStart;
     record.keyEnd = keyEnd;
     record.offset = offsets[i]!;
-    // Records with the same headers share one object.
+    // The headers are parsed only when they change. Records with the same headers share one object, so comparing identities is enough.
     if (headers !== lastHeaders) {
       lastHeaders = headers;
       asOfMs = headers && readTime(headers, 'asOf');
@@ -159,7 +159,7 @@ function decoded({ unavailable }: ApplyContext, decoding: Decoding, record: Reco
   return row;
 }
 
-/** Whether the record, which has no key, tells that the database has emptied the table. */
+/** Returns whether a record without a key is a truncation event, which says that the database has emptied the table. */
 function isTruncation(decoding: Decoding | undefined, slices: RecordSlices, i: number): boolean {
   const [start, length] = [slices.valueStarts[i]!, slices.valueLengths[i]!];
   if (decoding?.isTruncation === undefined || length < 0) return false;

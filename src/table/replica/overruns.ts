@@ -7,8 +7,8 @@ import { type Version, versionOf } from '../protocol/operation.ts';
 export interface Overrun extends Version {
   readonly key: Buffer;
   /**
-   * The offset of the owner's record that replaced the overrun record. If the tombstone has another spelling of the key, this is
-   * the overrun record's own offset.
+   * The offset of the owner's record that overwrote this one. If the tombstone was written under another spelling of the key, it is this record's own
+   * offset.
    */
   readonly by: number;
 }

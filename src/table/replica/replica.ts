@@ -72,7 +72,7 @@ export interface ReplicaStatus extends FollowerStatus {
 /** The parts of a table that exist once its replica is created. Parts that are created later select what they need with `Pick`. */
 export type ReplicaParts = Basics & { readonly replica: Replica; readonly homes: Homes };
 
-/** The jobs that differ between a table of keys and a table of records. */
+/** The maintenance tasks that a table of keys and a table of records do differently. */
 interface Upkeep extends Pick<FollowerOptions, 'narrow'>, Pick<TopicMemory, 'prepare'> {
   apply(context: ApplyContext, records: RecordSlices, nowMs: number): void;
   /** Takes one step of the periodic sweep. Returns true at the end of a pass. */
@@ -97,7 +97,7 @@ export class Replica implements Service {
   expired: Pick<ExpiredValues, 'found'> | undefined;
   /** Called whenever memory holds the whole topic after catching up, or holds a snapshot that is served until Kafka answers. */
   onComplete: (() => void) | undefined;
-  /** Why the topic is not read yet, or not used, as text for users. */
+  /** Tells users why the node is not reading the topic yet, or is not serving it. */
   delay: string | undefined;
   readonly firstRecords = new FirstRecords();
   readonly overruns: Overruns;
@@ -401,8 +401,8 @@ export class Replica implements Service {
   }
 
   /**
-   * Reads the topic again after a schema has changed. Memory cannot be decoded anew, because it keeps only tombstones of delete
-   * events, and maybe only the rows of other records.
+   * Reads the topic again after a schema has changed. The records cannot be decoded again from memory, because their original bytes are gone: delete events
+   * are stored as tombstones, and with `keep: rows` other records are stored as decoded rows.
    */
   #readAgain(): void {
     this.#isOutdated = true;

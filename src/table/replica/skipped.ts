@@ -37,7 +37,7 @@ type Reason = keyof typeof reasons;
 /** The number of skipped records for each reason. Reasons without records are left out. */
 export type SkippedCounts = Readonly<Partial<Record<Reason, number>>>;
 
-/** The records that a table lacks, in numbers and in words. */
+/** The counts of skipped records, with a summary and advice for users. */
 export interface Skipped extends SkippedCounts {
   /** The counts as text, such as "1,707 records without a key". */
   readonly summary: string;
@@ -48,7 +48,10 @@ const names = Object.keys(reasons) as Reason[];
 /** A reason is logged again when its count has grown by this factor. */
 const growthToLog = 10;
 
-/** Counts the records skipped since the beginning of the topic. `ApplyCounters` alone cannot: they omit a snapshot's counts and are not reset by a rebuild. */
+/**
+ * Counts the records that were skipped since the beginning of the topic. `ApplyCounters` alone is not enough, because it lacks the counts saved in a
+ * snapshot, and is not reset by a rebuild.
+ */
 export class SkippedRecords {
   readonly #counters: ApplyCounters;
   /** The amounts to add to the process's counters to get the counts since the beginning of the topic. */

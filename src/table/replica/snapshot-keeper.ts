@@ -58,7 +58,7 @@ type Restored = Pick<SnapshotReader, 'header' | 'summary'>;
 /** Placeholder settings for a topic that is known only from a snapshot. */
 const unknownSettings = { cleanupPolicy: undefined, maxMessageBytes: 0, minInsyncReplicas: 1, replicationFactor: 1 };
 
-/** A node that stops gives up its last snapshot after this time. */
+/** The time limit for writing the final snapshot when the node stops. */
 const lastWriteMsMax = 12_000;
 /** If the topic gets no records, the snapshot is rewritten after this fraction of `delete.retention.ms`, so that it never becomes too old to use. */
 const refreshPart = 0.25;
@@ -350,7 +350,7 @@ export class SnapshotKeeper {
   }
 }
 
-/** Whether a snapshot has records that the topic does not have, because it is another topic or has lost them. */
+/** Returns whether the snapshot has records that the topic lacks, because the topic was recreated or has lost records. */
 async function isAhead({ header, summary }: Restored, { topic, ends }: Opening, log: Log): Promise<boolean> {
   if (summary.entries === 0) return false;
   const hasIds = header.topicId !== undefined && topic.topicId !== undefined;

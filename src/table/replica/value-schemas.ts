@@ -6,7 +6,10 @@ import { contentTypeOf } from '../protocol/records.ts';
 
 const retryMs = 1_000;
 
-/** Returns the length of the prefix that names a value's schema. Confluent's id has 4 bytes. If those are zero, the id is Apicurio's, with 4 more. */
+/**
+ * Returns the length of the prefix that names a value's schema. Confluent's prefix is a zero byte and an id of 4 bytes. If those 4 bytes are zero too, the
+ * id is Apicurio's, which has 8 bytes.
+ */
 function framingBytes(buffer: Buffer, start: number, length: number): number {
   if (buffer[start] !== 0 || length < 5) return Math.min(length, framingBytesMax);
   return Math.min(length, buffer.readInt32BE(start + 1) === 0 ? 9 : 5);

@@ -15,7 +15,7 @@ export interface ShardGuardParts extends Pick<ReplicaParts, 'replica' | 'clock' 
 }
 
 const keysPerQuestion = 500;
-/** Limits the memory of the offered copies. The sweep offers a copy again in its next pass if there was no room for it. */
+/** Limits the memory of the dead copies that the sweep has offered for dropping. A copy that does not fit is offered again in the sweep's next pass. */
 const offeredBytesMax = 8 * 1024 * 1024;
 /** An offered copy takes about this much memory besides its key. */
 const copyBytes = 250;
@@ -30,7 +30,7 @@ const unansweredMsMax = 3_600_000;
 /** Keeps a tombstone or an expired value in memory while it hides a value at another node. See docs/adr/0019-tables-larger-than-one-node.md. */
 export class ShardGuard implements DropGuard {
   readonly #parts: ShardGuardParts;
-  /** The versions of the copies that wait for a question, are being asked about, or may be dropped. */
+  /** The versions of all offered copies: those that wait to be checked with other nodes, those being checked, and those that are cleared for dropping. */
   #offered = new Set<string>();
   #offeredBytes = 0;
   #waiting: DeadCopy[] = [];
@@ -121,7 +121,7 @@ export class ShardGuard implements DropGuard {
     const partitions = holders.all.filter((partition) => !holders.holds(partition));
     if (partitions.length === 0) return copies.map(() => false);
     const keys = copies.map(({ key }) => key);
-    // A node that is behind may not have read the older value yet.
+    // The read is linearizable, because a node that is behind may not have read the hidden value yet.
     const held = await holders.copies(keys, { partitions, consistency: { level: 'linearizable' } });
     if (held.partitions > count || held.copies.some((each) => each instanceof BitacoraError)) return undefined;
     const positions = new Map([...held.places].map(([partition, { position }]) => [partition, position]));

@@ -84,7 +84,8 @@ export class ShardedQuery {
       const { items: candidates, end } = answer;
       for await (const [{ key }, value, document] of this.#matching(candidates)) {
         const keyText = key.toString('latin1');
-        // A row may get another spelling between two rounds, and a new order of fields changes the places of all rows.
+        // Duplicates are detected by sort text, because a row may get another spelling between two rounds. A new order of key fields changes all sort
+        // texts, so the set is rebuilt then.
         let row = rowOf(key);
         while (version !== this.#finder?.placesVersion) {
           version = this.#finder?.placesVersion;

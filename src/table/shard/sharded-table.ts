@@ -24,7 +24,7 @@ import { ShardedScan } from './sharded-scan.ts';
  */
 const meetingMs = 10_000;
 
-/** This node keeps some partitions of the table, and asks other nodes for the rest. See docs/adr/0019-tables-larger-than-one-node.md. */
+/** A table of which this node keeps only some partitions. It asks other nodes for the rest. See docs/adr/0019-tables-larger-than-one-node.md. */
 export class ShardedTable extends Table {
   readonly #own: TableParts & ShardParts;
   readonly #startedMs: number;

@@ -10,7 +10,7 @@ export interface Change extends KeyState {
   readonly transition?: Transition | undefined;
   /** The value, if it matches a live query. */
   readonly match?: Decoded;
-  /** The key counts as deleted because its value does not match a live query. */
+  /** True if the key is reported as deleted only because its value does not match the live query. */
   readonly isUnmatched?: boolean;
 }
 

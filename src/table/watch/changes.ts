@@ -50,7 +50,7 @@ export class Changes {
   #usedAtMs = 0;
   readonly #removals = new Removals();
   readonly #waits = new WaitingWatchers();
-  /** These watchers wait under the names of their interests, instead of keys. */
+  /** The waiting watchers that have an `Interest`. They are indexed by the names of its postings, and not by keys. */
   readonly #interested = new WaitingWatchers(interestedPerTurn);
   readonly #interests = new Interests((name) => {
     if (name === undefined) this.#interested.wakeAll(this.#beforeNext());
@@ -88,9 +88,10 @@ export class Changes {
     const before = formerState?.record ?? (former as Version | undefined);
     const { store, lineage, clock, recentBytesMax = defaultRecentBytesMax } = this.#options;
     const state = store.state(key, clock.nowMs())!;
-    // The record may be older than the key's copy in another partition.
+    // The key's state is unchanged if the record lost to a newer copy in another partition.
     const isSame = before?.partition === state.record.partition && before.offset === state.record.offset;
-    // A record that changes nothing here may still be news to a watcher that comes from a node with records which this node has dropped.
+    // Once Kafka has deleted records, even a record that changes nothing here is kept as a change. A watcher may come from a node that still had the
+    // deleted records, and then needs the key's state.
     if (isSame && !lineage()!.logStarts.some((start) => start > 0)) return;
     const name = key.toString('latin1');
     if (!isSame) this.#tell(name, state.record);
@@ -140,7 +141,8 @@ export class Changes {
     if (this.#options.onlyGrows) return;
     const { logStarts, positions } = this.#options.lineage()!;
     for (const [partition, start] of starts.entries()) {
-      // A watcher from another node may have keys that this node has never read.
+      // Removals are tracked only if this node has read all deleted records. Otherwise a watcher from another node may have keys that this node cannot
+      // name.
       const isRead = start <= positions[partition]!;
       if (isRead && start > logStarts[partition]!) this.#removals.begin(partition, logStarts[partition]!, start);
     }
@@ -172,7 +174,7 @@ export class Changes {
     for (const listener of this.#options.store.listeners.withChanged) listener.changed(key, record);
   }
 
-  /** Call this before memory is cleared because the topic is another one or has lost records. */
+  /** Forgets all changes, and invalidates the watchers' positions. Call it before memory is cleared because the topic was recreated or has lost records. */
   clear(): void {
     this.positions.clearedAtMs = this.#options.clock.nowMs();
     this.#forget();

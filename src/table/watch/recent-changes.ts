@@ -13,7 +13,7 @@ export interface Selection {
   readonly matches: (name: string) => boolean;
   /** The most changes in a page. */
   readonly limit: number;
-  /** The watcher has a live query, so changes come with their transitions. */
+  /** Whether the watcher has a live query. Its changes then come with their transitions. */
   readonly isLive: boolean;
   /** The changes that may concern the watcher's query, or undefined if any change may. */
   readonly interest: Interest | undefined;
@@ -57,7 +57,7 @@ export class Recorded implements Version {
     this.partition = partition;
     this.offset = offset;
     this.bytes = changeBytes + 2 * name.length + record.latin1.length + 8 * base.seen.length;
-    // Each value is also kept as a document.
+    // With a transition, each value counts twice, because it is also kept as a decoded document.
     if (transition !== undefined)
       this.bytes += transitionBytes + record.latin1.length + 2 * (transition.former?.stored.latin1.length ?? 0);
     this.transition = transition;
@@ -133,7 +133,7 @@ export class RecentChanges {
     this.bytes = 0;
   }
 
-  /** Whether every change since these positions is here. */
+  /** Returns whether the list still has every change since the positions `seen`. */
   hasAllSince(seen: readonly number[]): boolean {
     return this.since.every((position, partition) => (seen[partition] ?? 0) >= position);
   }
@@ -165,7 +165,8 @@ export class RecentChanges {
       if (i >= meeting) changes.push(change.at(change.position, isLive && i >= inStep));
       else {
         const { last, lastNew, lastSeen } = mixed!.get(change.name)!;
-        // A live query that is cut off here must not keep an older value, because the next node may leave out the change that replaces it.
+        // A live query also gets the intermediate changes. If its page ends here, it must not be left with an older value, because the next node may omit
+        // the change that replaces that value.
         const shown = change === lastNew ? last : isLive && i > lastSeen ? change : undefined;
         if (shown === undefined) continue;
         changes.push(shown.at({ ...change.position, seen: [...known] }, false));

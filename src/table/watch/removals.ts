@@ -72,8 +72,8 @@ export class Removals {
   }
 
   /**
-   * Returns the starts from which a watcher must be told of removals. They may be earlier than the watcher's own: a removed record may have hidden
-   * records that the watcher has yet to see, so the watcher gets that removal again even if another node has reported it.
+   * Returns, for each partition, the offset from which a watcher must be told of removals. It may be lower than the watcher's own start. A removed record
+   * may have hidden records that the watcher has yet to see, so the watcher gets that removal again even if another node has reported it.
    */
   untold(starts: readonly number[], seen: readonly number[]): readonly number[] {
     let untold = starts;

@@ -7,7 +7,7 @@ import { pageBytesMax, type RecentChanges, type Selection } from './recent-chang
 import type { Removals } from './removals.ts';
 import { type Walk, type WatchPosition, withStarts } from './watch-position.ts';
 
-// These functions make the pages that recent changes alone cannot give. They send each key as the store has it now.
+// These functions build a watcher's pages from the store, when the list of recent changes is not enough. They send the current state of each key.
 
 type Parts = Pick<Basics, 'store' | 'clock'>;
 

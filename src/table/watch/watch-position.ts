@@ -17,7 +17,10 @@ export interface WatchPosition {
 export interface Walk {
   /** The last key that was sent. It is empty before the first key. */
   readonly after: Buffer;
-  /** The positions up to which the watcher has seen the keys after `after`, or undefined if it has seen none of them. */
+  /**
+   * For the keys that the walk has yet to reach: the positions up to which the watcher has seen their changes. It is undefined if the watcher has seen none
+   * of these keys.
+   */
   readonly since: readonly number[] | undefined;
   /** The node's positions when it sent the last keys, if they are beyond `seen`. The next node must reach them first, or it would send older states. */
   readonly reached?: readonly number[] | undefined;

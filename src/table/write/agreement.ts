@@ -65,7 +65,10 @@ export class Agreement {
     await side.append(spellingRecord(topicId, side.former?.of(topicId)?.spelling ?? example));
   }
 
-  /** An object whose identity changes whenever anything changes that owners depend on. While it is undefined, owners must wait for `settle`. */
+  /**
+   * A token for the current agreement. It becomes a new object whenever anything changes that owners depend on, so owners compare it by identity. While it
+   * is undefined, owners must wait for `settle`.
+   */
   get terms(): object | undefined {
     const { homes, replica, side } = this.#options;
     const old = homes.records.homes;
@@ -98,7 +101,7 @@ export class Agreement {
     return this.#options.side.refresh();
   }
 
-  /** Takes one step towards `terms`: proposes an agreement if there is none, or waits for a pending one. */
+  /** Does one step to reach an agreement, so that `terms` becomes defined. It proposes an agreement if there is none, or waits for a pending one. */
   settle(): Promise<void> {
     return this.#settling.join(() => this.#settle());
   }
@@ -152,7 +155,7 @@ export class Agreement {
     }
     // Once there is an agreement, plain writes go through owners too. They would all fail if Kafka allows no take-over, so that is checked first.
     if (homes.agreed === undefined) await log.checkTakeOver();
-    // An old record may have been written just now.
+    // Reads partition 0 to its end, because another node may have just written its agreement there as an old record.
     await this.#reach(0, (await log.latestEnds(0))[0]!);
     if (this.terms !== undefined || replica.partitions === undefined) return;
     const proposal = homes.agreed ?? homes.proposal(replica.partitions);

@@ -4,11 +4,11 @@ import type { KeyCopy, StoredValue } from '../../store/store.ts';
 import type { Operation, OperationKeys, Outcome, WrittenRecord } from '../protocol/operation.ts';
 import type { ShownTicket } from '../protocol/tickets.ts';
 
-/** Room for the lengths, deltas and headers of a record. */
+/** The estimated bytes that a record needs for its lengths, deltas and headers. */
 const frameBytes = 64;
 const noRecords: readonly WrittenRecord[] = [];
 
-/** Gets the outcome of a call, possibly before the method that began it returns. It must not throw. */
+/** A callback that gets the outcome of a call, possibly before the method that began the call returns. It must not throw. */
 export type Resolve = (outcome: Outcome) => void;
 /** A callback that gets the error of a call, possibly before the method that began the call returns. It must not throw. */
 export type Reject = (error: unknown) => void;
@@ -18,9 +18,9 @@ export class Call {
   readonly operation: Operation;
   readonly args: never;
   readonly declared: OperationKeys;
-  /** All declared keys; those that it writes come first. */
+  /** All keys that the operation has declared. The keys that it writes come first. */
   readonly keys: readonly Buffer[];
-  /** About the size of the arguments. */
+  /** The approximate size of the arguments, in bytes. */
   readonly bytes: number;
   /** The deadline on the monotonic clock. A ticket may shorten it. */
   deadlineMs: number;

@@ -75,7 +75,7 @@ export class Forwarding {
       const newest = outcomes.findLast((outcome) => outcome instanceof NewTicket);
       if (newest) this.#tickets.set(partition, { node: peer.id, ticket: newest.ticket, gotAtMs: clock.monotonicMs() });
       waiting.unshift(...again);
-      // Some calls are going to be tried again, and those that wait must not overtake them.
+      // After a change of owner, the waiting calls fail too. Otherwise they would overtake the failed calls, which are going to be retried.
       if (changed !== undefined) for (const { settle } of waiting.splice(0)) settle(changed);
     }
     this.#routes.delete(route);

@@ -31,7 +31,7 @@ interface Turn {
   readonly reject: Reject;
   error?: unknown;
   failingSinceMs?: number;
-  /** A later call for one of its keys may have been written. */
+  /** True if a later call may already have written one of this call's keys. */
   isOvertaken?: boolean;
 }
 
@@ -50,7 +50,7 @@ export class Lane {
   /** The node to which the calls that are under way were sent. */
   #node: unknown;
   #held: Turn[] = [];
-  /** The held calls that have been tried, by their keys. */
+  /** The held calls that have failed and wait for a retry, indexed by their keys. */
   readonly #failed = new Map<string, Turn[]>();
   #isResuming = false;
 

@@ -12,7 +12,7 @@ export function suitsOldOwner({ operation, args }: Call): boolean {
 }
 
 export interface OldOwner {
-  /** Reads linearizably. */
+  /** Returns the key's value, by a linearizable read. */
   read(key: Buffer): Promise<StoredValue | undefined>;
   write(call: Call): Promise<Outcome>;
   isLate(call: Call): boolean;
@@ -44,7 +44,8 @@ export async function runForOldOwner(call: Call, owner: OldOwner): Promise<Outco
       },
     };
     const result = call.operation.run(transaction, call.args);
-    // Only a write can have a condition, so nothing keeps a key that is only read from changing meanwhile.
+    // An operation on several keys is refused unless it writes all of them. Only a write can have a condition, so a key that is only read could change
+    // unnoticed.
     const isOnlyRead = (key: Buffer): boolean => !writes.some((write) => write.key.equals(key));
     if (call.keys.some((key) => !key.equals(call.keys[0]!)) && call.keys.some(isOnlyRead))
       throw cannot('run transactions');

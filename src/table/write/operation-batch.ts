@@ -167,7 +167,7 @@ export class OperationBatch implements Batch<Job> {
       throw new BitacoraError('log_unavailable', detail);
     }
     if (end === tenure.end) return end;
-    // One of the other records may be the marker of `bitacora rehome`.
+    // Someone else has appended to the partition. That may be the marker of `bitacora rehome`, so the agreement is read again.
     await agreement.refresh();
     if (!tenure.isValid) throw ownerChanged();
     tenure.end = end;

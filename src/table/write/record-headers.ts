@@ -29,7 +29,8 @@ export class RecordHeaders {
     const name = versionOf(version);
     const known = this.#known.get(name);
     if (known !== undefined || this.#fetches.has(name) || this.#fetches.size >= fetchesMax) return known;
-    // If compaction has removed the record, the key has a newer one, which the check for gaps finds.
+    // A record that compaction has removed counts as having no headers. The key then has a newer record, which `OperationBatch` detects when it checks for
+    // other producers' writes.
     const fetched = this.#log.headersAt(version.partition, version.offset).then(
       (headers) => headers ?? [],
       (error: BitacoraError) => error,

@@ -7,7 +7,7 @@ import type { OwnerParts } from './agreement.ts';
 export interface RehomeRequest {
   /** The partitioner to change to. If it is undefined, the agreed partitioner stays. */
   readonly partitioner?: PartitionerName | undefined;
-  /** Write tombstones for the records that nodes have written for each other into the topic. */
+  /** Whether to write tombstones for the old records in the table's topic. */
   readonly removesOldRecords?: boolean | undefined;
 }
 
@@ -59,7 +59,7 @@ async function changing<Result>({ homes }: OwnerParts, work: () => Promise<Resul
     return await work();
   } catch (error) {
     if (!(error instanceof BitacoraError)) throw error;
-    // If Kafka refuses the first record, its reason says what to do.
+    // If Kafka refused the first record, nothing has changed. Its own error is passed on, because it tells the user what to do.
     const isRefusal = errorTable[error.code].status !== 503 || error.code === 'log_rejected';
     if (isRefusal && homes.records.all.length >= oldRecords) throw error;
     const detail = `The rehome has stopped with ${error.code}, and may be partly done. Repeat it.`;

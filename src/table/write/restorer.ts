@@ -82,7 +82,10 @@ export class Restorer {
     overruns.review();
   }
 
-  /** Whether this is the tombstone of an expiry, and all records that it has replaced are older than `hidden`, which has another spelling. */
+  /**
+   * Returns whether a tombstone wrongly hides the record `hidden`, which has another spelling. That is so if the tombstone is from an expiry, and all
+   * records that it replaced are older than `hidden`.
+   */
   async #hidesByMistake({ key, copy: tombstone }: Spelled, hidden: Omit<Copy, 'isTombstone'>): Promise<boolean> {
     const { log, replica } = this.#options;
     const ending = await readAt(log, tombstone, (slices, i) => {
@@ -179,7 +182,8 @@ export class Restorer {
     const { store, replica } = this.#options;
     const { partition, by } = overrun;
     if (last === undefined || !replica.overruns.isOpen(overrun)) return false;
-    // A record in another partition keeps its rank if the restore takes the place of the owner's record.
+    // If the winning copy is in another partition, the restore is safe only if it goes to the overrun's own partition. It then keeps its original time, so
+    // that copy keeps its rank.
     if (last.partition === partition ? last.offset > by : home !== partition) return false;
     return this.#laterSpellings(overrun).every(
       ({ key, copy }) => copy.isTombstone && store.state(key, 0)?.gone === 'expired',

@@ -31,9 +31,9 @@ const tryElsewhereCodes: ReadonlySet<ErrorCode> = new Set([
 /** This is thrown if all nodes that could own the partition are too old to run the call. */
 const onlyOldOwners = Symbol('only old owners');
 
-/** Brings each call to the node that owns the partition of its keys. See docs/adr/0018-conditional-writes.md. */
+/** Routes each call to the node that owns the partition of its keys. See docs/adr/0018-conditional-writes.md. */
 export class Router {
-  /** The node is about to stop, so it leaves its partitions to others. */
+  /** True if the node is about to stop. It then leaves its partitions to other nodes. */
   isRetiring = false;
   readonly #options: OwnerParts;
   readonly #read: OldOwner['read'];
@@ -53,7 +53,7 @@ export class Router {
   /** Whether this node is the one to expire or restore the key, whose record is in this partition. */
   readonly isInCharge = (key: Buffer, partition: number): boolean => {
     const { replica, homes, holders } = this.#options;
-    // A node that keeps the key's home may not keep the partition that has the value.
+    // With SHARD, the record's partition decides, because the nodes that keep the key's home may not keep the partition that has the value.
     const seenIn = holders === undefined ? homes.of(key, replica.partitions ?? 1) : partition;
     return replica.staleMs === undefined && !this.isRetiring && this.candidates(seenIn)[0] === 'self';
   };
@@ -118,7 +118,7 @@ export class Router {
   #ownerIdOf(partition: number): string | undefined {
     const { agreement, peers, holders, clock } = this.#options;
     if (this.#partitions.get(partition)?.isOwned) return peers?.ownId;
-    // Old records name the owner only in the partition itself.
+    // With old records, the owner is recorded only in the partition itself. A node that does not keep the partition relies on what its holders report.
     if (!this.#keeps(partition) && agreement.whyOldRecords !== undefined) return holders!.ownerOf(partition);
     const owner = agreement.ownerOf(partition);
     return owner !== undefined && Math.abs(clock.nowMs() - owner.timestampMs) < ownerMsMax ? owner.node : undefined;

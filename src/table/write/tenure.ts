@@ -15,7 +15,7 @@ const renewAfterMs = 3_600_000;
 /** After this time, a tenure sends nothing, not even the retry of a batch in flight. A tenure can get this old if the machine sleeps. */
 const tenureMsMax = 2 * renewAfterMs;
 
-/** The time during which this node owns a partition, with one epoch and under one agreement. */
+/** One period in which this node owns a partition. It has one producer epoch and one agreement. */
 export class Tenure implements BatchSender {
   readonly terms: object | undefined;
   readonly topic: TopicDescription | undefined;
@@ -80,7 +80,8 @@ export class Tenure implements BatchSender {
   }
 
   /**
-   * Limits the call's deadline to that of its ticket. Returns a new ticket if the sender must send the call again, so that the call does not queue in vain.
+   * Checks a forwarded call's ticket before the call is queued, and limits the call's deadline to that of the ticket. Returns a new ticket if the sender
+   * must send the call again, so that the call does not wait in the queue only to be refused.
    */
   admit(call: Call): NewTicket | undefined {
     const { ticket } = call;

@@ -43,7 +43,7 @@ import { checkGroup, checkWrite, checkWrittenKey } from './write-checks.ts';
 
 export interface WritesOptions extends WriteParts {
   readonly format?: TableFormat;
-  /** Refuse all writes. */
+  /** If true, all writes are refused. */
   readonly readOnly?: boolean;
   /** If false, this process never owns a partition, because no node can reach it. It then writes like any other producer. */
   readonly isOwner?: boolean;
@@ -184,8 +184,8 @@ export class Writes {
   }
 
   /**
-   * Makes each write as `write` does, with one promise and one deadline for all. An error in `writes` is returned as the outcome
-   * at its index. When a write ends, the function at its index in `onEnded` is called.
+   * Performs independent writes with one shared deadline, and returns an outcome for each. An item of `writes` that is an error is returned as its own
+   * outcome. When a write ends, the callback at its index in `onEnded` is called.
    */
   writeEach(
     writes: readonly (OwnedWrite | BitacoraError)[],
