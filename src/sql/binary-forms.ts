@@ -1,11 +1,11 @@
-// PGlite can convert any type to its binary form, but so slowly that a million rows would pass the time limit of a statement.
+// Converts common types to PostgreSQL's binary form. PGlite can convert any type, but so slowly that a million rows would exceed a statement's time limit.
 import type { Cell } from './statement.ts';
 
 const dayMs = 86_400_000;
 const daysIn400Years = 146_097;
 const epochMs = Date.UTC(2000, 0);
 const timePattern = /^(\d+)-(\d+)-(\d+)(?: (\d+):(\d+):(\d+)(?:\.(\d+))?(?:([+-])(\d+):?(\d*):?(\d*))?)?( BC)?$/;
-/** PostgreSQL sends these signs and scales for numbers without digits. */
+/** The sign and scale fields, in hex, that PostgreSQL sends for NaN and the infinities. */
 const specialNumbers: Readonly<Record<string, string>> = {
   NaN: 'c0000000',
   Infinity: 'd0000020',

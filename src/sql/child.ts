@@ -1,4 +1,4 @@
-// This is the program of a SQL process. Without a node as its parent, it only prepares PGlite's files, as the image's build does.
+// The entry point of a SQL process. If no node started it, it only creates the cache of PGlite's files and exits. The image's build uses that.
 import { Postgres } from './catalogue/postgres.ts';
 import type { Task } from './child/duck.ts';
 import { Engine } from './child/engine.ts';
@@ -14,7 +14,7 @@ import {
   type ToNode,
 } from './link.ts';
 
-/** One job of the node, in this process. */
+/** The SQL process's side of a job. It sends the job's questions to the node, and matches the answers to them. */
 class ChildJob implements Task {
   readonly #id: number;
   readonly #ending = new AbortController();
@@ -67,7 +67,7 @@ function die(): void {
 
 async function serve(bytesMax: number, parentId: number): Promise<void> {
   startWatchdog(bytesMax, parentId);
-  // Ctrl-C reaches all processes of a terminal, and the node decides what it means.
+  // Ctrl-C reaches all processes of a terminal. This process ignores the signal, and leaves the shutdown to the node.
   process.on('SIGINT', () => {});
   process.on('disconnect', die);
   const engine = new Engine(bytesMax);

@@ -7,19 +7,19 @@ export interface Excerpt {
   readonly offset: number;
 }
 
-/** Holds the modes of a transaction that a statement names. */
+/** The transaction modes given in a statement such as BEGIN or SET TRANSACTION. */
 export interface TransactionModes {
   /** The isolation level in lower case, such as `repeatable read`. */
   readonly isolation?: string | undefined;
   readonly isReadOnly?: boolean | undefined;
 }
 
-/** Says what a statement asks for. `SqlService` runs `query` and `show`. The others concern only a door's session. */
+/** The kind of a statement, with its arguments. `SqlService` runs `query` and `show`. The door that owns the session handles the other kinds. */
 export type Command =
   | { readonly kind: 'query' }
   /** The names of settings are in lower case. */
   | { readonly kind: 'show'; readonly name: string }
-  /** RESET and SET TO DEFAULT have no value. */
+  /** `value` is undefined for RESET and for SET TO DEFAULT. */
   | { readonly kind: 'set'; readonly name: string; readonly value: string | undefined; readonly isLocal: boolean }
   | { readonly kind: 'resetAll' | 'unlisten' }
   | { readonly kind: 'begin' | 'setTransaction' | 'setSessionTransactions'; readonly modes: TransactionModes }
@@ -45,5 +45,5 @@ export type Command =
   | { readonly kind: 'discard'; readonly target: 'all' | 'plans' | 'sequences' | 'temp' }
   | { readonly kind: 'refused'; readonly fault: SqlFault };
 
-/** One statement of a text. */
+/** One parsed statement from a text that may contain several. */
 export type Parsed = Excerpt & Command;

@@ -1,7 +1,7 @@
-/** A SQL process needs this much memory. It takes about 500 MiB before the first row, and 730 MiB to start without the cache of PGlite's files. */
+/** The minimum memory of a SQL process. It uses about 500 MiB before the first row, and 730 MiB to start if PGlite's files are not cached. */
 export const processBytesMin = 768 * 2 ** 20;
 
-/** Returns at most this many notices. If there are more, the last one says so. */
+/** Limits a list to `countMax` notices. If it cuts any, the last notice says that some were left out. */
 export function firstNotices(notices: readonly string[], countMax: number): readonly string[] {
   if (notices.length <= countMax) return notices;
   return [...notices.slice(0, countMax - 1), 'Further notices are left out.'];

@@ -4,7 +4,7 @@ import type { FeedRequest } from './copy/messages.ts';
 import { SqlError, type SqlFault } from './sql-error.ts';
 import type { Cell, Description, ResultColumn, Statement } from './statement.ts';
 
-// The messages between a node and its SQL process are plain data, for V8's serializer.
+// The messages between a node and its SQL process. They must be plain data, because V8's serializer copies them.
 
 export interface NamedColumn extends ResultColumn {
   /** PostgreSQL's name of the type, such as `numeric(12,2)`. */
@@ -84,7 +84,7 @@ export type ToNode =
   | { readonly kind: 'reply'; readonly job: number; readonly outcome: Outcome; readonly health: Health }
   | { readonly kind: 'question'; readonly job: number; readonly id: number; readonly question: Question };
 
-/** The process writes this to its standard error before it ends itself for lack of memory. */
+/** The SQL process writes this text to standard error before it kills itself for using too much memory. */
 export const memoryMark = 'bitacora: out of memory';
 
 export async function outcomeOf(work: () => unknown): Promise<Outcome> {

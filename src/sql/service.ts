@@ -39,7 +39,7 @@ export interface SqlServiceOptions extends MemoryFacts {
   readonly metrics: Metrics;
 }
 
-/** A statement and its parameters may have this size together. */
+/** The size limit for a statement's text and its parameters together. */
 export const statementBytesMax = 1024 * 1024;
 const parametersMax = 65_535;
 
@@ -87,7 +87,7 @@ export class SqlService {
     this.#checkPackages();
   }
 
-  /** Returns the statements of a text, without empty ones. It rejects for a syntax error. A write is an item of the kind `refused`. */
+  /** Splits a text into its statements, and omits empty ones. Rejects on a syntax error. A statement that writes is returned with the kind `refused`. */
   split(client: SqlClient, text: string, signal: AbortSignal): Promise<Parsed[]> {
     return this.#once(client, { kind: 'split', text }, signal);
   }
@@ -101,7 +101,7 @@ export class SqlService {
     return this.#once(client, { kind: 'describe', statement }, signal);
   }
 
-  /** Runs one SELECT, VALUES, TABLE or SHOW. The result is pulled, so a slow reader holds only one batch in the node. */
+  /** Runs one SELECT, VALUES, TABLE or SHOW. Batches are fetched only on request, so the node holds at most one batch for a slow reader. */
   async run(client: SqlClient, statement: Statement, options: RunOptions): Promise<SqlResult> {
     const release = client.hold?.();
     const fail = (error: unknown): never => {

@@ -1,15 +1,15 @@
-/** Holds what PostgreSQL tells of an error. It is plain data, so that it can pass between processes. */
+/** The fields of a PostgreSQL error. It is plain data, so that it can be sent between processes. */
 export interface SqlFault {
   /** PostgreSQL's SQLSTATE, such as `42703`. */
   readonly state: string;
   readonly message: string;
   readonly detail?: string | undefined;
   readonly hint?: string | undefined;
-  /** The place in the statement. It counts code points, from 1. */
+  /** The position of the error in the statement, in code points, counted from 1. */
   readonly position?: number | undefined;
 }
 
-/** A statement has failed, or is refused. */
+/** The error for a statement that has failed or is refused. */
 export class SqlError extends Error {
   readonly fault: SqlFault;
 
@@ -20,7 +20,7 @@ export class SqlError extends Error {
   }
 }
 
-/** Refuses something that PostgreSQL would do. `what` is the subject of the message, and `hint` says what to do instead. */
+/** Returns the error for a PostgreSQL feature that is not supported here. The message is "`what` is not supported.", and `hint` says what to do instead. */
 export function unsupported(what: string, hint?: string, position?: number): SqlError {
   return new SqlError({ state: '0A000', message: `${what} is not supported.`, hint, position });
 }

@@ -1,7 +1,7 @@
 /** Holds the settings that a client has changed with `SET`, by their names in lower case. */
 export type Settings = Readonly<Record<string, string>>;
 
-/** A value in PostgreSQL's text form if it is a string, or in the binary form if it is bytes. */
+/** A value in a row or a parameter. A string is PostgreSQL's text form, and bytes are its binary form. */
 export type Cell = string | Uint8Array | null;
 
 export interface ResultColumn {
@@ -20,7 +20,7 @@ export interface Description {
 
 export interface Statement {
   readonly text: string;
-  /** The client may state the types of parameters. A missing type, or 0, is inferred. */
+  /** The OIDs of the parameters' types, as the client declares them. PostgreSQL infers a type that is missing or 0. */
   readonly parameterTypes?: readonly number[] | undefined;
   readonly parameters?: readonly Cell[] | undefined;
   /** Says which columns the client wants in binary form. A single item applies to all columns. */

@@ -16,8 +16,8 @@ export const nodeSizes: ArenaSizes = {
 };
 
 /**
- * Returns the sizes for a memory limit. Compaction needs two extra chunks, so a chunk is a small part of the memory. It still holds eight of the
- * largest values.
+ * Returns the arena's sizes for a memory limit. A chunk is a small part of the memory, because compaction needs two extra chunks. The chunk size is
+ * at least eight times the largest value, before it is rounded down to a power of two and capped at 64 MiB.
  */
 export function sizesFor(memoryBytes: number, valueBytesMax: number): ArenaSizes {
   const bytes = Math.max(memoryBytes / 64, 8 * Math.max(valueBytesMax, 1024 * 1024));

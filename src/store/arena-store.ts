@@ -50,12 +50,15 @@ export interface ArenaStoreOptions {
 
 const empty = Buffer.alloc(0);
 const emptyView = new DataView(empty.buffer, 0, 0);
-/** A sweep gives the compactor one entry for every this many entries that it checks, because compacting an entry takes longer than checking it. */
+/** A sweep compacts one entry for every this many that it checks, because compacting an entry takes longer than checking it. */
 const sweptPerCompacted = 8;
 const droppedPerStepMax = 512;
 /** A page of `scan` ends after skipping this many keys without a value. Most keys have a value, so that is rare. */
 const passedPerPageMax = 10_000;
-/** A page of `changes` ends after skipping this many unchanged keys, which takes a millisecond or two. If little has changed, it skips nearly all keys. */
+/**
+ * A page of `changes` ends after skipping this many unchanged keys, which takes a millisecond or two. Without the limit, one page could scan nearly
+ * all keys when little has changed.
+ */
 const unchangedPerPageMax = 2_000;
 
 /**
@@ -87,7 +90,7 @@ export class ArenaStore implements Store {
   #sourceBuffer: Buffer = empty;
   #values = 0;
   #tombstones = 0;
-  /** The number of copies that lose to a copy in another partition. While it is 0, a write takes only one look-up. */
+  /** The number of beaten copies, which lose to a copy of their key in another partition. While it is 0, a write needs only one hash look-up. */
   #beatenCount = 0;
   #splitKeys = 0;
   #droppedTo: number[] = [];
@@ -214,7 +217,7 @@ export class ArenaStore implements Store {
   }
 
   sweep(nowMs: number, entriesMax: number, expired?: ExpiredValues): boolean {
-    // Lets go of the buffer, which may be large.
+    // Release the last record's buffer, which may be large, so that it can be garbage-collected.
     this.#sourceBuffer = empty;
     this.#source = emptyView;
     const isRoundOver = this.#building !== undefined || this.#sweeper.dropSome(nowMs, entriesMax, expired);
@@ -306,17 +309,20 @@ export class ArenaStore implements Store {
     return this.#index !== undefined;
   }
 
-  /** For each partition, the offset from which entries know whether their records have headers. A missing partition counts as 0. */
+  /**
+   * For each partition, the offset from which entries record whether they have headers. Older entries come from a snapshot that did not record that.
+   * A missing partition counts as 0.
+   */
   get headersKnownFrom(): readonly number[] {
     return [...this.#entries.headersKnownFrom];
   }
 
-  /** Starts a pass over all entries. It is invalid once the store is cleared. */
+  /** Starts a dump, which copies all entries in steps. Clearing the store invalidates the dump. */
   dump(): StoreDump {
     return new StoreDump(this.#entries, this.#table, this.#isIndexed ? this.#index : undefined);
   }
 
-  /** Clears the store, to be filled from a dump whose key hashes were made with `hash`. */
+  /** Clears the store, and returns a `StoreRestore` that fills it from a dump. `hash` must be the function that made the dump's key hashes. */
   restore(hash: KeyHash, totals: DumpTotals, headersKnownFrom: readonly number[] = []): StoreRestore {
     this.clear();
     for (const offset of headersKnownFrom) this.#entries.headersKnownFrom.push(offset);
@@ -395,8 +401,8 @@ export class ArenaStore implements Store {
   }
 
   /**
-   * Writes a value or a tombstone. The winning copy of a key is stored under the key's hash. All other copies are under `hash ^ 1`, which is in the
-   * same segment of the table; they have ids, but are not in the index.
+   * Writes a value or a tombstone. The winning copy of a key is stored under the key's hash. Beaten copies are stored under `hash ^ 1`, which is in
+   * the same segment of the hash table. Beaten copies have ids, but are not in the ordered index.
    */
   #write(record: RecordView, isTombstone: boolean, droppableAtMs: number | undefined): boolean {
     const { buffer, keyStart, keyEnd, partition } = record;

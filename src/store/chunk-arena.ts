@@ -1,14 +1,14 @@
 import { FatalError } from '../runtime/errors.ts';
 import type { NewsPort, Share } from './share.ts';
 
-/** Entries start at multiples of this size, a *granule*, so that 32-bit references reach 32 GiB. */
+/** The size of a *granule*. Entries start at multiples of it, so 32-bit references can address 32 GiB. */
 export const granuleBytes = 8;
 const granuleBits = 3;
 const firstChunkBytes = 64 * 1024;
 /** Up to this length, copying word by word is faster than calling into V8. */
 const wordCopyBytesMax = 192;
 
-/** Bytes, and a view of the same bytes. */
+/** A piece of memory, as both a Buffer and a DataView. */
 export interface Memory {
   readonly bytes: Buffer;
   readonly view: DataView;
@@ -85,7 +85,7 @@ export class ChunkArena {
     this.#chunksMax = 2 ** (32 - this.#shift);
   }
 
-  /** Memory of all chunks, the spare ones included. */
+  /** The memory of all chunks, including the spare ones. */
   get capacityBytes(): number {
     return this.#capacityBytes + this.#spares.length * this.chunkBytes;
   }
@@ -108,7 +108,7 @@ export class ChunkArena {
     return (reference & this.#mask) * granuleBytes;
   }
 
-  /** Reserves `bytes`, in whole granules, and returns the reference. */
+  /** Allocates `bytes` for an entry, and returns its reference. `bytes` must be a multiple of `granuleBytes`. */
   reserve(bytes: number): number {
     if (bytes > this.chunkBytes) return this.#reserveAlone(bytes);
     let chunk = this.#current;
@@ -186,7 +186,7 @@ export class ChunkArena {
     this.#deadBytes = 0;
   }
 
-  /** Starts a new chunk. Chunks double up to their full size, so a small store takes little memory. */
+  /** Starts a new chunk. Each new chunk is about as large as all earlier ones together, up to `chunkBytes`, so a small store takes little memory. */
   #open(bytes: number): Chunk {
     const [fullNumber, full] = [this.#currentNumber, this.#current];
     let capacity = Math.min(this.chunkBytes, firstChunkBytes);

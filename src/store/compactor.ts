@@ -4,9 +4,9 @@ import { EntryCursor } from './entry-layout.ts';
 
 /** Compaction starts when this share of the used memory is dead, or sooner if memory is short. */
 const deadShareUsual = 0.2;
-/** The lowest share of dead memory that compaction aims for. Keeping to it moves about ten bytes for each byte that is written. */
+/** The lowest target for the share of dead memory. At this target, compaction moves about ten bytes for each byte that is written. */
 const deadShareMin = 0.05;
-/** Compaction aims to reclaim this many dead bytes for each byte written. A factor of 1 would only keep the balance. */
+/** Compaction aims to reclaim this many dead bytes for each byte written. With a factor of 1, dead memory would stop growing but never shrink. */
 const reclaimedPerWritten = 1.6;
 /**
  * These three constants limit one call to some tens of microseconds, or to a millisecond or two after a record of one MiB. With records that large,
@@ -25,9 +25,8 @@ export interface Room {
 export type Relocate = (reference: number, entry: EntryCursor) => void;
 
 /**
- * Reclaims the memory of dead entries. It picks the chunk with the largest dead share and moves the live entries to
- * where new ones go, which frees the chunk. It works in small steps as entries are written, so no call takes long and
- * at most about a fifth of the memory is dead.
+ * Reclaims the memory of dead entries. It picks the chunk with the largest dead share, and moves its live entries to the current chunk. That frees
+ * the old chunk. It works in small steps as entries are written, so no call takes long, and usually at most a fifth of the memory is dead.
  */
 export class Compactor {
   readonly #arena: ChunkArena;
@@ -39,7 +38,7 @@ export class Compactor {
   #chunkNumber = 0;
   #position = 0;
   #owedBytes = 0;
-  /** If no chunk was worth compacting, the compactor looks again when this many bytes are dead. */
+  /** After a search finds no chunk worth compacting, the compactor does not search again until this many bytes are dead. */
   #deadBytesAtNextLook = 0;
 
   /** Compaction waits for `deadBytesMin` dead bytes. Otherwise, a small table that changes all the time would move four entries for each write. */
@@ -58,7 +57,7 @@ export class Compactor {
     this.work(entriesPerCall + bytes / writtenBytesPerEntry);
   }
 
-  /** Schedules compaction work for entries that died without anything being written. */
+  /** Adds compaction work in proportion to `bytes`, without doing any yet. Call it for entries that are dropped rather than overwritten. */
   owe(bytes: number): void {
     this.#owedBytes += bytes * (reclaimedPerWritten / this.#deadShareMax);
   }

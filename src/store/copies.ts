@@ -9,7 +9,7 @@ export interface Copy {
 /** The fields that decide which copy of a key wins. */
 type Contender = Pick<Copy, 'partition' | 'timestampMs'> & Partial<Copy>;
 
-/** A time in the year 2109. A producer with a later timestamp has made a mistake, such as sending microseconds. */
+/** A time in the year 2109. A later timestamp is taken as a producer's mistake, such as sending microseconds. */
 const timestampMsMax = 2 ** 42;
 
 /** Returns the timestamp by which copies of a key are compared. A timestamp from `timestampMsMax` on counts as 0, so that it loses. */
@@ -42,7 +42,7 @@ export function valuesAmong(counts: {
   return counts.entries - counts.tombstones - counts.beaten;
 }
 
-/** Counts beaten copies, and the keys that have some, in a walk through the entries by hash. */
+/** Counts beaten copies, and the keys that have any. The copies must be added in the order of their hashes. */
 export class CopyCount {
   /** Copies that another partition's copy beats. */
   beaten = 0;

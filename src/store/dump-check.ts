@@ -5,7 +5,10 @@ import { IdSet } from './id-set.ts';
 import type { KeyHash } from './key-hash.ts';
 import { slotBytes } from './store-dump.ts';
 
-/** Zeros follow the entries, so that reading a damaged varint stops there. Fields of fixed size have up to 8 bytes. */
+/**
+ * This many zeros are appended to a block's entries, so that reading a damaged varint stops inside the buffer. The padding also covers the fixed-size
+ * fields, which have up to 8 bytes each.
+ */
 const paddingBytes = 64;
 
 /** A fault in a block. `at` is its byte offset in the block's entries, and `what` describes it. */
@@ -73,7 +76,7 @@ export class DumpCheck {
       return 'the entry is cut short';
     }
     const { keyStart, keyEnd, valueEnd, contentTypeStart, contentTypeEnd } = entry;
-    // Check both ends, because `bytes` has only 32 bits and may have overflowed.
+    // Check `valueEnd` as well as `entry.bytes`, because `entry.bytes` has only 32 bits and may have overflowed.
     if (!(valueEnd <= end && position + entry.bytes <= end && keyEnd > keyStart))
       return 'the entry is cut short or has no key';
     if (contentTypeStart >= 0 && contentTypeEnd !== keyStart)

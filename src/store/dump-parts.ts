@@ -18,7 +18,7 @@ export interface DumpPart extends PartName {
 
 /** Keeps sort orders, such as indexes of fields, that live outside the store but are saved in its snapshots. */
 export interface PartKeeper {
-  /** Called before the first entry is taken. `end` follows, also if the dump fails. */
+  /** Starts saving the sort orders. It is called before the dump takes its first entry. `end` is always called afterwards, even if the dump fails. */
   beginDump(): { readonly parts: readonly DumpPart[]; end(): void };
   /** The parts that the keeper would save if a dump began now. */
   readonly ready: readonly PartName[];
@@ -30,7 +30,10 @@ export interface PartKeeper {
 
 export const keyOrderName: PartName = { name: 'keys', version: 1 };
 
-/** Yields the ids in the order of their keys. Each key that exists from the first piece to the last appears once, and other keys may appear. */
+/**
+ * Yields the ids in the order of their keys, in pieces. The store may change between pieces. A key that exists the whole time appears exactly once. A
+ * key that is added or dropped meanwhile may or may not appear.
+ */
 export function* keyOrderPieces(index: OrderedIndex, entries: Entries): Generator<Buffer, void> {
   for (let first = Buffer.alloc(0); ; ) {
     const piece = Buffer.allocUnsafeSlow(Math.min(idsPerPiece, index.count) * idBytes);

@@ -6,11 +6,11 @@ import type { Share } from './share.ts';
 
 const firstBit = 1 << 31;
 
-/** The order of keys that a dump had. */
+/** The order of the keys, as a snapshot saved it. */
 export interface SavedOrder {
   /** The ids in the order of their keys, as `keyOrderPieces` wrote them. */
   readonly pieces: readonly Buffer[];
-  /** The ids that still belong to the keys that had them in the dump, without those of beaten copies. */
+  /** The ids whose place in the saved order is still valid. It excludes ids that were freed since the restore, and the ids of beaten copies. */
   readonly ids: IdSet;
 }
 
@@ -26,12 +26,13 @@ export interface KeysById {
   compareIds(left: number, right: number): number;
 
   /**
-   * Returns a word with three bytes of the key from `depth` on. Its last two bits say how many of these bytes exist. These words sort like the
-   * keys. They are signed, with the first bit flipped, since V8 may allocate an object for an unsigned 32-bit number.
+   * Packs three bytes of the key, from offset `depth`, into a 32-bit word for sorting. The lowest two bits say how many of the three bytes exist.
+   * Words sort in the same order as those bytes. They are signed, with the top bit flipped, because V8 may allocate an object for an unsigned 32-bit
+   * number.
    */
   wordAt(id: number, depth: number): number;
 
-  /** Brings the keys of `ids[start, end)` into the processor's cache. In one tight loop, the cache misses overlap. */
+  /** Prefetches the keys of `ids[start, end)` into the processor's cache. Reading them in one tight loop lets the cache misses overlap. */
   touch(ids: PagedUint32, start: number, end: number): void;
 
   /** The key as latin1. */
@@ -44,14 +45,16 @@ const shortKeyBytes = 64;
 const usualKeyEnd = 32;
 
 /**
- * Finds entries by reference and, in an ordered store, by *id*. A key keeps its id for as long as the store knows it,
- * so the index does not change when an entry is overwritten or moved. The entry holds its id, which saves look-ups a
- * cache miss.
+ * Finds entries by reference and, in an ordered store, by *id*. A key keeps its id for as long as it is in the store, so the index does not change
+ * when an entry is overwritten or moved. Each entry also stores its own id, which saves a cache miss in each look-up.
  */
 export class Entries implements KeysByReference, KeysById {
   readonly arena: ChunkArena;
   readonly hasIds: boolean;
-  /** For each partition, the offset below which entries come from a snapshot that did not note headers. All cursors share this array. */
+  /**
+   * For each partition, the offset from which entries record whether they have headers. Older entries come from a snapshot that did not record that.
+   * All cursors share this array.
+   */
   readonly headersKnownFrom: number[] = [];
   /** The key order from a snapshot. A restore sets it, and `buildIndex` takes it when it starts. */
   savedOrder: SavedOrder | undefined;
@@ -62,7 +65,7 @@ export class Entries implements KeysByReference, KeysById {
   readonly #freeIds = new PagedUint32();
   /** Stores the result of `touch`, so that the compiler cannot remove its reads. */
   readonly #touched = new Int32Array(1);
-  /** The entry that was read last, by whatever method. */
+  /** The most recently read entry. Every method that reads an entry overwrites it. */
   readonly cursor: EntryCursor;
 
   constructor(chunkBytes: number, hasIds: boolean, share?: Share) {
@@ -102,7 +105,7 @@ export class Entries implements KeysByReference, KeysById {
     return this.#references.length - 1;
   }
 
-  /** Makes room for the ids of a dump. Each must then get `moveId` or `removeId`. */
+  /** Makes room for the ids of a dump, up to `idEnd`. The caller must then call `moveId` or `removeId` for each new id. */
   extendIds(idEnd: number): void {
     this.#references.extend(idEnd);
   }
@@ -217,7 +220,7 @@ export class EntryWalk {
   step(): boolean {
     for (;;) {
       const chunk = this.#chunk;
-      // A new chunk may have taken the place of one that was freed.
+      // Test `isFree` on the chunk object itself, because a new chunk may have reused a freed chunk's number.
       if (chunk === undefined || chunk.isFree || this.#next >= chunk.end) {
         this.#chunkNumber += 1;
         this.#next = 0;

@@ -20,7 +20,7 @@ import type { RecordView, StoredValue } from './record-types.ts';
  * ordered store).
  */
 
-/** Increase this with every change that older versions would misread: snapshots contain entries as they are here. */
+/** The version of the layout above. Snapshots store entries in this layout, so increase it with every change that older versions would misread. */
 export const entryLayoutVersion = 2;
 
 /** The size of the smallest entry. A key of one byte without a value takes 11 bytes, which are rounded up to whole granules. */
@@ -46,7 +46,7 @@ const varintUnitMax = 2 ** 49;
 /** A varint below this takes up to four bytes, and can be computed with 32-bit arithmetic. */
 const shortVarintMax = 1 << 28;
 
-/** The size of the entry for a record, in whole granules. A tombstone has no value. */
+/** Returns the size in bytes of a record's entry, rounded up to whole granules. A tombstone's entry stores no value. */
 export function entryBytes(
   record: RecordView,
   isTombstone: boolean,
@@ -220,7 +220,7 @@ class CopiedValue implements StoredValue {
   }
 }
 
-/** A decoded entry, reused for one entry after another. */
+/** Decodes entries. One cursor is reused for many entries, and each `read` overwrites its fields. */
 export class EntryCursor {
   chunk!: Chunk;
   partition = 0;
@@ -246,7 +246,7 @@ export class EntryCursor {
   #traits = 0;
   #at = 0;
 
-  /** Without `headersKnownFrom` (see `Entries`), every entry counts as having headers. */
+  /** `headersKnownFrom` has, for each partition, the offset from which entries record whether they have headers. Without it, `hasHeaders` is always true. */
   constructor(hasId: boolean, headersKnownFrom?: readonly number[]) {
     this.#hasId = hasId;
     this.#headersKnownFrom = headersKnownFrom;
@@ -284,7 +284,7 @@ export class EntryCursor {
     const { keyStart, keyEnd } = this;
     const { bytes } = this.chunk;
     const key = Buffer.allocUnsafe(keyEnd - keyStart);
-    // A call into Node.js takes as long as this loop does for some dozen bytes.
+    // Copy short keys in a loop, because a call of `Buffer.copy` costs as much as looping over a few dozen bytes.
     if (key.length > 48) bytes.copy(key, 0, keyStart, keyEnd);
     else for (let at = keyStart; at < keyEnd; at += 1) key[at - keyStart] = bytes[at]!;
     return key;

@@ -1,7 +1,7 @@
 import type { EntryCursor } from './entry-layout.ts';
 import type { KeyCopy, KeyState, StoredValue } from './store.ts';
 
-// These functions copy an entry into the results of a store, which stay valid when the store changes.
+// These functions copy an entry out of the arena into a result object, which stays valid when the store changes.
 
 export function stateOf(key: Buffer, entry: EntryCursor, nowMs: number): KeyState {
   const gone = entry.goneBy(nowMs);

@@ -1,4 +1,4 @@
-/** Headers with a time in milliseconds since the epoch, in ASCII digits. */
+/** The names of the record headers that hold a time, as milliseconds since the epoch in ASCII digits. */
 export const timeHeaders = {
   /** When the value expires. */
   expiresAt: 'bitacora-expires-at',

@@ -13,14 +13,14 @@ const idsPerYield = 2_048;
 const placedIdsPerYield = 65_536;
 /** Adding one key to the index takes about as long as sorting this many. */
 const sortedPerAdded = 2;
-/** The first `samplesFirst` keys of a saved order are all checked, and after them one in `idsPerSample`. */
+/** A saved order is verified by sampling: all of its first `samplesFirst` keys are compared, and after that one key in `idsPerSample`. */
 const samplesFirst = 1_024;
 const idsPerSample = 256;
 
 /**
- * Builds the ordered index in steps. It sorts the keys that exist now, unless they came in sorted runs or a snapshot had the order of most of them.
- * Then it adds the remaining keys, and those that have arrived meanwhile, one by one. New keys have new ids, because no id is reused and no key is
- * dropped until the index is built. Beaten copies are left out.
+ * Builds the ordered index in steps. First it sorts the keys that exist now. It skips the sort if the keys arrived in sorted runs, or if a snapshot
+ * saved the order of most of them. Then it adds the remaining keys one by one, including those that arrived meanwhile. New keys always have higher
+ * ids, because no id is reused and no key is dropped until the index is built. Beaten copies are left out.
  */
 export function* buildIndex(
   index: OrderedIndex,
@@ -70,8 +70,8 @@ function* appendSorted(
 }
 
 /**
- * Appends the ids of a saved order to the index and returns them. Returns undefined if the order does not fit the keys. Comparing all keys would
- * cost a cache miss for each, so it relies on the snapshot's checksums and compares samples.
+ * Appends the ids of a saved order to the index, and returns them as a set. Returns undefined if the keys are not in that order. It compares only
+ * samples and otherwise trusts the snapshot's checksums, because each comparison costs a cache miss.
  */
 function* appendSaved(
   index: OrderedIndex,

@@ -46,8 +46,8 @@ export function pageOf<T>(
 }
 
 /**
- * Implements `Store.hashesFrom` by id. Ids follow roughly the order of the topic, so their entries are neighbors in memory, and their values are
- * often in order. That saves an index of a field most of its cache misses.
+ * Returns the key hashes for one step of a walk in the order of ids, from the id `start`. Ids roughly follow the topic's order, so consecutive
+ * entries are close in memory, and their values are often sorted. That avoids most cache misses when a field's index is built.
  */
 export function hashesById(
   all: Entries,

@@ -4,14 +4,14 @@ import type { OrderedIndex } from './ordered-index.ts';
 import { PagedUint32 } from './paged-uint32.ts';
 import type { RecordView } from './record-types.ts';
 
-/** Runs are tracked only while they have `idsPerRun` ids on average, not counting the first `spareRuns` runs. */
+/** Tracking stops if the runs average fewer than `idsPerRun` ids. The first `spareRuns` runs do not count towards that average. */
 const idsPerRun = 64;
 const spareRuns = 256;
 const idsPerRunMax = 8_192;
 
 /**
- * Tracks runs while a store is filled. A run is a series of consecutive ids from one partition whose keys rise, as the keys in a table of records
- * do. Sorting whole runs reads only a few keys.
+ * Tracks sorted runs of keys while a store is filled. A run is a series of consecutive ids from one partition with ascending keys, as in a table of
+ * records. The index can then be built by sorting whole runs, which reads only a few keys.
  */
 export class KeyRuns {
   readonly #entries: Entries;

@@ -58,7 +58,7 @@ export function* sortByKey(ids: PagedUint32, keys: KeysById, secretSeed: number)
       }
       continue;
     }
-    // The pivot is the median of three random words, so that nobody can choose keys that sort slowly.
+    // The pivot is the median of three random words, so that a client cannot choose keys that sort slowly.
     const pivot = medianOf(randomWord(start, end), randomWord(start, end), randomWord(start, end));
     let lessEnd = start;
     let greaterStart = end;

@@ -5,19 +5,22 @@ const firstSlots = 64;
 /** The maximum load factor of a segment, in tenths. */
 const usedTenthsMax = 8;
 const depthMax = 24;
-/** Limits how far the directory grows to split one segment. */
+/** The directory is not doubled if it would then have more than this many places per segment. The full segment grows instead. */
 const placesPerSegmentMax = 8;
 /** The highest average load factor that `presize` aims for, in tenths. */
 const presizedTenths = 7;
 const segmentsPerYield = 64;
-/** The directory is sent to readers in messages of this many places, because Node.js compares each shared buffer in a message with all the others. */
+/**
+ * The directory is sent to readers in messages of up to this many places. Node.js compares each shared buffer in a message with all the others, so
+ * one large message would take quadratic time.
+ */
 const placesPerNews = 128;
 
 /** A small hash table. Slot i has a hash at 2i and a reference at 2i + 1; reference 0 marks an empty slot. */
 class Segment {
   slots: Int32Array;
   used = 0;
-  /** How many leading bits all its hashes share. */
+  /** The number of leading bits that all hashes in this segment share. */
   depth: number;
 
   constructor(slots: Int32Array, depth: number) {
@@ -129,7 +132,7 @@ export class KeyTable {
     const { slots } = segment;
     const mask = slots.length - 1;
     let hole = slotOf(slots, hash, reference);
-    // Closes the gap: moves later entries into it, unless that would put one before its first slot.
+    // Close the gap by moving later entries back into it. An entry stays if the move would put it before the slot at which its probing starts.
     for (let at = (hole + 2) & mask; slots[at + 1] !== 0; at = (at + 2) & mask) {
       const first = (slots[at]! << 1) & mask;
       if (((at - first) & mask) < ((at - hole) & mask)) continue;

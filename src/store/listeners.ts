@@ -1,8 +1,8 @@
 import type { Copy } from './copies.ts';
 
 /**
- * Receives the changes to one table. Its methods are called while memory changes, so no reader runs between a change and the call. They may read
- * the store, but not change it. Buffers are only valid during a call.
+ * Receives the changes to one table. Its methods are called synchronously as part of each change, so no reader runs between the change and the call.
+ * They may read the store, but must not change it. A buffer is valid only during the call.
  */
 export interface Listener {
   /** The row with this id is about to change, or to begin or cease to be current. `rowChanged` follows at once. */
@@ -11,10 +11,10 @@ export interface Listener {
   rowChanged?(id: number, isNew: boolean): void;
   /** The sweep has found that the key's value has expired. */
   expired?(key: Buffer, id: number): void;
-  /** Any row may have changed its value or its meaning, so whatever was derived from rows is out of date. */
+  /** Any row may have changed its value or its meaning. The listener must discard whatever it has derived from rows. */
   invalidated?(): void;
 
-  /** The store has its first record of the key, which may be a tombstone. */
+  /** A new key has been added to the store. Its first record may be a tombstone. */
   keyAdded?(key: Buffer, hash: number, timestampMs: number): void;
   /** A key with this hash has gained or lost a record, and still has at least one. */
   keyRewritten?(hash: number): void;
@@ -24,12 +24,15 @@ export interface Listener {
   /** The store is empty. It may now be filled from a dump, without any call of `keyAdded`. */
   emptied?(): void;
 
-  /** The index of keys has become incomplete, the texts of keys may have other meanings, or the first row has got a second spelling. */
+  /**
+   * One of three things has happened: the index of keys has become incomplete, the texts of keys may have changed their meaning, or a row has got a
+   * second spelling for the first time in this table.
+   */
   keysChanged?(): void;
-  /** A key value has got a new spelling, and its sort text is among the `names` with which the listener was added. */
+  /** A key has got a new spelling. It is called only if the key's sort text is among the `names` with which the listener was added. */
   spelled?(): void;
 
-  /** The node has applied a record of the key `buffer[keyStart, keyEnd)`, even one that changed nothing, or Kafka has deleted one. */
+  /** The node has applied a record of the key `buffer[keyStart, keyEnd)`, or Kafka has deleted one. It is called even if the record changed nothing. */
   arrived?(buffer: Buffer, keyStart: number, keyEnd: number): void;
   /** The key's value has changed or is gone. `record` is the key's current record, or undefined if the value has expired or vanished. */
   changed?(key: string, record: Pick<Copy, 'partition' | 'offset'> | undefined): void;
@@ -41,12 +44,12 @@ export interface Listener {
   viewsChanged?(): void;
   /** Another table has replaced this one as the node's first table. `by` has the listeners of the new table. */
   replaced?(by: Listeners, isSameName: boolean): void;
-  /** The listener has lost the right to read its keys, and hears nothing more. */
+  /** The listener has lost the right to read its keys, and gets no further events. */
   refused?(): void;
 
   /** Returns whether the store has to keep the key although it has no value. */
   needs?(key: Buffer): boolean;
-  /** The listener's memory, which counts as the store's. */
+  /** The memory that the listener uses. It is counted as part of the store's memory. */
   readonly bytes?: number;
 }
 
@@ -70,7 +73,7 @@ export class Listeners {
    */
   readonly with = Object.fromEntries(frequent.map((member) => [member, []])) as unknown as ByMember;
   readonly all = new Set<Listener>();
-  /** The listeners with `changed`. Clients may bring thousands at once, so their array is made only when it is needed. */
+  /** The listeners that implement `changed`. Clients may add thousands at once, so the array `#withChanged` is rebuilt lazily and not at each `add`. */
   readonly #changeListeners = new Set<Listener>();
   #withChanged: readonly Listener[] | undefined;
   readonly #byName = new Map<string, Set<Listener>>();
@@ -81,8 +84,8 @@ export class Listeners {
   }
 
   /**
-   * Adds the listener, and returns a function that removes it. With `names`, the only events about single keys that it gets are `arrived` and
-   * `spelled` for those keys or values. So thousands of listeners can wait at once.
+   * Adds the listener, and returns a function that removes it. `names` subscribes the listener to certain keys only. It then gets `arrived` and
+   * `spelled` for those keys, and no other events about single keys. So thousands of such listeners can wait without slowing each write.
    */
   add(listener: Listener, names?: readonly string[]): () => void {
     const lists: Record<keyof ByMember, readonly Listener[]> = this.with;
@@ -113,7 +116,7 @@ export class Listeners {
     for (const listener of this.with.batchEnded) listener.batchEnded();
   }
 
-  /** Whether `arrived` has to be called. */
+  /** Whether any listener may want `arrived` events. If not, the caller can skip calling `arrived`. */
   get awaitArrivals(): boolean {
     return this.#byName.size > 0 || this.with.arrived.length > 0;
   }

@@ -17,11 +17,9 @@ class Leaf {
 }
 
 /**
- * Ids in the byte order of their keys, in leaves that are split when full and merged when sparse. The keys stay in the
- * arena, so each costs only four and a half to six bytes here.
- *
- * All leaves are in one array. Splitting a leaf moves those behind it: at a hundred million keys that is one megabyte
- * for every 512 new keys, which costs less than more levels would cost each look-up.
+ * Keeps ids sorted by the bytes of their keys, in leaves that are split when full and merged when sparse. The keys stay in the arena, so each costs
+ * only 4.5 to 6 bytes here. All leaves are in one array, so a split shifts all later leaves. With a hundred million keys, that moves one megabyte for
+ * every 512 new keys. A tree with more levels would cost more, by slowing each look-up.
  */
 export class OrderedIndex {
   readonly #keys: KeysById;
@@ -31,7 +29,7 @@ export class OrderedIndex {
   /** `#seek` leaves its result here: the number of a leaf, and the place in it. */
   #leaf = 0;
   #at = 0;
-  /** Whether the last new key was the highest. Keys often come in order, and then need no search. */
+  /** Whether the last added key sorted after all others. Keys often arrive in order, so `add` then tries the end before it searches. */
   #isAtEnd = false;
 
   /** `leafIds` is the capacity of a leaf, 4 or more. */
@@ -49,7 +47,7 @@ export class OrderedIndex {
     return this.#leaves.length * (this.#leafIds * Uint32Array.BYTES_PER_ELEMENT + 8);
   }
 
-  /** Adds ids whose keys are in order, and sort after all others. */
+  /** Appends ids to the end of the index. Their keys must be in order, and must sort after all keys in the index. */
   append(ids: Uint32Array): void {
     // Leave some room in each leaf, or the next key that is inserted would split it.
     const countMax = Math.ceil((this.#leafIds * 7) / 8);
@@ -67,7 +65,7 @@ export class OrderedIndex {
     this.#count += ids.length;
   }
 
-  /** Adds an id with the key `bytes[start, end)`, which the index does not have. */
+  /** Inserts an id with the key `bytes[start, end)`. The key must not be in the index yet. */
   add(id: number, bytes: Buffer, start: number, end: number): void {
     if (this.#leaves.length === 0) this.#leaves.push(new Leaf(this.#leafIds, ''));
     if (!this.#isAtEnd || !this.#seekEnd(bytes, start, end)) this.#seek(bytes, start, end);
@@ -86,7 +84,7 @@ export class OrderedIndex {
     this.#count += 1;
   }
 
-  /** Removes the key `bytes[start, end)`, which the index has. */
+  /** Removes the key `bytes[start, end)`, which must be in the index. */
   remove(bytes: Buffer, start: number, end: number): void {
     this.#seek(bytes, start, end);
     if (this.#at === this.#leaves[this.#leaf]!.count) {

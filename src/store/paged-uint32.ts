@@ -39,7 +39,7 @@ export class PagedUint32 {
   pop(): number {
     this.#length -= 1;
     const value = this.get(this.#length);
-    // Keeps one spare page, for arrays that push and pop at the edge of a page.
+    // Keep one spare page, so that alternating pushes and pops at a page boundary do not allocate each time.
     const needed = (this.#length >>> pageBits) + 2;
     if (this.#pages.length > needed) this.#pages.length = needed;
     return value;

@@ -32,8 +32,8 @@ export class Rows {
   }
 
   /**
-   * Returns the entry with the key's value, or undefined if the key has no value or the value is superseded. Readers use this method. Indexes of fields
-   * also hold superseded values.
+   * Returns the entry with the key's value, or undefined if the key has no value or the value is superseded. Use this method to answer reads. Indexes
+   * of fields, in contrast, also hold superseded values.
    */
   currentOf(id: number): EntryCursor | undefined {
     return this.#superseded.has(id) ? undefined : this.valueOf(id);
@@ -94,12 +94,12 @@ export class Rows {
     return (end.length === 0 ? this.#index.count : this.#index.rankOf(end)) - this.#index.rankOf(prefix);
   }
 
-  /** Returns the id of a key with the prefix. `rank` must be below `countWithin(prefix)`. */
+  /** Returns the id of the key at `rank`, counted from 0, among the keys with the prefix. `rank` must be below `countWithin(prefix)`. */
   idWithin(prefix: Buffer, rank: number): number {
     return this.#index.idAt(this.#index.rankOf(prefix) + rank);
   }
 
-  /** Returns a random key with a value, each with the same chance. Returns undefined if `drawsMax` draws find none, because few or no ids have a value. */
+  /** Returns a uniformly random key that has a value. It tries up to `drawsMax` random ids, and returns undefined if none of them has a value. */
   randomKey(nowMs: number): string | undefined {
     for (let draws = 0; draws < drawsMax; draws += 1) {
       const entry = this.valueOf(Math.floor(Math.random() * this.idEnd));

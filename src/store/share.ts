@@ -2,8 +2,8 @@ import type { MessagePort } from 'node:worker_threads';
 import type { HashSeed } from './key-hash.ts';
 
 /*
- * Other threads read a store without locks, by a version that the store increases before and after each change. It is odd while the store
- * changes. If the version is odd, or differs after the read, the reader has read nonsense and tries again.
+ * Other threads read a store without locks, using a sequence lock. The store increments a version before and after each change, so the version is odd
+ * during a change. If a reader finds the version odd, or changed after its read, it discards what it has read and retries.
  */
 
 /** Indexes into `Share.control`. They are spaced so that different threads write to different cache lines. */
@@ -19,7 +19,7 @@ export type News =
   | { readonly chunk: number; readonly memory: ArrayBufferLike | undefined }
   /** The hash table has a new directory with this many places. Their segments follow in later messages. */
   | { readonly places: number }
-  /** Each place of the directory has become two. */
+  /** The directory has doubled: each place has become two neighboring places with the same segment. */
   | { readonly isDoubled: true }
   /** These segments of the hash table fill the places of its directory, starting at `from`. */
   | { readonly from: number; readonly segments: readonly Int32Array[] }
@@ -38,7 +38,7 @@ export interface SharedStore {
 /** The port on which a reader receives `News`. */
 export type NewsPort = MessagePort;
 
-/** Positions are shared for this many partitions. For the others, a reader only knows the offset of the record that it has found. */
+/** Positions are shared for up to this many partitions. For a higher partition, a reader knows only the offset of the record that it has found. */
 const positionsMax = 4_096;
 
 /** The writing side of a shared store. It keeps the version, and sends `News` to the readers in other threads. */

@@ -6,7 +6,10 @@ import { type News, newsAt, openAt, type SharedStore, versionAt, waitingAt } fro
 
 /** After this many attempts on a store that keeps changing, the reader gives up, and the thread that owns the store has to answer. */
 const attemptsMax = 32;
-/** The reader spins this many times before it sleeps. That takes a few microseconds, as most changes do, and costs less than being woken. */
+/**
+ * A reader that finds a change under way spins this many times before it sleeps. Spinning takes a few microseconds, which is enough for most changes,
+ * and is cheaper than sleeping and being woken.
+ */
 const spinsBeforeWait = 2_000;
 const waitMs = 1;
 const nothing = new Chunk(new ArrayBuffer(0));
@@ -31,7 +34,7 @@ export class SharedReader {
     this.#store = store;
     this.#entry = new EntryCursor(store.hasIds);
     this.#chunkBits = Math.log2(store.chunkBytes / granuleBytes);
-    // News is also handled between reads, or an idle reader would keep the memory of freed chunks.
+    // Also handle messages between reads. Otherwise an idle reader would keep freed chunks in memory.
     store.news.on('message', (news: News) => this.#applyNews(news));
     store.news.unref();
   }
@@ -125,7 +128,7 @@ export class SharedReader {
   #applyNews(news: News): void {
     if ('chunk' in news) {
       this.#chunks[news.chunk] = news.memory && new Chunk(news.memory);
-      // Otherwise the cursor could keep the memory of a freed chunk.
+      // Reset the cursor, so that it does not keep a freed chunk in memory.
       this.#entry.chunk = nothing;
     } else if ('places' in news) {
       this.#directory = new Array(news.places);

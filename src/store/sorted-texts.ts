@@ -27,13 +27,13 @@ interface Leaf {
 export type Visited = Readonly<Pick<LeafReader, 'text' | 'length' | 'id'>>;
 
 /**
- * A sorted set of texts, outside of V8's heap. As strings, they have one character for each byte. Neighbors share their common beginning, so a
- * number takes a few bytes. As in `OrderedIndex`, all leaves are in one array.
+ * A sorted set of byte strings, called texts, stored outside V8's heap. Methods that use JavaScript strings have one character for each byte. Each
+ * text omits the prefix that it shares with the previous one, so a text such as a number takes only a few bytes. All leaves are in one array.
  */
 export class SortedTexts {
   /** An upper bound for the length of the prefix that the text added last shares with any other text. */
   sharedMax = 0;
-  /** The bytes in an average leaf. Fuller leaves would split as soon as their texts change, and then be half empty. */
+  /** The size to which leaves are filled when they are built or merged. Fuller leaves would split as soon as their texts change, and then be half empty. */
   readonly usualLeafBytes: number;
   readonly #leafBytes: number;
   #leaves: Leaf[] = [];
@@ -162,13 +162,13 @@ export class SortedTexts {
   }
 
   /**
-   * Yields the leaves for a snapshot, each after its length in four bytes. The set may change between two pieces. The pieces have, in order, each
-   * text that is in the set from the first piece to the last, and may have others.
+   * Yields the leaves in pieces, for a snapshot. Each leaf is preceded by its length in four bytes. The set may change between pieces. The pieces
+   * contain, in order, every text that is in the set the whole time. Texts that are added or deleted meanwhile may or may not appear.
    */
   *pieces(): Generator<Buffer, void> {
     for (let next: string | undefined = ''; next !== undefined && this.#leaves.length > 0; ) {
       this.#seekString(next);
-      // The leaf may have been merged with one of the previous piece.
+      // Start at `next` rather than at the start of its leaf, because that leaf may have been merged with one that the previous piece already had.
       const rest = this.#tailOf(this.#leaves[this.#leaf]!, this.#at);
       let [end, size] = [this.#leaf + 1, 4 + rest.length];
       for (; end < this.#leaves.length && size < pieceBytes; end += 1) size += 4 + this.#leaves[end]!.end;
@@ -194,8 +194,8 @@ export class SortedTexts {
   }
 
   /**
-   * Adds texts that sort after all others, without those whose last four bytes are an id in `omitted`. Between two calls, texts may be deleted but
-   * not added.
+   * Appends the texts of an encoded leaf, which must sort after all texts in the set. It skips each text whose last four bytes are an id in
+   * `omitted`. Between two calls, texts may be deleted but not added.
    */
   appendLeaf(whole: Buffer, omitted: IdSet): void {
     const stored = omitted.bits.length > 0 && this.#hasAny(whole, omitted) ? this.#without(whole, omitted) : whole;
@@ -226,7 +226,8 @@ export class SortedTexts {
 
   #without(stored: Buffer, ids: IdSet): Buffer {
     const reader = this.#reader;
-    // A text grows by the bytes that it shared only with an omitted text. That adds at most the size of the omitted text and two long lengths.
+    // The result may be larger than the input, because a text must now store the prefix that it shared only with an omitted text. That adds at most
+    // the size of the omitted text and two long lengths.
     const kept = Buffer.allocUnsafe(5 * stored.length);
     let end = 0;
     for (let at = 0, shared = 0; at < stored.length; at = reader.restEnd) {
@@ -260,7 +261,7 @@ export class SortedTexts {
       if (at > 0 && number === this.#leaves.length - 1) this.sharedMax = this.#sharedBefore;
     }
     writeEntry(leaf.bytes, at, this.#sharedBefore, text, start, end);
-    // Keys often arrive in order. Splitting in the middle would then leave all leaves half empty.
+    // If texts arrive in order, as keys often do, split at the new text. Splitting in the middle would leave all leaves half empty.
     const isInOrder = number === this.#addedLeaf && at === this.#addedEnd;
     this.#added.push(copyText(this.#added.clear().reserve(end - start), 0, text, start, end));
     this.#addedLeaf = number;
@@ -352,7 +353,7 @@ export class SortedTexts {
     leaf.bytes = bytes;
   }
 
-  /** Splits a leaf in the middle, or at the entry at `atLeast` if that is later. */
+  /** Splits a leaf in the middle, or at the byte offset `atLeast` if that is later. */
   #split(number: number, atLeast: number): void {
     const leaf = this.#leaves[number]!;
     const reader = this.#reader;

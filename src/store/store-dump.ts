@@ -22,8 +22,8 @@ const freeIdsMax = 1_000_000;
 const slotsMax = 2 ** 21;
 
 /**
- * Entries in the order of their hashes, one after the other as they are in the arena. Each has a slot: its hash and the
- * granule where it starts in the block, four bytes each, little-endian.
+ * A block of a dump. It holds entries sorted by hash, in the same layout as in the arena. Each entry also has an 8-byte slot with its hash and the
+ * granule at which it starts in the block. Both numbers have four bytes and are little-endian.
  */
 export class EntryBlock {
   count = 0;
@@ -138,7 +138,7 @@ export class StoreDump {
     if (this.#index !== undefined) this.#entries.idHolders -= 1;
   }
 
-  /** Takes the next keys. Returns the blocks that are complete; the last step returns all that is left. */
+  /** Copies the next range of keys into blocks, and returns the blocks that are full. The last step also returns the partly filled block. */
   step(): readonly EntryBlock[] {
     if (this.isDone) return [];
     const { arena, hasIds } = this.#entries;
@@ -175,15 +175,15 @@ export class StoreDump {
     return complete;
   }
 
-  /** Takes back a block that is no longer needed. */
+  /** Takes back a block that the caller has finished with, so that its memory is reused. */
   reuse(block: EntryBlock): void {
     block.empty(this.#blockBytes);
     this.#spare.push(block);
   }
 
   /**
-   * Reads a little of each entry of this step. These reads are independent, so the processor waits for many cache
-   * misses at once, which saves two fifths of the time of a dump.
+   * Prefetches the start of each entry of this step into the processor's cache. The reads are independent, so their cache misses overlap. That saves
+   * two fifths of the time of a dump.
    */
   #touch(order: Float64Array, slots: Int32Array): void {
     const { arena } = this.#entries;

@@ -58,7 +58,7 @@ export class StoreRestore {
     this.#winners = new IdSet(this.#idEnd);
   }
 
-  /** Makes room in steps. Call it until it returns true, then add the first block. */
+  /** Does one step of allocating the id table and the hash table. Call it until it returns true, before adding the first block. */
   prepare(): boolean {
     const entries = this.#entries;
     if (entries.idEnd >= (this.#idEnd ?? 0)) return this.#presizing.next().done === true;
@@ -75,7 +75,7 @@ export class StoreRestore {
     return { reference, bytes: arena.chunkOf(reference).bytes.subarray(position, position + entryBytes) };
   }
 
-  /** Adds the slots of a block whose entries are in place. Returns false if they do not match. */
+  /** Adds a block's entries to the hash table. The entries must already be in their reserved memory. Returns false if the slots do not match the entries. */
   add({ reference, bytes }: BlockPlace, slots: Buffer): boolean {
     const isNumbered = this.#entries.hasIds && this.#idEnd === undefined;
     const granules = bytes.length / granuleBytes;
@@ -93,7 +93,10 @@ export class StoreRestore {
     return this.#idEnd === undefined || this.#addIds(reference, bytes, view, this.#idEnd);
   }
 
-  /** Registers the ids of a block, and returns false if one is invalid. Each id is a cache miss, and in a loop of their own the misses overlap. */
+  /**
+   * Registers the ids of a block, and returns false if one is invalid. Each id causes a cache miss, so this is a separate loop in which the misses
+   * can overlap.
+   */
   #addIds(reference: number, bytes: Buffer, slots: DataView, idEnd: number): boolean {
     for (let at = 0; at < slots.byteLength; at += slotBytes) {
       const granule = slots.getUint32(at + 4, true);

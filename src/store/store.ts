@@ -36,7 +36,7 @@ export interface Store {
   /** Returns the last record of the key in each partition, the winning copy first. */
   copies(key: Buffer, nowMs: number, withValues?: boolean): readonly KeyCopy[];
 
-  /** Returns up to `count` keys, chosen by their hashes, each with the partition of its winning copy. */
+  /** Returns up to `count` arbitrary keys, in roughly the order of their hashes. Each comes with the partition of its winning copy. */
   sample(count: number): readonly { readonly key: Buffer; readonly partition: number }[];
 
   /**
@@ -60,21 +60,22 @@ export interface Store {
   hashOf(buffer: Buffer, keyStart: number, keyEnd: number): number;
 
   /**
-   * Loads what `put` and `delete` will need for the first `count` of these hashes into the processor's cache. It waits for many cache misses at
-   * once, which saves a fifth of the time of a replay.
+   * Prefetches the hash table's slots for the first `count` hashes into the processor's cache, ahead of `put` and `delete`. The cache misses overlap,
+   * which saves a fifth of the time of a replay.
    */
   touch(hashes: Int32Array, count: number): void;
 
-  /** Copies key and value out of the record's buffer. Returns whether anything changed. */
+  /** Stores a record's value, copying the key and the value out of its buffer. Returns whether anything changed. */
   put(record: RecordView): boolean;
 
-  /** Leaves a tombstone for at least `tombstoneRetentionMs` from `nowMs`. Returns whether anything changed. */
+  /** Deletes a key by storing a tombstone, which stays for at least `tombstoneRetentionMs` from `nowMs`. Returns whether anything changed. */
   delete(record: RecordView, nowMs: number): boolean;
 
   /**
-   * Checks up to `entriesMax` entries, from where the last call ended, and drops old tombstones and expired values. It keeps an entry that is dated
-   * after `nowMs`, or without which an older copy in another partition would come back. Returns true at the end of the store; the next call starts
-   * over. Each dropped entry takes some microseconds. With `expired`, expired values stay for a while, so that a node can write tombstones.
+   * Checks up to `entriesMax` entries, continuing where the last call ended, and drops old tombstones and expired values. It keeps an entry whose
+   * timestamp is after `nowMs`. It also keeps one if dropping it would revive an older copy in another partition. Returns true at the end of the
+   * store, and the next call then starts over. Dropping an entry takes a few microseconds. With `expired`, expired values are reported and kept for a
+   * while, so that a node can write tombstones for them.
    */
   sweep(nowMs: number, entriesMax: number, expired?: ExpiredValues): boolean;
 
@@ -99,9 +100,8 @@ export interface Store {
   readonly keepsOrder: boolean;
 
   /**
-   * Does one step of sorting the keys, of about a millisecond. Returns true when they are sorted, or if the store keeps
-   * no order. Call it once everything has been read, because each later key costs a search. Until it is done, sweeps
-   * drop nothing. `clear` undoes it.
+   * Does about a millisecond of sorting the keys. Returns true once they are sorted, or if the store keeps no order. Call it only after the topic has
+   * been read, because each key that is added later costs a search. Sweeps drop nothing while the sort is under way. `clear` discards the order.
    */
   buildIndex(): boolean;
 
@@ -127,7 +127,10 @@ export interface Store {
    */
   changes(range: KeyRange, since: readonly number[] | undefined, nowMs: number): ChangedKeys;
 
-  /** For each partition, the offset after the last entry that `sweep` or `dropBefore` has dropped. `changes` since a lower position may miss some keys. */
+  /**
+   * For each partition, the offset after the highest one that `sweep` or `dropBefore` has dropped. If `changes` is given a lower position, it may
+   * miss some keys.
+   */
   readonly droppedTo: readonly number[];
 
   readonly memory: StoreMemory;
@@ -146,7 +149,7 @@ export interface HashedKey {
   readonly id: number;
 }
 
-/** A tombstone or an expired value that the store no longer needs for its own partitions. */
+/** A tombstone or an expired value that the store could drop, judging by its own partitions alone. */
 export interface DeadCopy extends Copy {
   readonly key: Buffer;
 }
@@ -155,7 +158,7 @@ export interface DeadCopy extends Copy {
 export interface DropGuard {
   /** Asks whether the copy may be dropped. If it may, `take` returns it later. The entry is only valid during the call. */
   offer(entry: Copy & { copyKey(): Buffer }): void;
-  /** Returns up to `count` of the offered copies that may go. */
+  /** Removes and returns up to `count` of the offered copies that may now be dropped. */
   take(count: number): readonly DeadCopy[];
   cleared(): void;
 }
@@ -176,7 +179,7 @@ export interface ExpiredValues {
   ): void;
 }
 
-/** Keys that are within all given bounds. */
+/** Selects one page of keys. A key must be within all the given bounds. */
 export interface KeyRange {
   readonly prefix?: Buffer | undefined;
   /** The lower bound, which is inclusive. */

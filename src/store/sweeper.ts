@@ -4,7 +4,7 @@ import type { EntryCursor } from './entry-layout.ts';
 import type { Listeners } from './listeners.ts';
 import type { DropGuard, ExpiredValues } from './store.ts';
 
-/** The store, as its sweeper sees it. */
+/** The parts of a store that its sweeper uses. */
 interface Swept {
   readonly listeners: Listeners;
   guard(): DropGuard | undefined;
@@ -64,9 +64,10 @@ export class Sweeper {
   }
 
   /**
-   * Returns whether the entry has to stay because a listener needs it, or because an older copy of the key in another partition would come back
-   * without it. Kafka keeps an expired value, and may keep a tombstone for long, and a node that reads the whole topic compares new records with
-   * both. So both also stay here until no new record can be older.
+   * Returns whether a tombstone or an expired value must be kept. It is kept if a listener needs it, or if dropping it would revive an older copy of
+   * the key in another partition. It is also kept while its timestamp is in the future, because a new record could still lose to it. Kafka keeps
+   * expired values and may keep tombstones for long, so a node that reads the whole topic would make that comparison, and this node must get the same
+   * result.
    */
   #isNeeded({ chunk, keyStart, keyEnd, timestampMs, isTombstone, isBeaten }: EntryCursor, nowMs: number): boolean {
     if (rankMs(timestampMs) > nowMs) return true;

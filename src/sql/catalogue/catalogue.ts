@@ -7,10 +7,10 @@ import { SqlError, unsupported } from '../sql-error.ts';
 import type { Cell, ResultColumn, Statement } from '../statement.ts';
 import type { Answer, Postgres } from './postgres.ts';
 
-/** A statement that uses a relation, column or function with one of these names asks about the columns of tables. */
+/** Matches the names of relations, columns and functions by which a statement asks the catalogue about the columns of tables. */
 const aboutColumns =
   /^(pg_(attribute|attrdef|constraint|index|indexes)|relnatts|(rel)?hasindex(es)?|has_column_privilege|pg_get_serial_sequence|columns|column_\w+|\w+_column_\w+|\w+_constraints|constraint_\w+)$/;
-/** The functions and types with these names take the name of a table. */
+/** Matches the functions and types that take a table's name as input, such as `regclass` and `pg_table_size`. */
 const aboutTables = /^((to_)?reg(class|type)|has_\w+_privilege|pg_\w+_size|\w+_to_xml\w*|\w+_description)$/;
 /**
  * The number of a file that does not exist. Stand-in tables point to it, so a statement that reads one fails instead of finding no rows. PostgreSQL
@@ -34,12 +34,12 @@ export class Catalogue {
     this.#systemNames = new Set(postgres.rows({ text }).flat());
   }
 
-  /** Returns whether the relation is one of PostgreSQL's own. */
+  /** Returns whether the relation belongs to PostgreSQL's system catalogue. */
   has({ schema, name }: Relation): boolean {
     return schema === undefined ? this.#systemNames.has(name) : /^(pg_catalog|information_schema)$/.test(schema);
   }
 
-  /** Returns how much PGlite must know about our tables to answer a statement that reads none of them. */
+  /** Returns what PGlite must know about our tables to answer a catalogue statement: nothing, their names, or their columns too. */
   needsOf({ relations, words }: Route): 'nothing' | 'names' | 'columns' {
     const has = (pattern: RegExp): boolean => [...words].some((word) => pattern.test(word));
     if (has(aboutColumns)) return 'columns';
@@ -58,7 +58,7 @@ export class Catalogue {
     while (missing.length > 0) this.#create(missing.splice(0, tablesAtOnce));
   }
 
-  /** Gives the table these columns. Its OID stays, and the numbers of its columns begin at 1 again. */
+  /** Replaces the columns of a stand-in table, and creates the table if needed. The table keeps its OID, and its columns are numbered from 1 again. */
   define({ name: fullName, columns }: TableShape): void {
     const name = shortName(fullName);
     const additions = columns.map((column) => `add ${quoted(column.name)} ${column.type}`);
@@ -116,7 +116,7 @@ export class Catalogue {
   }
 
   #create(names: readonly string[]): void {
-    // Without REFERENCES, information_schema hides primary keys.
+    // The role needs the REFERENCES privilege, or information_schema would hide the table's primary key.
     const creation = (name: string): string =>
       `create table public.${quoted(name)} (); grant select, references on public.${quoted(name)} to reader; ${withFile(name, missingFile)}`;
     this.#postgres.define(names.map(creation).join(';'));
@@ -124,12 +124,12 @@ export class Catalogue {
   }
 }
 
-/** Returns the statement that tells PostgreSQL which file has the table's rows. With `oid`, that is the real file, which is named after the table's OID. */
+/** Returns a statement that points the table to a data file. Pass `oid` for the table's real file, which is named after the table's OID. */
 function withFile(name: string, file: number | 'oid'): string {
   return `update pg_class set relfilenode = ${file} where oid = 'public.${quoted(name)}'::regclass`;
 }
 
-/** Returns the texts that a parameter may stand for. In binary form it may be a number. */
+/** Returns the possible readings of a parameter as text. A binary parameter of 4 or 8 bytes is also read as a number, because it may be an OID. */
 function readingsOf(cell: Cell): string[] {
   const bytes = Buffer.from(cell ?? '');
   const isNumber = typeof cell !== 'string' && (bytes.length === 4 || bytes.length === 8);

@@ -5,11 +5,11 @@ import { dirname, join } from 'node:path';
 import { crc32c } from '../../runtime/crc32c.ts';
 import { packageFile } from '../../runtime/package-file.ts';
 
-// Making a new database takes PGlite seconds, so its files are cached: as a tar archive, followed by the archive's checksum.
+// PGlite takes seconds to create a database, so its data files are cached. The cache file is a tar archive, followed by the archive's checksum.
 
 const checksumBytes = 4;
 
-/** Returns the place of the cache, in the `node_modules` that has PGlite. */
+/** Returns the path of the cache file, which is inside the `node_modules` that contains PGlite. */
 export async function cacheFile(): Promise<string> {
   const pglite = join(createRequire(packageFile('package.json')).resolve('@electric-sql/pglite'), '../..');
   const { version } = JSON.parse(await readFile(join(pglite, 'package.json'), 'utf8')) as { version: string };

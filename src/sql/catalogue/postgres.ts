@@ -5,7 +5,7 @@ import type { Cell, Description, ResultColumn, Settings, Statement } from '../st
 import { cacheFile, readCache, writeCache } from './data-files.ts';
 
 export interface Analysis extends Description {
-  /** PostgreSQL's tree of the statement as it prints it, with all names and types resolved. */
+  /** The statement's parse tree as PostgreSQL prints it, with all names and types resolved. */
   readonly tree: string;
 }
 
@@ -26,18 +26,24 @@ const { serialize } = protocol;
 const initDbStartParams = ['--locale-provider=builtin', '--builtin-locale=C.UTF-8'];
 const rowsMax = 100_000;
 const replyBytesMax = 64 * 1024 * 1024;
-/** Nothing is logged, because the log would have the statements of clients. */
+/** PostgreSQL's logging is turned off, because the log would contain the clients' statements. */
 const serverSettings = ['log_min_messages=panic', 'log_min_error_statement=panic', 'temp_file_limit=64MB', 'jit=off'];
 /** Matches the only volatile functions that a reader may call. The others change the session or the database, wait, or run further statements. */
 const harmlessVolatile =
   '^(random(_normal)?|array_(sample|shuffle)|gen_random_uuid|uuidv[47]|clock_timestamp|timeofday|pg_is_in_recovery|pg_lock_status|pg_stat_get_.*|pg_partition_(tree|ancestors)|pg_sequence_last_value|pg_(\\w*collation|database_collation)_actual_version|pg_jit_available|pg_advisory_unlock_all)$';
-/** These functions would give the sizes of our empty tables, so they are changed to return NULL. The planner inlines their new bodies, also in views. */
+/**
+ * Statements that redefine the size functions to return NULL. The originals would report the sizes of our empty stand-in tables. The planner inlines
+ * the new bodies, so they also apply inside views.
+ */
 const sizeFunctions =
   `relation_size(regclass) relation_size(regclass,text) total_relation_size(regclass) table_size(regclass)
   indexes_size(regclass) database_size(name) database_size(oid) tablespace_size(name) tablespace_size(oid) stat_get_live_tuples(oid)`
     .split(/\s+/)
     .map((each) => `create or replace function pg_catalog.pg_${each} returns bigint stable return null::bigint;`);
-/** Limits `set_config` to the two calls with which asyncpg and pgAdmin begin. Both set a value that the setting has anyway. */
+/**
+ * Replaces `set_config` with a version that accepts only the two calls that asyncpg and pgAdmin make on connecting. Neither call changes a setting's
+ * value.
+ */
 const setConfig = `alter function set_config rename to real_set_config;
   create function pg_catalog.set_config(text, text, boolean) returns text language plpgsql as $$ begin
     if ($1, $2) in (('jit', 'off'), ('bytea_output', 'hex')) then return $2; end if;
@@ -68,14 +74,14 @@ export class Postgres {
 
   constructor(database: PGlite, onBroken: () => void) {
     this.#database = database;
-    // PGlite swallows a crash, such as an overflow of V8's stack, and goes on with the next message.
+    // PGlite ignores a crash, such as a stack overflow in V8, and continues with the next message. So we wrap its main loop to detect crashes.
     const module = database.Module;
     const step = module._PostgresMainLoopOnce;
     module._PostgresMainLoopOnce = () => {
       try {
         step();
       } catch (error) {
-        // PostgreSQL's own errors are no instances of `Error`.
+        // An ordinary PostgreSQL error is not an instance of `Error`, so an `Error` means a crash.
         if (error instanceof Error) {
           this.#isBroken = true;
           onBroken();
@@ -85,7 +91,7 @@ export class Postgres {
     };
   }
 
-  /** `onBroken` is called when a statement has left PostgreSQL in an unknown state. All later calls throw then. */
+  /** Starts PGlite and prepares its database. `onBroken` is called if a statement leaves PostgreSQL in an unknown state. After that, all calls throw. */
   static async start(onBroken: () => void = () => {}): Promise<Postgres> {
     const file = await cacheFile();
     const kept = await readCache(file);
@@ -136,7 +142,7 @@ export class Postgres {
     return this.#describe(text, parameterTypes);
   }
 
-  /** Returns the SQL of a part of an `Analysis.tree`. The part must be an expression without columns and subqueries. */
+  /** Converts a part of an `Analysis.tree` back to SQL. The part must be an expression without columns or subqueries. */
   deparse(tree: string, settings?: Settings): string {
     this.#use('none', settings);
     return this.#run('select pg_catalog.deparse($1, 0)', [], [tree], []).rows[0]![0] as string;
@@ -172,7 +178,7 @@ export class Postgres {
     binary: readonly boolean[],
     rest: readonly Uint8Array[] = [serialize.execute({})],
   ): Reply {
-    // The library can only ask for one form, text or binary, for all columns. So we replace the end of its Bind message.
+    // The protocol library can only request one format, text or binary, for all columns. To choose per column, we replace the end of its Bind message.
     const bound = serialize.bind({ values: values as (string | Uint8Array | null)[] });
     const forms = Buffer.alloc(2 + 2 * binary.length);
     forms.writeUInt16BE(binary.length);

@@ -4,7 +4,7 @@ import { quoted } from '../routing/names.ts';
 import type { SqlFault } from '../sql-error.ts';
 
 const columnsMax = 3;
-/** PostgreSQL gives these SQLSTATEs if no function, operator or cast takes a type. */
+/** PostgreSQL reports these SQLSTATEs if no function, operator or cast accepts a value's type. */
 const typeStates = new Set(['42883', '42846', '42804']);
 
 /** Returns a better hint than PostgreSQL's for a type error, or undefined. `words` are the names in the statement. */

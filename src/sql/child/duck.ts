@@ -9,7 +9,7 @@ import { shortName } from '../routing/names.ts';
 import { isOutOfMemory, SqlError } from '../sql-error.ts';
 import type { Statement } from '../statement.ts';
 
-/** One job of the node, as the process works on it. */
+/** A job of the node, as the code in the SQL process sees it. */
 export interface Task {
   /** Aborts when the node closes the job. */
   readonly signal: AbortSignal;
@@ -18,7 +18,7 @@ export interface Task {
 }
 
 export interface DuckOptions {
-  /** The whole process may have this much memory. */
+  /** The memory limit of the whole process. */
   readonly bytesMax: number;
   readonly postgres: Promise<Postgres>;
   /** Called if a table does not fit into memory beside the existing copies, or if DuckDB has had a fatal error. */
@@ -30,7 +30,7 @@ export interface DuckRun {
   readonly tables: readonly string[];
   /** If this is set, the statement reads only the row with this `_key`. */
   readonly key: string | undefined;
-  /** Resolves with a function that gives PGlite a table's columns. */
+  /** Resolves with a function that defines a table's columns in PGlite. */
   readonly definer: Promise<(shape: TableShape) => void>;
 }
 
@@ -39,8 +39,8 @@ export type DuckResult = Omit<Rows, 'close'> & Omit<ResultHead, 'columns'>;
 /** Node.js, PGlite and DuckDB's code take about this much memory. */
 const baseBytes = 448 * 2 ** 20;
 /**
- * DuckDB's limit is this share of the remaining memory, because DuckDB does not count all that it uses. It should report its own error before the
- * watchdog kills the process.
+ * DuckDB's memory limit is this share of the memory beyond `baseBytes`, because DuckDB does not count all the memory that it uses. The margin lets
+ * DuckDB report its own error before the watchdog kills the process.
  */
 const countedShare = 0.75;
 /** Interrupts are repeated at this interval, because DuckDB forgets one that comes before a query has begun. */
@@ -77,7 +77,8 @@ export class Duck {
         if (isOutOfMemory(error)) this.#options.onUnwell('full');
         return this.#fail(error);
       });
-    // Copying may overlap the start, but a transaction does not see the functions that the dialect registers after it has begun.
+    // Tables may be copied while the dialect is still starting. But a transaction cannot see functions that the dialect registers after the
+    // transaction began. So the tables are closed here, and opened again once the dialect has started.
     if (!this.#hasStarted) {
       (await openTables()).close();
       await this.started;
@@ -85,7 +86,7 @@ export class Duck {
     const open = await openTables();
     const running = Promise.all([this.#dialect, definer]).then(([dialect, define]) => {
       task.signal.throwIfAborted();
-      // Another statement may need other columns, so nothing is awaited before the dialect has analysed this one.
+      // Do not await anything between defining the tables and `dialect.run`. Another statement could redefine their columns before this one is analysed.
       for (const table of open.tables) define(table);
       const named = open.tables.map((table) => ({ ...table, name: shortName(table.name) }));
       return dialect.run(statement, named, open.connection);
@@ -109,7 +110,7 @@ export class Duck {
 
   readonly #fail = (error: unknown): never => {
     const message = error instanceof SqlError ? error.fault.detail : (error as Error).message;
-    // After such an error, DuckDB refuses all further statements.
+    // After a fatal error, DuckDB refuses all further statements.
     if (/^(Failed to [\w ]+: )?FATAL Error/.test(message ?? '')) this.#options.onUnwell('broken');
     throw isOutOfMemory(error) ? outOfMemory(this.#options.bytesMax) : error;
   };
@@ -123,7 +124,7 @@ async function startInstance(bytesMax: number): Promise<DuckDBInstance> {
     autoload_known_extensions: 'false',
   });
   const settings = {
-    // Without these three, DuckDB keeps the memory that copying a table has taken.
+    // Without these three allocator settings, DuckDB would not release the memory that it used to copy a table.
     allocator_background_threads: 'true',
     allocator_flush_threshold: '8MB',
     allocator_bulk_deallocation_flush_threshold: '8MB',
@@ -143,7 +144,7 @@ async function startInstance(bytesMax: number): Promise<DuckDBInstance> {
  * applies to `tables`.
  */
 function copying<T>(task: Task, tables: readonly string[], work: (ask: Ask) => Promise<T>): Promise<T> {
-  // The requests of one turn share a message, so opening all tables of a statement takes one round trip.
+  // Requests made in the same tick are sent in one message, so opening all tables of a statement takes one round trip.
   const waiting: FeedRequest[] = [];
   let replies: Promise<FeedReply[]>;
   const ask: Ask = async (request) => {
@@ -165,7 +166,7 @@ async function closeAfter(
   const timer = setInterval(() => open.connection.interrupt(), interruptEveryMs);
   const [, rows] = await Promise.allSettled([work, running]);
   clearInterval(timer);
-  // DuckDB's threads may still work on a streaming result, and closing it would block this thread until they have finished.
+  // Interrupt once more. DuckDB's threads may still be working on a streaming result, and closing the result would block this thread until they finish.
   open.connection.interrupt();
   if (rows.status === 'fulfilled') rows.value.close();
   open.close(isRead);

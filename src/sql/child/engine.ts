@@ -27,9 +27,9 @@ const cachedLengthMax = 16 * 1024;
 /** PostgreSQL gives these SQLSTATEs if a table's name needs quotes and lacks them. */
 const quotingStates = new Set(['42601', '42P01']);
 
-/** Answers the calls of the node: it routes each statement to PGlite or to DuckDB. */
+/** Handles the node's calls, and routes each statement to PGlite or DuckDB. */
 export class Engine {
-  /** Resolves when all packages have started. A table's copy may begin before that. */
+  /** Resolves when the parser, PGlite and DuckDB have all started. Copying a table may begin earlier. */
   readonly started: Promise<unknown>;
   health: Health = 'well';
   readonly #parser = loadModule();
@@ -98,7 +98,7 @@ export class Engine {
         throw new SqlError({ state: '42P01', message, hint, position: positionOf(route, relation) });
       });
     };
-    // Most statements need no list of the tables, which would cost a round trip.
+    // Ask the node for the list of tables only if necessary, because that costs a round trip. Most statements can use their table names as written.
     const areNamesFinal = system === undefined && own.every((each) => isPublic(each) && !each.name.includes('~'));
     const tables = areNamesFinal || own.length === 0 ? own.map(({ name }) => name) : await fullNames();
     if (system !== undefined && own.length > 0) {
@@ -153,8 +153,8 @@ export class Engine {
   }
 
   async #runInPostgres(statement: Statement, route: Route, task: Task): Promise<Replies['run']> {
-    // The node starts a statement's timer only after this process's message `ready`. A statement that blocks in PGlite would hold that message
-    // back.
+    // Wait until this process has sent `ready`, because the node starts a statement's timer only after that message. A statement that blocked in
+    // PGlite earlier would delay the message, and so run without a time limit.
     await this.started;
     const { catalogue } = await this.#parts;
     const needs = catalogue.needsOf(route);
@@ -206,7 +206,10 @@ function cached<T>(cache: Map<string, T>, text: string, make: () => T): T {
   return value;
 }
 
-/** Has PGlite convert the columns that the client wants in binary form. It skips the types of `binaryForms`, which the SQL port converts faster. */
+/**
+ * Converts the columns that the client wants in binary form, in place, using PGlite. It skips the types in `binaryForms`, which the SQL port converts
+ * faster.
+ */
 function toBinary(rows: Cell[][], columns: readonly ResultColumn[], binary: readonly boolean[], parts: Parts): void {
   for (const [index, { typeOid }] of columns.entries()) {
     if (!(binary[index] ?? binary[0]) || binaryForms.has(typeOid) || rows.length === 0) continue;

@@ -16,9 +16,12 @@ const program = `
     }
   }, ${lookEveryMs});`;
 
-/** Kills this process when it has too much resident memory, or its node is gone. A thread does that, because PGlite blocks the main one. */
+/**
+ * Starts a thread that kills this process if its resident memory exceeds `bytesMax`, or if its node is gone. The check needs its own thread, because
+ * PGlite blocks the main thread.
+ */
 export function startWatchdog(bytesMax: number, parentId: number): void {
   new Worker(program, { eval: true, workerData: { bytesMax, parentId } }).unref();
-  // If Linux runs out of memory, it ends this process before the node. Other systems have no such file.
+  // Ask Linux to kill this process rather than the node when memory runs out. Other systems lack the file, so errors are ignored.
   writeFile('/proc/self/oom_score_adj', '1000').catch(() => {});
 }

@@ -11,8 +11,8 @@ const nullMark = 1;
 const noBytes = Buffer.alloc(0);
 
 /**
- * Collects the cells of one column as one text, which DuckDB splits and casts: a call into DuckDB for each cell would take much longer.
- * A NUL ends each cell, since no value of SQL has that character.
+ * Collects the cells of one column into a single text, which DuckDB later splits and casts. Calling DuckDB for each cell would take much longer. Each
+ * cell ends with a NUL, which no SQL value contains.
  */
 export class Cells {
   #bytes = noBytes;
@@ -24,7 +24,7 @@ export class Cells {
     let at = this.#begin(row, end - start + 1);
     const bytes = this.#bytes;
     if (start < end && from[start] === nullMark) bytes[at++] = nullMark;
-    // A call into Node.js takes as long as this loop does for some dozen bytes.
+    // Copy short values in a loop, because a call of `Buffer.copy` costs as much as looping over a few dozen bytes.
     if (end - start > 64) at += from.copy(bytes, at, start, end);
     else for (let i = start; i < end; i += 1) bytes[at++] = from[i]!;
     this.#finish(at);
@@ -65,7 +65,7 @@ export class Cells {
     [this.#bytes, this.#end, this.#count] = [noBytes, 0, 0];
   }
 
-  /** Makes room for a cell, and returns where it begins. */
+  /** Fills skipped rows with NULL, reserves `length` bytes for the cell of `row`, and returns the offset at which that cell begins. */
   #begin(row: number, length: number): number {
     const needed = this.#end + 2 * (row - this.#count) + length + 1;
     if (needed > this.#bytes.length) {
@@ -99,12 +99,12 @@ function writeDigits(number: number, to: Buffer, start: number): number {
   return end;
 }
 
-/** Returns SQL that makes a row of each cell in a blob from `take`. */
+/** Returns SQL that splits a blob from `Cells.take` into one row per cell. */
 export function cellsSql(blob: string): string {
   return `unnest(string_split(decode(${blob}), chr(0)))`;
 }
 
-/** Returns SQL for the value of the cell that the SQL `cell` names. */
+/** Returns SQL that converts a cell's text to a value of `type`. `cell` is the SQL expression for that text. */
 export function valueSql(cell: string, type: CellType): string {
   const mark = `chr(${nullMark})`;
   if (type === 'text') return `case when starts_with(${cell}, ${mark}) then nullif(${cell}[2:], '') else ${cell} end`;
@@ -128,7 +128,7 @@ export function literalsSql(cells: Buffer, type: CellType): string[] {
 
 function castSql(text: string, type: CellType): string {
   if (type === 'epochMs') return `make_timestamptz(1000 * ${text}::bigint)`;
-  // A cast would use the time zone of the instance, and is slow.
+  // Convert through microseconds. A direct cast to `timestamptz` is slow, and would use the time zone of the DuckDB instance.
   if (type === 'timestamptz') return `make_timestamptz(epoch_us(${text}::timestamp))`;
   return type === 'bytea' ? `from_base64(${text}::text)` : `${text}::${storedType(type)}`;
 }

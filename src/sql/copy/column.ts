@@ -14,7 +14,7 @@ import type { ColumnType, WidenedColumn } from './shape.ts';
 const kinds = {
   boolean: 1 << 0,
   number: 1 << 1,
-  /** A schema calls the number a float. */
+  /** A number that its schema declares as floating-point, or NaN or an infinity. */
   float: 1 << 2,
   hugeNumber: 1 << 3,
   text: 1 << 4,
@@ -27,7 +27,7 @@ const kinds = {
   local: 1 << 10,
   zoned: 1 << 11,
   clock: 1 << 12,
-  /** The time has parts of a microsecond. */
+  /** The time is more precise than a microsecond. */
   fineTime: 1 << 13,
   /** The time is out of range, or is a time of day with a zone. */
   oddTime: 1 << 14,
@@ -46,21 +46,24 @@ const declaredKinds: Readonly<Record<Extract<DeclaredType, string>, number>> = {
   ...{ jsonText: kinds.nested, zonedClock: kinds.oddTime },
 };
 
-/** A column tracks up to this many rows of each kind, and forgets a kind once they are all gone. */
+/** A column tracks which rows have each kind of value, up to this many rows per kind. Once all those rows are gone, the kind no longer affects the type. */
 const rareRowsMax = 100;
 const uuidText = /^[\da-f]{8}(-[\da-f]{4}){3}-[\da-f]{12}$/i;
 const base64Text = /^[A-Za-z\d+/]*={0,2}$/;
 const notFinite = /^(?:"(NaN|-?Infinity)"|(-?)1e99999)$/;
 
-/** A column reports to its listener how the values of a row affect it. */
+/** Receives a column's reports about rare values and changes of type. */
 export interface ColumnListener {
   /** Reports that the current row is one of the few with this kind of value. Call `column.forget(kind)` when the row is gone. */
   foundRare(column: Column, kind: number): void;
-  /** The column's type has changed so that its cells have to be made again. */
+  /** Reports that a change of the column's type has invalidated its cells, so they must be rebuilt. */
   lostCells(): void;
 }
 
-/** Learns the type of one field from its values, and turns them into cells. No value is rounded or dropped to fit: the type widens. */
+/**
+ * Infers the SQL type of one field from its values, and converts the values to cells. If a value does not fit the type, the type widens: no value is
+ * rounded or dropped.
+ */
 export class Column {
   readonly field: string;
   /** The column's name in DuckDB. */
@@ -71,7 +74,10 @@ export class Column {
   rowCount = 0;
   /** The serial number of the last row that had the field. */
   lastRow = -1;
-  /** `next` is the column of the field that followed this one last time. `writtenName` is this field's name as the JSON spells it. */
+  /**
+   * These two predict the fields of the next row, to speed up parsing. `next` is the column whose field followed this one last time. `writtenName` is
+   * this field's name as the JSON spells it.
+   */
   next: Column | undefined;
   writtenName: Buffer | undefined;
   readonly #setting: FieldType | undefined;
@@ -109,7 +115,10 @@ export class Column {
     return isMisfit ? `not all of its values fit the type ${this.#declared}` : undefined;
   }
 
-  /** Describes a column that has widened, with the bits of its unusual kinds. Returns undefined for any other column. */
+  /**
+   * Describes why the column has widened and which kind of value is usual in it. `oddKinds` is the bit set of the other kinds. Returns undefined if
+   * the column has not widened.
+   */
   get widening(): (Pick<WidenedColumn, 'why' | 'usual'> & { readonly oddKinds: number }) | undefined {
     const why = this.whyWidened ?? (this.type === 'json' ? 'its values are of several kinds' : undefined);
     if (why === undefined || this.#kinds === kinds.nested) return undefined;
@@ -122,7 +131,7 @@ export class Column {
     return { why, usual: expected === 'number' ? 'numeral' : family, oddKinds: ~families[family] };
   }
 
-  /** Notes that the field has this type in rows with this schema. */
+  /** Records the type that a schema declares for this field. The type applies only to rows with that schema. */
   declare(schema: DeclaredFields, type: DeclaredType | undefined): void {
     this.#schema = schema;
     if (type === this.#declared) return;
@@ -146,7 +155,7 @@ export class Column {
     const { bytes } = value;
     if (type === 'json') this.#putJson(document, start, end, declared, row);
     else if (type === 'text' && (kind & textKinds) === 0) {
-      // If the field is set to be a time, the cell shows the converted time, which is of more use than a number since 1970.
+      // If the setting `types` makes the field a time, the cell shows the converted time, which is more useful than a count since 1970.
       const json = this.#setting?.name === 'time' ? jsonOf(document, start, end) : jsonOf(value, from, to);
       cells.putText(row, json.startsWith('"') ? (JSON.parse(json) as string) : json);
     } else if (this.#text !== undefined) cells.putText(row, this.#text);
@@ -165,7 +174,7 @@ export class Column {
     this.#rareCounts.clear();
   }
 
-  /** Narrows a `text` or `json` column again if the rows that widened it are gone. The column must have seen all rows. */
+  /** Narrows the type of a `text` or `json` column if the rows that widened it are gone. Call it only after the column has seen all rows. */
   narrow(): void {
     let present = this.#commonKinds;
     for (const kind of this.#rareCounts.keys()) present |= kind;
@@ -275,7 +284,7 @@ export function isExact(type: ColumnType): boolean {
   return type === 'integer' || type === 'bigint' || type.startsWith('numeric');
 }
 
-/** Returns true only if `jsonOf` would leave the value unchanged. */
+/** Returns true if the value can be copied as it is, because `jsonOf` would not change it. It may also return false for some such values. */
 function isCompactJson(bytes: Buffer, start: number, end: number, isTyped: boolean): boolean {
   for (let at = start; at < end; at += 1) {
     const byte = bytes[at]!;
@@ -287,7 +296,7 @@ function isCompactJson(bytes: Buffer, start: number, end: number, isTyped: boole
   return true;
 }
 
-/** Returns the value's JSON without white space, and with times and infinities as reads show them. */
+/** Returns the value's JSON without white space. Times and infinities are converted from their internal form to the form that clients see. */
 export function jsonOf({ bytes, isTyped }: Document, start: number, end: number): string {
   return replaceTokens(bytes.toString('utf8', start, end), (token) => {
     if (token.charCodeAt(0) <= 0x20) return '';

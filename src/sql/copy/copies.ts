@@ -16,7 +16,7 @@ export interface OpenTables extends Snapshot {
 
 const noticesMax = 20;
 
-/** Keeps the copies of tables that the statements of one SQL process share. The methods' `signal` ends a wait for another statement's copying. */
+/** Keeps the table copies that all statements of one SQL process share. The `signal` of a method aborts its wait while another statement is copying. */
 export class Copies {
   readonly #snapshots: Snapshots;
   readonly #copies = new Map<string, Copy>();
@@ -25,14 +25,17 @@ export class Copies {
     this.#snapshots = new Snapshots(instance);
   }
 
-  /** Returns the columns of the tables. It reads the rows of a table that is not copied yet, but keeps none. */
+  /** Returns the columns of the tables. If a table is not copied yet, its rows are read to infer the columns, but are not stored. */
   async shapes(names: readonly string[], ask: Ask, signal?: AbortSignal): Promise<TableShape[]> {
     const shapes: TableShape[] = [];
     for (const name of names) shapes.push(await this.#withCopy(name, ask, signal, async (copy) => copy.shape));
     return shapes;
   }
 
-  /** Brings the tables up to date for one statement. With `key`, the one table has only the rows with that `_key`, and is not copied. */
+  /**
+   * Updates the copies of the tables, and opens them for one statement. With `key`, there must be one table. Only its rows with that `_key` are then
+   * fetched, and the table is not copied.
+   */
   async open(names: readonly string[], ask: Ask, key?: string, signal?: AbortSignal): Promise<OpenTables> {
     try {
       return await (key === undefined ? this.#openAll(names, ask, signal) : this.#openRow(names[0]!, key, ask, signal));
@@ -59,7 +62,10 @@ export class Copies {
     });
   }
 
-  /** Opens the tables. If memory is short, it tries once more, without the copies of other tables and without the deleted rows of the copy that failed. */
+  /**
+   * Opens the tables. If memory runs out, it drops the idle copies of other tables and tries once more. The retry also rebuilds the copy that failed,
+   * which frees that copy's deleted rows.
+   */
   async #openAll(names: readonly string[], ask: Ask, signal: AbortSignal | undefined): Promise<OpenTables> {
     const hadRows = names.some((name) => this.#copies.get(name)?.relation !== undefined);
     for (let mayDrop = true; ; ) {
@@ -86,7 +92,7 @@ export class Copies {
     const feeds = await Promise.all(sorted.map((name) => openFeed(name, ask)));
     const copies = sorted.map((name) => this.#copy(name));
     const refresh = (copy: Copy, i: number): Promise<boolean> => copy.refresh(feeds[i]!, ask, true);
-    // Copying one large table must not keep the others locked. So each table is first refreshed under its own lock alone.
+    // With several tables, first refresh each under its own lock only. Otherwise, copying one large table would keep the others locked.
     const hasSeveral = copies.length > 1;
     for (const [i, copy] of copies.entries())
       if (hasSeveral && !(await locking([copy], signal, () => refresh(copy, i)))) return undefined;
@@ -128,7 +134,7 @@ export class Copies {
   }
 }
 
-/** Returns the copies' notices. Those about missing rows and values come first, so that the limit cuts off notices about columns instead. */
+/** Returns up to `noticesMax` notices of the copies. Notices about missing rows and values come first, so the limit drops notices about columns first. */
 function noticesOf(copies: readonly Copy[]): readonly string[] {
   const all = [...copies.flatMap((copy) => copy.gapNotices), ...copies.flatMap((copy) => copy.columnNotices)];
   return firstNotices(all, noticesMax);

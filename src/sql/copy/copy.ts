@@ -17,19 +17,19 @@ import { aboutUndecoded } from './undecoded.ts';
 export type OpenedFeed = NonNullable<FeedReply['opened']>;
 
 /**
- * If a change of type invalidates the cells within this many batches, copying restarts at once. After that, the pass first finishes, to learn the
- * types of the other rows.
+ * If a change of type invalidates the cells within this many batches, copying restarts at once. If it happens later, the current pass finishes first,
+ * so that the restart knows the types of all rows.
  */
 const earlyBatches = 4;
 const examplesMax = 20;
 
 /**
- * Mirrors one table for all statements of a SQL process. A copy always knows the columns, for which it reads every row. It keeps the rows only once
- * a statement has needed them. Callers of its methods must hold its lock.
+ * A copy of one table, shared by all statements of a SQL process. It always reads every row to infer the columns, but it stores the rows in DuckDB
+ * only once a statement needs them. Callers of its methods must hold its lock.
  */
 export class Copy {
   readonly name: string;
-  /** The moment of the table that the copy shows. It is undefined during a pass over the feed, and after a pass that has failed. */
+  /** The positions and the time at which the copy matches its table. It is undefined during a pass over the feed, and after a failed pass. */
   moment: Moment | undefined;
   readonly #snapshots: Snapshots;
   #opened: OpenedFeed | undefined;
@@ -106,7 +106,7 @@ export class Copy {
     return feed === this.#opened?.feed && this.moment !== undefined && this.#stored !== undefined;
   }
 
-  /** Waits for the statements that came earlier, and returns the function that unlocks. Rejects if the signal is aborted. */
+  /** Acquires the copy's lock in order of arrival, and returns a function that releases it. Rejects if the signal is aborted. */
   async lock(signal: AbortSignal | undefined): Promise<() => void> {
     const earlier = this.#unlocked;
     const { promise, resolve } = deferred();
@@ -130,7 +130,7 @@ export class Copy {
     }
     this.#opened = opened;
     if (opened.expectedFields !== undefined) this.#reader.declare(opened.expectedFields);
-    // Types only widen after the first pass, so the passes come to an end.
+    // This loop ends, because types can narrow only after the first pass. In later passes they can only widen.
     for (let mayNarrow = true; ; mayNarrow = false) {
       if (needsRows && this.#stored === undefined) {
         this.#stored = new StoredRows(this.#snapshots);
@@ -143,24 +143,24 @@ export class Copy {
     }
   }
 
-  /** Puts the rows with this key into a temporary view. Returns their moment, or undefined if the feed has ended. */
+  /** Fetches the rows with this key into a temporary view named `relation`. Returns the moment of the read, or undefined if the feed has ended. */
   async find(key: string, ask: Ask, connection: DuckDBConnection, relation: string): Promise<Moment | undefined> {
     const { found } = await ask({ kind: 'find', table: this.name, feed: this.#opened!.feed, key });
     if (found === undefined) return undefined;
     const reader = this.#reader;
     const bytes = bufferOf(found.rows);
-    // The rows may be newer than the last pass, and so widen a column.
+    // Read the rows once without making cells. They may be newer than the last pass, and so may widen a column's type.
     const rows = [...found.rows.ids.keys()].filter((i) => {
       reader.forget(found.rows.ids[i]!);
       return reader.read(found.rows, bytes, i, -1);
     });
     reader.endBatch();
     this.#dropRowsIfCellsLost();
-    // The columns may hold cells of other rows that are not flushed yet.
+    // Set aside the cells of other rows that are not flushed yet, and restore them afterwards.
     const { columns } = reader;
     const restorers = columns.map(({ cells }) => cells.setAside());
     for (const [row, i] of rows.entries()) reader.read(found.rows, bytes, i, row);
-    // A row of NULLs gives an empty view its types.
+    // If no row was found, one row of NULLs gives the view its column types. `where false` hides that row.
     const values = columns.map(({ cells, type, cellType = type }) =>
       literalsSql(cells.take(rows.length || 1), cellType),
     );
@@ -178,7 +178,7 @@ export class Copy {
     const stored = this.#stored;
     this.#stored = undefined;
     for (const { cells } of this.#reader.columns) cells.clear();
-    // If DuckDB cannot even drop them, the next statement fails too and tells why.
+    // An error is ignored here. If DuckDB cannot even drop a table, the next statement fails too and reports the cause.
     await stored?.drop().catch(() => {});
   }
 
@@ -208,8 +208,8 @@ export class Copy {
   }
 
   /**
-   * Pulls and applies batches until the copy is up to date. Returns false if the feed has ended. If the needed rows are dropped within
-   * `earlyBatches`, it stops early and leaves `moment` undefined.
+   * Pulls and applies batches until the copy is up to date. Returns false if the feed has ended. If a change of type drops the needed rows within the
+   * first `earlyBatches` batches, it returns true early and leaves `moment` undefined.
    */
   async #pass(ask: Ask, needsRows: boolean): Promise<boolean> {
     const pull = (received: number, beginsPass: boolean): Promise<FeedReply> => {
@@ -222,7 +222,7 @@ export class Copy {
     for (let reply = pull(this.#received, true); ; ) {
       const { pulled } = await reply;
       if (pulled === undefined) return false;
-      // The node makes the next batch while this one is read.
+      // Request the next batch now, so that the node builds it while this one is applied.
       if (pulled.moment === undefined) reply = pull(pulled.serial, false);
       await this.#apply(pulled);
       if (needsRows && this.#stored === undefined && this.#batchCount <= earlyBatches) return true;
@@ -238,7 +238,7 @@ export class Copy {
     const bytes = bufferOf(rows);
     for (const id of removedIds) this.#remove(id);
     for (let i = 0; i < rows.ids.length; i += 1) {
-      // A batch of sparse rows has millions of cells, which DuckDB cannot split at once.
+      // Flush in the middle of a batch if needed. A batch of sparse rows has millions of cells, more than DuckDB can split at once.
       if (stored?.needsFlush && !reader.hasLostCells) await this.flush(false);
       const id = rows.ids[i]!;
       this.#remove(id);

@@ -11,11 +11,11 @@ export interface Reach {
 interface OpenFeed {
   readonly number: number;
   readonly rows: RowFeed;
-  /** The next call waits for this one, because a cancelled statement's call may still be running. */
+  /** The feed's latest call. The next call waits for it, because the call of a cancelled statement may still be running. */
   lastCall: Promise<unknown>;
 }
 
-/** Keeps the feeds of one child process in the node, one for each table. */
+/** The node's side of the feeds that send rows to one SQL process. There is one feed for each table. */
 export class Feeds {
   readonly #feeds = new Map<string, OpenFeed>();
   #count = 0;

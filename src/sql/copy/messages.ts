@@ -1,6 +1,9 @@
 import type { FeedBatch, FeedFacts, Moment, RowBatch, RowFeed } from '../../table/api/table-api.ts';
 
-/** The child asks for rows. `open` waits for the statement's consistency, and names the feed for the other requests. */
+/**
+ * A request for rows, from the SQL process to the node. `open` waits until the table meets the statement's consistency level, and returns the feed
+ * number that `pull` and `find` need.
+ */
 export type FeedRequest = { readonly table: string } & (
   | { readonly kind: 'open' }
   | { readonly kind: 'pull'; readonly feed: number; readonly received: number; readonly beginsPass: boolean }
@@ -20,5 +23,5 @@ export interface FeedReply {
   readonly found?: { readonly rows: RowBatch; readonly moment: Moment } | undefined;
 }
 
-/** Asks the node on behalf of one statement. It rejects if the node throws or the statement is cancelled. */
+/** Sends a feed request to the node on behalf of one statement. Rejects if the node throws or the statement is cancelled. */
 export type Ask = (request: FeedRequest) => Promise<FeedReply>;

@@ -2,7 +2,10 @@
 const nameBytesMax = 63;
 const systemColumns: readonly string[] = ['tableoid', 'cmax', 'xmax', 'cmin', 'xmin', 'ctid'];
 
-/** Returns a name for the column of each field. A field whose name is taken, or cannot be one, gets a number after it: `xmin_1`. */
+/**
+ * Maps each field to its column name. Invalid characters are replaced, and long names are cut. If the name is then empty or taken, it gets a numeric
+ * suffix, as in `xmin_1`.
+ */
 export function columnNames(fields: readonly string[], ownNames: readonly string[]): Map<string, string> {
   const taken = new Set(['', ...systemColumns, ...ownNames]);
   const names = new Map<string, string>();

@@ -4,12 +4,12 @@ import type { ColumnType } from './shape.ts';
 
 /** A decimal of DuckDB has at most this many digits. */
 const digitsMax = 38;
-/** A double keeps every number with up to this many digits. */
+/** A double can represent any number with up to this many digits without losing one. */
 const doubleDigits = 15;
 /** A number with more digits after the point is probably a float rather than an amount of money. */
 const amountScaleMax = 9;
 
-/** Learns which type holds all numbers of a column exactly. It only ever widens. */
+/** Infers the SQL type that holds all numbers of a column exactly. The type can only widen. */
 export class Numbers {
   /** Set when a number or a schema may have changed `type`. The caller resets it. */
   hasGrown = false;
@@ -23,7 +23,7 @@ export class Numbers {
   #areDoubles = true;
   #areDecimals = false;
 
-  /** Says whether each number is the shortest text of a double. */
+  /** Whether every number seen so far survives conversion to a double and back to text. */
   get areDoubles(): boolean {
     return this.#areDoubles;
   }
@@ -50,7 +50,10 @@ export class Numbers {
     this.#declaredDigits = Math.max(this.#declaredDigits, type.precision - type.scale);
   }
 
-  /** Learns from the number in `bytes[start, end)`. Returns `huge` if no type holds it, and `exponent` if it is written with an exponent. */
+  /**
+   * Widens the type to fit the number in `bytes[start, end)`. Returns `huge` if no type can hold the number, and `exponent` if it is written with an
+   * exponent.
+   */
   see(bytes: Buffer, start: number, end: number): 'plain' | 'exponent' | 'huge' {
     const first = bytes[start] === 0x2d ? start + 1 : start;
     let point = end;
@@ -63,7 +66,7 @@ export class Numbers {
     let needed = scale;
     while (needed > 0 && bytes[point + needed] === 0x30) needed -= 1;
     if (whole + needed > digitsMax) return this.#seeUnusual(bytes.toString('latin1', start, end)) ? 'plain' : 'huge';
-    // Trailing zeros point to a decimal, because no float is printed with one, except as in `1.0`.
+    // Trailing zeros, as in `1.50`, suggest a decimal type. Floats are never printed with them, except for a single zero as in `1.0`.
     if (scale > 1 && needed < scale && !this.#areDecimals) [this.#areDecimals, this.hasGrown] = [true, true];
     if (whole + needed > doubleDigits && this.#areDoubles) this.#checkDouble(bytes.toString('latin1', start, end));
     const isUnsure = scale === 0 && ((whole === 10 && this.#integerBits === 32) || whole === 19);
@@ -78,7 +81,7 @@ export class Numbers {
     return 'plain';
   }
 
-  /** Learns from a number with an exponent or too many digits. Returns false if it fits neither a decimal nor a double. */
+  /** Widens the type to fit a number that has an exponent or too many digits. Returns false if the number fits neither a decimal nor a double. */
   #seeUnusual(text: string): boolean {
     const { digits, exponent } = partsOf(text);
     const [whole, scale] = [Math.max(0, exponent), Math.max(0, digits.length - exponent)];

@@ -21,7 +21,7 @@ import { Column, type ColumnListener, jsonOf } from './column.ts';
 import { columnNames } from './names.ts';
 import type { ColumnType, WidenedColumn } from './shape.ts';
 
-/** A column as DuckDB gets it. */
+/** A column's names and type, with the cells that wait to be written to DuckDB. */
 export interface ReadColumn {
   readonly name: string;
   readonly storedName: string;
@@ -52,7 +52,7 @@ const recordColumns: ReadonlyMap<string, readonly [name: string, type?: 'text' |
 const ownNames: readonly string[] = ['_rest', '_value', '_key', '_version', '_timestamp'];
 const recordNames = [...ownNames, '_partition', '_offset', ...[...recordColumns.values()].map(([name]) => name)];
 
-/** Reads the rows of one table. It learns their columns, and makes their cells on request. */
+/** Parses the rows of one table. It infers their columns and, on request, converts their values to cells. */
 export class RowReader implements ColumnListener {
   /** Set when the cells that were made so far have become invalid. The caller resets it. */
   hasLostCells = false;
@@ -65,7 +65,7 @@ export class RowReader implements ColumnListener {
   readonly #time = new Cells();
   readonly #partition = new Cells();
   readonly #offset = new Cells();
-  /** The cells of the column `_rest`. Once there are too many fields, it holds those that have no column of their own. */
+  /** The cells of the column `_rest`, which exists only if the table has too many fields. It holds the fields that have no column of their own. */
   #rest: Cells | undefined;
   readonly #rareKinds = new Map<number, [column: Column, kind: number][]>();
   /** The start of the row's key for each id in `#rareKinds`, for use in error hints. */
@@ -103,7 +103,7 @@ export class RowReader implements ColumnListener {
     ];
   }
 
-  /** The cells of a row take about this many bytes besides its key and value, because a NULL takes room too. */
+  /** Estimates the bytes that a row's cells take in addition to its key and value. It grows with the number of columns, because a NULL takes space too. */
   get emptyRowBytes(): number {
     return 64 + 4 * this.#fields.size;
   }
@@ -183,7 +183,7 @@ export class RowReader implements ColumnListener {
     for (const [field, type] of schema) this.#field(field)?.declare(schema, type);
   }
 
-  /** Takes the columns of rare fields away if there are too many. */
+  /** Ends a batch. If there are more than `fieldsMax` fields, it removes the columns of the rare ones, whose values then go to `_rest`. */
   endBatch(): void {
     if (this.#fields.size <= fieldsMax) return;
     const all = [...this.#fields.values()].sort((a, b) => b.rowCount - a.rowCount);
@@ -233,7 +233,7 @@ export class RowReader implements ColumnListener {
     let previous: Column | undefined;
     let rest = '';
     for (let at = firstItem(bytes, document.start, end); at !== missing; ) {
-      // Most rows have the same fields in the same order.
+      // Most rows have the same fields in the same order, so first try the field that came next last time.
       let column = previous === undefined ? this.#first : previous.next;
       const isExpected = column !== undefined && beginsWith(bytes, at, column.writtenName!);
       const nameEnd = isExpected ? at + column!.writtenName!.length : skipString(bytes, at, end);
@@ -251,7 +251,7 @@ export class RowReader implements ColumnListener {
           else previous.next = column;
         }
       }
-      // The first of two members with one name counts, as in queries.
+      // If an object repeats a member's name, only the first member counts, as in queries.
       if (column !== undefined && column.lastRow !== this.#rowSerial) {
         column.lastRow = this.#rowSerial;
         column.rowCount += 1;
@@ -281,7 +281,8 @@ export class RowReader implements ColumnListener {
     const fields = this.#fields;
     const hasRoom = this.#rest ? fields.size < fieldsMax && this.#schema?.has(field) : fields.size < candidatesMax;
     if (!hasRoom || fields.has(field)) return fields.get(field);
-    // Earlier rows may have the field in `_rest`. Also, cells for too many columns would take much memory before the batch ends.
+    // Invalidate the cells in two cases. If `_rest` exists, earlier rows may have this field there. If there are too many columns, their cells would
+    // take much memory before the batch ends.
     if (this.#rest || fields.size >= fieldsMax) this.lostCells();
     return getOrAdd(fields, field, () => this.#newColumn(field, field));
   }

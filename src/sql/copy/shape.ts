@@ -1,4 +1,4 @@
-/** Names the types that a table's column can have, as PostgreSQL does. */
+/** The types that a table's column can have, by their names in PostgreSQL. */
 export type ColumnType =
   | 'boolean'
   | 'integer'
@@ -28,7 +28,7 @@ export interface WidenedColumn {
   readonly why: string;
   /** Most values are of this kind. A `numeral` is a number that may be written as a text. */
   readonly usual: 'number' | 'numeral' | 'boolean' | 'string' | 'time';
-  /** Returns the key of a row with a value of another kind, or undefined if there are too many to track. */
+  /** Returns the key of a row whose value is not of the usual kind, or undefined if there are too many such rows to track. */
   oddKey(): string | undefined;
 }
 

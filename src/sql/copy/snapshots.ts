@@ -1,6 +1,6 @@
 import type { DuckDBConnection, DuckDBInstance } from '@duckdb/node-api';
 
-/** A connection in a transaction that sees the copies as they were at its beginning. */
+/** A connection with an open transaction. It sees the copies as they were when the transaction began. */
 export interface Snapshot {
   readonly connection: DuckDBConnection;
   /** Releases the connection. Pass `isClean` if its last result was read to the end without an error and is closed; a later statement may then reuse it. */
@@ -30,7 +30,7 @@ export class Snapshots {
         else void disconnect(connection);
       },
     };
-    // A transaction takes its snapshot only when it first uses the database.
+    // DuckDB takes a transaction's snapshot only when the transaction first uses the database. `txid_current()` forces that now.
     await connection.run('begin; select txid_current()').catch((error: unknown) => {
       snapshot.close();
       throw error;

@@ -6,9 +6,9 @@ import type { ReadColumn } from './row-reader.ts';
 import { type ColumnType, storedType } from './shape.ts';
 import type { Snapshots } from './snapshots.ts';
 
-/** DuckDB keeps deleted rows, so a table is rebuilt once its deleted rows are larger than its live rows by this much. */
+/** DuckDB does not free deleted rows. So a table is rebuilt once its deleted rows take this many bytes more than its live rows. */
 const deletedBytesSlack = 8 * 1024 * 1024;
-/** Changes go to DuckDB when they have this many bytes, or when a statement needs them. */
+/** Pending changes are flushed to DuckDB when they exceed this many bytes, or when a statement needs them. */
 const waitingBytesMax = 8 * 1024 * 1024;
 
 let relationCount = 0;
@@ -16,7 +16,7 @@ let relationCount = 0;
 /** A statement for DuckDB. One with a `purpose` stays prepared, because planning it takes longer than writing a thousand rows. */
 type Write = readonly [sql: string, purpose?: 'delete' | 'insert', parameters?: DuckDBValue[]];
 
-/** Keeps the rows of one table in DuckDB. Changes wait until `flush`. */
+/** Stores the rows of one table in DuckDB. Changes are buffered until `flush`. */
 export class StoredRows {
   readonly relation = `copy${++relationCount}`;
   readonly #snapshots: Snapshots;
@@ -50,7 +50,7 @@ export class StoredRows {
     return this.#waitingBytes > waitingBytesMax;
   }
 
-  /** Adds the row `nextRow`. The caller has written its cells, which take about `bytes`. The id must have no other row. */
+  /** Adds the row whose cells the caller has just written at `nextRow`. `bytes` is their approximate size. The id must not have another row. */
   add(id: number, bytes: number): void {
     this.#addedRows = withRoomFor(id, this.#addedRows);
     this.#addedRows[id] = this.#addedIds.push(id) - 1;
@@ -147,7 +147,10 @@ export class StoredRows {
     return statements;
   }
 
-  /** Returns the statements that give the table these columns. A column changes its type only if it is a number or all NULL. */
+  /**
+   * Returns the statements that create or alter the table to have these columns. A column's type may change only if it holds exact numbers, or only
+   * NULLs.
+   */
   #reshaping(columns: readonly ReadColumn[]): string[] {
     const table = this.relation;
     const types = this.#types;
@@ -160,7 +163,7 @@ export class StoredRows {
       const { storedName: name, type } = column;
       const before = types.get(name);
       if (before === undefined) return `alter table ${table} add column ${definition(column)}`;
-      // DuckDB's own cast of a decimal may miss the nearest double.
+      // Cast a decimal to a double through text, because DuckDB's direct cast may not give the nearest double.
       const value = !isExact(before) ? 'null' : isExact(type) ? name : `${name}::text`;
       return `alter table ${table} alter ${name} type ${storedType(type)} using (${value})::${storedType(type)}`;
     };

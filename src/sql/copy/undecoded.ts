@@ -2,13 +2,13 @@ import { shown } from '../../formats/query/path.ts';
 import type { RowBatch } from '../../table/api/table-api.ts';
 import { keyIn } from './row-reader.ts';
 
-/** Returns sentences that tell where the batch's row `i` is, and why it cannot be decoded. */
+/** Returns a message that gives the key of the batch's row `i`, and says why the row cannot be decoded. */
 export function aboutUndecoded(batch: RowBatch, bytes: Buffer, i: number): string {
   const place = `One has the _key ${shown(keyIn(batch, bytes, i))}.`;
   let text = bytes.toString('utf8', batch.keyEnds[i], batch.valueEnds[i]);
   try {
     if (batch.forms[i] === 'partial') {
-      // A time of a schema begins with a control character, which JSON does not allow.
+      // Replace control characters first. A time that a schema declares is marked with one, which `JSON.parse` would refuse.
       const { value, encoding } = JSON.parse(text.replace(/\p{Cc}/gu, ' ')).$record;
       text = typeof value !== 'string' ? '' : Buffer.from(value, encoding === 'base64' ? 'base64' : 'utf8').toString();
     }

@@ -27,7 +27,7 @@ export interface Aggregation {
   readonly direct: readonly Value[] | undefined;
   readonly isDistinct: boolean;
   readonly order: readonly Sort[];
-  /** The order in which the rows arrive. */
+  /** The order of the input rows. It breaks ties in aggregates whose result depends on the order. */
   readonly inputOrder: readonly Sort[];
   /** Completes `sql`, a call of a DuckDB aggregate, and returns the SQL for its result. `filter` is an extra condition on the aggregated rows. */
   apply(sql: string, filter?: string): string;
@@ -102,14 +102,14 @@ function sumOfSquares(call: Aggregation, value: Value): Value {
   return arithmetic(call.session, '+', orZero(exactSum(call, multiplied(small, small)!)!), squares(large));
 }
 
-/** Makes a variance or a standard deviation, of a sample or of a population. */
+/** Returns the translator for a variance or a standard deviation. `name` is one such as `var_samp` or `stddev_pop`. */
 function spread(name: string): Aggregate {
   const lost = name.endsWith('samp') ? 1 : 0;
   return (call, value) => {
     if (call.isDistinct || !(isExact(value) || value.type === 'float8')) return undefined;
     const n = count(call, value) as string;
     if (value.type === 'float8') {
-      // DuckDB fails at NaN and at infinities.
+      // DuckDB throws on NaN and infinities, so they are filtered out, and the result is NaN if there were any.
       const result = call.apply(`${name}(${value.sql})`, `isfinite(${value.sql})`);
       const areFinite = call.apply(`bool_and(isfinite(${value.sql}))`);
       return `(case when ${areFinite} then ${result} when ${n} > ${lost} then 'NaN'::double end)`;
@@ -128,13 +128,16 @@ function spread(name: string): Aggregate {
   };
 }
 
-/** Returns the SQL of the arguments of an aggregate whose result depends on the order, or undefined if DuckDB cannot sort them. */
+/**
+ * Returns the SQL for the arguments and the ORDER BY of an order-sensitive aggregate, such as `string_agg`. Returns undefined if DuckDB cannot sort
+ * the values.
+ */
 function ordered(call: Aggregation, value: Value, rest = ''): string | undefined {
   if (!call.isDistinct) {
     const sorts = [...call.order, ...call.inputOrder];
     return sorts.every((sort) => sortKey(sort.value)) ? `${value.sql}${rest}${orderBy(sorts)}` : undefined;
   }
-  // PostgreSQL finds distinct values by sorting them.
+  // PostgreSQL finds distinct values by sorting them, so the result must be sorted here too.
   if (sortKey(value) !== value.sql || call.order.length > 1) return undefined;
   return `distinct ${value.sql}${rest} order by ${value.sql} ${call.order[0]?.direction ?? 'asc nulls last'}`;
 }

@@ -17,11 +17,11 @@ import {
   type Value,
 } from './value.ts';
 
-/** The OIDs of the collations C and POSIX. They sort as the default does, but know no letters beyond ASCII. */
+/** The OIDs of the collations C and POSIX. They sort like the default collation, but treat only ASCII characters as letters. */
 export const asciiCollations: readonly number[] = [950, 951];
 
 function nativeOrRemote(signature: string, call: Call): Value {
-  // DuckDB may forget the type of an expression that it folds to null.
+  // Let PostgreSQL compute a call with a constant NULL argument. DuckDB may lose the type of an expression that it folds to NULL.
   if (call.args.some((arg) => arg.constant === null)) return call.slow(call.args);
   const result = natives.get(signature)?.(call, ...call.args.map((arg) => arg.sql)) ?? call.slow(call.args);
   return typeof result === 'string' ? { type: call.type, sql: `(${result})` } : result;
@@ -37,7 +37,10 @@ export function cast(session: Session, value: Value, type: string, isByText = fa
   return nativeOrRemote(`${isByText ? '::' : ''}${type}(${value.type})`, { session, type, args: [value], slow });
 }
 
-/** Returns keys by which DuckDB compares the first value with the others, or undefined if DuckDB cannot compare them by this operator. */
+/**
+ * Returns the SQL of a comparison key for each value. DuckDB can apply the operator to the first key and each of the others. Returns undefined if the
+ * operator is not a comparison, or DuckDB cannot compare these values.
+ */
 export function comparisonKeys(
   translation: Translation,
   operator: number,
@@ -49,7 +52,7 @@ export function comparisonKeys(
   return comparable(hasInstant ? values.map((value) => cast(translation.session, value, 'timestamptz')) : values, name);
 }
 
-/** Applies an operator. `node` gives the type and the collation, where the tree has them. */
+/** Translates an operator applied to `args`. `node`, if given, supplies the result's type and the collation. */
 export function operate(translation: Translation, operator: number, args: readonly Value[], node?: Node): Value {
   const { name, functionOid } = translation.definitions.operator(operator);
   const keys = comparisonKeys(translation, operator, args);
@@ -109,7 +112,7 @@ export function callFunction(
     !isAscii && args.length === argumentTypes.length && nodes.every((arg) => arg.kind !== 'NAMEDARGEXPR');
   const signature = mayBeNative && schema === 'pg_catalog' ? `${operator ?? name}(${argumentTypes.join()})` : '';
   const result = nativeOrRemote(signature, { session, type: set ? `_${type}` : type, args, slow });
-  // Equal pieces of SQL may be computed only once, so each call of a volatile function gets a text of its own.
+  // DuckDB may compute identical expressions only once. A unique SQL comment keeps each call of a volatile function distinct.
   return volatility === 'v' ? { ...result, sql: `(${result.sql} /* ${freshName('c')} */)` } : result;
 }
 

@@ -29,7 +29,7 @@ const queries = {
     from pg_proc where oid = $1`,
 };
 
-/** Looks up the OIDs of a tree in PostgreSQL's catalogue, each one once. */
+/** Looks up types, operators and functions in PostgreSQL's catalogue by their OIDs, and caches the results. */
 export class Definitions {
   readonly #postgres: Postgres;
   readonly #known = new Map<string, unknown>();

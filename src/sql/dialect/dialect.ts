@@ -26,7 +26,7 @@ export const duckSettings: Readonly<Record<string, string>> = { TimeZone: 'UTC',
 
 interface Analysed extends Description, Remembered {
   readonly tree: Node;
-  /** The length of the tree's text, or of DuckDB's statement if that is longer. */
+  /** The entry's size in the cache, in characters: the length of the tree's text and the cache key, or of DuckDB's statement if that is longer. */
   size: number;
   /** The cached translation, and the relations that it reads. It is set only if the translation is the same for every run. */
   kept?: { readonly sql: string; readonly relations: string };
@@ -34,14 +34,14 @@ interface Analysed extends Description, Remembered {
 
 /** The size limit of the cache of analysed statements, in characters. */
 const treeCharactersMax = 2_000_000;
-/** A statement of PostgreSQL may have this many columns. */
+/** The most columns that PostgreSQL allows in a select list. */
 const columnsMax = 1664;
-/** A connection remembers this many statements, and only those with at most `preparedLengthMax` characters. */
+/** The most statements that are cached for one connection. Statements longer than `preparedLengthMax` characters are not cached. */
 const preparedMax = 64;
 const preparedLengthMax = 16 * 1024;
-/** PostgreSQL reads these words in a literal as times while it analyses the statement. */
+/** Matches literals such as 'today', which PostgreSQL converts to fixed times during analysis. The analysis of such a statement must not be cached. */
 const relativeTimes = /\b(now(?!\s*\()|today|tomorrow|yesterday)\b/i;
-/** The values that these settings must have. Data passes between PostgreSQL and DuckDB as text, and other settings would change that text. */
+/** The allowed values of the settings that affect text output. Data passes between PostgreSQL and DuckDB as text, and other values would change that text. */
 const textSettings: Readonly<Record<string, RegExp>> = {
   datestyle: /^(?!.*(sql|postgres|german))/i,
   intervalstyle: /^postgres$/i,
@@ -49,20 +49,20 @@ const textSettings: Readonly<Record<string, RegExp>> = {
   bytea_output: /^hex$/i,
 };
 
-/** Runs PostgreSQL's statements in DuckDB. A statement gives PostgreSQL's result, or is refused. */
+/** Translates PostgreSQL statements to DuckDB's SQL, and runs them. A statement either gives the same result as in PostgreSQL, or is refused. */
 export class Dialect {
   readonly #postgres: Postgres;
   readonly #definitions: Definitions;
   readonly #zones: Session['zones'];
   /** Caches analysed statements. The most recently used one is the last entry. */
   readonly #analysed = new Map<string, Analysed>();
-  /** Holds the statements that each connection has run. One that has run only once is not prepared yet. */
+  /** Caches prepared statements by connection and SQL text. The value is undefined for a statement that has run only once, and is not prepared yet. */
   readonly #prepared = new WeakMap<DuckDBConnection, Map<string, DuckDBPreparedStatement | undefined>>();
 
   static async start(postgres: Postgres, instance: DuckDBInstance): Promise<Dialect> {
     const connection = await instance.connect();
     for (const scalar of fallbackFunctions(postgres)) connection.registerScalarFunction(scalar);
-    // PostgreSQL has other rules for Havana and the zones of System V than DuckDB. A test compares all zones.
+    // Havana and the System V zones are excluded, because PostgreSQL and DuckDB have different rules for them. A test compares all zones.
     const names = `select name from pg_timezone_names() where contains(name, '/') and not regexp_matches(name, 'Havana|SystemV')`;
     const zones = await connection.runAndReadAll(names);
     connection.closeSync();
@@ -92,7 +92,7 @@ export class Dialect {
     };
   }
 
-  /** Returns DuckDB's statement, whose one column is a JSON array with the texts of a row. */
+  /** Translates a statement to DuckDB's SQL. The translation returns a single column, which holds each row as a JSON array of texts. */
   translate(statement: Statement, tables: readonly CopiedTable[]): { sql: string; columns: readonly ResultColumn[] } {
     const session = this.#session(statement.settings ?? {});
     const analysed = this.#analyse(statement, tables);

@@ -2,7 +2,7 @@ import { SqlError, type SqlFault, unsupported } from '../sql-error.ts';
 
 const unknownForm = unsupported('This form of statement', 'Split it into simpler subqueries.').fault;
 
-/** The first entry that matches DuckDB's message gives the error. */
+/** Maps patterns of DuckDB's error messages to PostgreSQL's errors. The first match wins. */
 const faults: readonly (readonly [RegExp, SqlFault])[] = [
   [/^INTERRUPT/i, { state: '57014', message: 'canceling statement due to user request' }],
   [

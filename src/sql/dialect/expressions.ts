@@ -26,7 +26,7 @@ import { windowFunction, windowOf } from './windows.ts';
 type Translator = (scope: Scope, node: Node, type: string) => Value;
 
 const defaultCollation = 100;
-/** The most alternatives that are spelled out with OR or AND. A longer list would nest too deeply for DuckDB. */
+/** The longest list of ANY or ALL that is expanded into a chain of OR or AND. A longer chain would nest too deeply for DuckDB. */
 const alternativesMax = 100;
 
 const condition = (sql: string): Value => ({ type: 'bool', sql: `(${sql})` });
@@ -40,7 +40,7 @@ export function expression(scope: Scope, node: Node): Value {
     if (!translator)
       throw unsupported(`An expression of the kind ${node.kind}`, 'Write it with functions and operators.');
     const result = translator(scope, node, scope.translation.typeOf(node));
-    // A DECIMAL and its `spelling` are computed separately and would get different random numbers, so only the text is kept.
+    // DuckDB computes a DECIMAL and its `spelling` separately, so a volatile function would give them different values. Keep only the text in that case.
     return result.spelling && hasVolatile(result) ? spelled(result) : result;
   } catch (error) {
     if (!(error instanceof SqlError) || error.fault.position || !(node.number('location') >= 0)) throw error;
@@ -84,11 +84,12 @@ const variable: Translator = (scope, node) => {
     if (!source?.presence) throw unsupported('This whole row in an outer join', 'Name its columns.');
     return { ...whole, sql: `(case when ${source.presence} is not null then ${whole.sql} end)` };
   });
-  // With GROUP BY `_key`, PostgreSQL allows other columns that are not grouped. Two keys may have the same text, so we group by the column too.
+  // After GROUP BY `_key`, PostgreSQL allows ungrouped columns, because `_key` is the primary key. But two different keys may have the same text, so
+  // we group by the column too.
   return level.groups && !entry.has('groupexprs') ? at(value, level.groups.addKey(value.sql)) : value;
 };
 
-/** Returns all rows of a function as an array. `declared` are the columns that the statement declares for it. */
+/** Translates a function call to an array of all the rows that it returns. `declared` lists the columns that the statement declares for those rows. */
 export function functionRows(scope: Scope, node: Node, declared: readonly Field[] = []): Value {
   const type = scope.translation.typeOf(node);
   if (node.has('funcretset') || (node.kind === 'FUNCEXPR' && type === 'record')) {
@@ -138,7 +139,7 @@ const sqlJson: Translator = (scope, node, type) => {
   return remote(scope.translation.session, type, parts);
 };
 
-/** Gives the three-valued result of ANY or ALL from a list of conditions. */
+/** Returns SQL that reduces a list of booleans to the result of ANY or ALL. The result is NULL if no item decides it and an item is NULL. */
 function quantified(list: string, isAny: boolean): string {
   return bindSql(
     list,
@@ -193,7 +194,7 @@ export function hasVolatile({ sql }: Value): boolean {
 
 const coalesce: Translator = (scope, node) => {
   const args = expressions(scope, node);
-  // DuckDB computes a repeated part of a statement for all rows, where it may fail, unless it stands in a CASE.
+  // DuckDB evaluates a repeated subexpression for all rows, even rows that do not need it and on which it may fail. A CASE prevents that.
   const needsCase = !args.slice(1).every(isSimple) && !hasVolatile(args[0]!);
   return oneOf(args, ([first, ...rest]) =>
     needsCase
@@ -287,15 +288,15 @@ const subLink: Translator = (scope, node) => {
 };
 
 /**
- * Translates the arguments and the FILTER of an aggregate. The arguments are guarded, because DuckDB would also compute them for rows that FILTER
- * drops, where they may fail.
+ * Translates the arguments and the FILTER of an aggregate. The arguments are wrapped in a CASE on the filter. Otherwise DuckDB would also evaluate
+ * them for rows that FILTER excludes, and might fail on those rows.
  */
 function filtered(
   scope: Scope,
   node: Node,
   args: readonly Node[],
 ): { values: Value[]; suffix(extra?: string): string } {
-  // Only in a CASE does DuckDB skip the second operand of AND or OR if the first one decides.
+  // The filter is wrapped in a CASE, because DuckDB short-circuits AND and OR only inside a CASE.
   const filter = node.has('aggfilter')
     ? `(case when ${expression(scope, node.child('aggfilter')).sql} then true end)`
     : undefined;

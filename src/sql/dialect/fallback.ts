@@ -29,9 +29,9 @@ interface Task {
   readonly settings: Settings;
   /** The types of the statement's columns. */
   readonly types: readonly string[];
-  /** Whether the statement returns any number of rows for an input. An extra last column then has the input's number. */
+  /** Whether the statement may return any number of rows for each input. If so, an extra last column has the number of the input. */
   readonly isSet?: boolean;
-  /** If this is set, the task applies this operator to two numerics. */
+  /** Set if the task only applies this operator to two numerics. `calculate` can then usually compute the result without PostgreSQL. */
   readonly operator?: Operator | undefined;
 }
 
@@ -51,7 +51,7 @@ export function flatten(parts: readonly Part[], prefix: string): Flattened {
     if (part.constant !== undefined) return constantInPostgres(part.type, part.constant);
     if (part.remote) return `(${part.remote.map(textOf).join('')})`;
     if (part.type === 'record' && part.fields) {
-      // Only a subquery gives names to the fields of a row.
+      // The row is built in a subquery, because that is the only way to name its fields.
       const fields = separated(part.fields.map((field) => [field, ` as ${identifier(field.name)}`]));
       const isPresent = { type: 'bool', sql: `(${part.sql} is not null)` };
       return ['(select "(row)" from (select ', ...fields, ') "(row)" where ', isPresent, ')'].map(textOf).join('');
@@ -67,7 +67,7 @@ function taskCall(task: Task, inputs: string, isVolatile = false): string {
   return `${isVolatile ? 'postgres_volatile' : 'postgres'}(${quoted(JSON.stringify(task))}, to_json(${inputs}))`;
 }
 
-/** Returns the SQL for PostgreSQL's text of an expression, as `fromText` reads it for the type. */
+/** Returns DuckDB SQL that calls PostgreSQL to evaluate the expression `parts`. The result is a text that `fromText` can convert to `type`. */
 export function remoteText(
   { settings }: Session,
   type: string,
@@ -85,7 +85,10 @@ export function remote(session: Session, type: string, parts: readonly Part[], i
   return { type, sql, remote: isVolatile ? undefined : parts };
 }
 
-/** Returns the rows of a function as an array. `parts` is an item of FROM, and has the columns `fields` if the type is a row. */
+/**
+ * Returns an array with the rows of a set-returning function that PostgreSQL runs. `parts` is the call as an item of FROM. If the function returns
+ * records, `fields` lists their columns.
+ */
 export function remoteSet(session: Session, type: string, parts: readonly Part[], fields?: readonly Field[]): Value {
   const { text, columns, inputs } = flatten(parts, 'a');
   const from = `rows from (json_to_recordset($1) as (${columns})) with ordinality inputs, rows from (${text}) results`;
@@ -114,8 +117,8 @@ export interface Call {
 }
 
 /**
- * Returns DuckDB's form of a call, or undefined if PostgreSQL must compute it. `args` has the SQL of the arguments. A result of the call's type may
- * be returned as plain SQL.
+ * Translates a call so that DuckDB computes it, or returns undefined if PostgreSQL must. `args` has the SQL of the arguments. A returned string is
+ * SQL whose result has the call's type.
  */
 export type Native = (call: Call, ...args: string[]) => Value | string | undefined;
 
@@ -136,7 +139,7 @@ export function guarded(
   return at({ type: call.type, digits }, sql);
 }
 
-/** Returns the functions by which DuckDB asks PostgreSQL, once for each chunk of rows. */
+/** Creates the DuckDB functions `postgres` and `postgres_volatile`, which run a `Task` in PostgreSQL once for each chunk of rows. */
 export function fallbackFunctions(postgres: Postgres): DuckDBScalarFunction[] {
   return [false, true].map((isVolatile) =>
     DuckDBScalarFunction.create({

@@ -22,8 +22,8 @@ function setsOf(node: Node): Sets {
 }
 
 /**
- * Makes the scope's further expressions refer to groups. Returns a function that wraps the clauses FROM and WHERE in the
- * subquery that computes the groups. Call it when all aggregates are known.
+ * Translates GROUP BY. Expressions that are translated in this scope afterwards refer to the groups. Returns a function that wraps the FROM and WHERE
+ * clauses in the subquery that computes the groups. Call that function only after all aggregates are translated.
  */
 export function group(scope: Scope, isCorrelated: () => boolean): (from: string, where: string) => string {
   const { query } = scope;

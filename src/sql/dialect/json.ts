@@ -15,7 +15,10 @@ function hasNoEscapedCodes(json: string): string {
   return `not contains(${json}, '\\u')`;
 }
 
-/** Returns a member of an object, or undefined if the name has special characters. Among repeated names, PostgreSQL takes the last. */
+/**
+ * Translates the look-up of a JSON object's member. Returns undefined if the name has special characters. If the object repeats the name, the last
+ * member counts, as in PostgreSQL.
+ */
 function member(session: Session, object: Value, name: string): Value | undefined {
   if (!/^[\p{L}\p{N}_$@. -]+$/u.test(name)) return undefined;
   const sql = bind([object], (bound) => {
@@ -38,7 +41,7 @@ function member(session: Session, object: Value, name: string): Value | undefine
   return { type: 'json', sql };
 }
 
-/** Returns the SQL for the text of a JSON value that has no Unicode escapes. */
+/** Returns SQL that converts a JSON value to text, as `->>` does. The value must have no Unicode escapes. */
 function unquoted(json: string): string {
   return `case when starts_with(${json}, '"') then json_extract_string(${json}, '$') else nullif(${json}, 'null') end`;
 }
@@ -60,7 +63,7 @@ const byName: Native = (call) => result(call, member(call.session, call.args[0]!
 const byPath: Native = (call) => {
   const path = call.args[1]!.constant ?? '';
   const names = /^\{[^{}]/.test(path) ? elementTexts(path) : [null];
-  // A step that is a number may be an index.
+  // Leave paths with a numeric step to PostgreSQL, because such a step may be an array index.
   if (names.some((name) => name === null || /^[-\s\d]+$/.test(name))) return undefined;
   const step = (json: Value | undefined, name: string | null) => json && member(call.session, json, name!);
   return result(call, names.reduce(step, call.args[0]));

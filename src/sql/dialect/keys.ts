@@ -28,7 +28,7 @@ function withoutTrailingZeros(sql: string): string {
   return `regexp_replace(${sql}, '("(?:[^"\\\\]|\\\\.)*")|(\\.\\d*[1-9])0*|\\.0+', '\\1\\2', 'g')`;
 }
 
-/** Returns the SQL for a key that all equal values share, or undefined if DuckDB cannot compute one. */
+/** Returns SQL for a key that is the same exactly for equal values, such as 1.5 and 1.50. Returns undefined if DuckDB cannot compute one. */
 export function equalityKey(value: Value): string | undefined {
   return keyOf(value, ({ type, sql, digits }) => {
     if (type === 'jsonb' || (type === 'numeric' && !digits)) return withoutTrailingZeros(sql);
@@ -59,7 +59,10 @@ export function requiredKey(value: Value, key: typeof sortKey): string {
   );
 }
 
-/** Returns keys by which DuckDB compares the first value with each of the others, or undefined if it cannot. */
+/**
+ * Returns the SQL of a comparison key for each value, so that DuckDB can compare the first value with each of the others. Returns undefined if DuckDB
+ * cannot compare them.
+ */
 export function comparable(values: readonly Value[], operator: string): string[] | undefined {
   const decimals = values.filter((value) => value.digits);
   if (decimals.length > 0 && decimals.length >= values.length - 1) {
@@ -78,7 +81,7 @@ export function comparable(values: readonly Value[], operator: string): string[]
   return keys.includes(undefined) ? undefined : (keys as string[]);
 }
 
-/** Gives values of one type the same form in DuckDB. Numerics keep their own scales. */
+/** Converts values of one PostgreSQL type to a common type in DuckDB. Numerics with different scales become texts, so that each keeps its scale. */
 export function unified(values: readonly Value[]): Value[] {
   const known = values.filter((value) => value.constant !== null);
   const [first = values[0]!] = known;

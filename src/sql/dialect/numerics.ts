@@ -32,7 +32,10 @@ export function widened({ sql, digits, constant }: Value, to: Digits): string {
   return digits!.precision === to.precision && digits!.scale === to.scale ? sql : `${sql}::${decimalType(to)}`;
 }
 
-/** Applies an operator to two numerics, exactly. DuckDB computes the result itself if its digits are known. */
+/**
+ * Translates exact arithmetic on two numerics. DuckDB computes the result itself if both are DECIMALs and the result's scale is known. Otherwise the
+ * numbers go to the fallback function as texts.
+ */
 export function arithmetic(session: Session, operator: Operator, a: Value, b: Value): Value {
   const operands = [at(spelled(a), numericText(a)), operator, at(spelled(b), numericText(b))];
   const text = remoteText(session, 'numeric', operands, { operator });
@@ -52,12 +55,15 @@ export function multiplied(a: Value, b: Value): Value | undefined {
   const [left, right] = [a.digits!, b.digits!];
   const scale = left.scale + right.scale;
   if (scale > scaleMax) return undefined;
-  // DuckDB multiplies two short DECIMALs in 18 digits, even if the product needs more.
+  // DuckDB multiplies two DECIMALs of up to 18 digits in 18 digits, even if the product needs more. Widening one factor to 19 digits prevents an overflow.
   const precision = left.precision + right.precision > 18 ? Math.max(19, left.precision) : left.precision;
   return typed(`(${widened(a, { ...left, precision })} * ${b.sql})`, precision + right.precision, scale);
 }
 
-/** Returns the exact reciprocal of a constant such as 100.0 or 8, or undefined if it has none with few digits. */
+/**
+ * Returns the exact reciprocal of a whole constant such as 100.0 or 8. Returns undefined for any other divisor, or if the reciprocal needs more than
+ * 9 places.
+ */
 function reciprocalOf(divisor: Value): Value | undefined {
   const [, whole] = /^([1-9]\d{0,9})(\.0+)?$/.exec(divisor.constant ?? '') ?? [];
   const places = [0, 1, 2, 3, 4, 5, 6, 7, 8, 9].find((count) => 10 ** count % Number(whole) === 0);
@@ -65,9 +71,9 @@ function reciprocalOf(divisor: Value): Value | undefined {
 }
 
 /**
- * Cuts a numeric to a DECIMAL with `scale + 1` places. The last place is not 0 if the numeric has further digits. So the result compares with
- * numbers of that scale, and rounds to fewer places, as the numeric does. `beyond` gets the text of a number that does not fit, and returns the SQL
- * to use instead.
+ * Truncates a numeric to a DECIMAL with `scale + 1` places. The last place is nonzero if the numeric has any nonzero digit beyond `scale` places. So
+ * the result behaves like the numeric when it is compared with numbers of that scale, or rounded to fewer places. `beyond` gets the text of a number
+ * that does not fit, and returns the SQL to use instead.
  */
 export function cut(value: Value, scale: number, beyond = (text: string): string => text): Value {
   const type = decimalType({ precision: 38, scale: scale + 1 });

@@ -3,7 +3,10 @@ import { arrayText, inputText } from './texts.ts';
 import { isUsualTime, local } from './times.ts';
 import { at, bind, bindSql, elementType, type Session, type Value } from './value.ts';
 
-/** Returns the condition under which DuckDB can print a value of the type, and the text that it prints. */
+/**
+ * Returns SQL that prints a value in DuckDB, with the condition under which that text equals PostgreSQL's. Returns undefined if only PostgreSQL can
+ * print it.
+ */
 function usualText({ zone }: Session, { type, sql }: Value): [isUsual: string, text: string] | undefined {
   const text = `${sql}::varchar`;
   if (type === 'float8') return [`abs(${sql}) < 1e15`, `regexp_replace(${text}, '\\.0$', '')`];

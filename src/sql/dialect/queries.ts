@@ -24,9 +24,9 @@ const entryKinds = ['table', 'subquery', 'join', 'function', 'table function', '
 const joinKinds = ['inner', 'left', 'full', 'right'];
 const setOperators = ['', 'union', 'intersect', 'except'];
 /**
- * For each set operation, the condition that selects its result from the rows of both sides. It is used where DuckDB's own operation would take equal
- * values, such as the texts 1.5 and 1.50, for different ones. `place` numbers equal rows, left side first. `rights` counts the equal rows of the right
- * side.
+ * For each set operation, the condition that selects its result from the combined rows of both sides. It replaces DuckDB's own operation if equal
+ * values can have different texts, such as 1.5 and 1.50. `place` numbers the rows within a group of equal rows, left side first. `rights` counts the
+ * group's rows from the right side.
  */
 const keptRows: Readonly<Record<string, string>> = {
   union: 'place = 1',
@@ -42,7 +42,7 @@ function check(node: Node): Node {
   return node;
 }
 
-/** A query that has no alias yet. Its columns are bare names. */
+/** A translated query that has no alias yet. Its columns are unqualified names. */
 interface Relation extends Source {
   /** Whether the query has exactly one column in DuckDB. */
   readonly isScalar?: boolean;
@@ -63,7 +63,10 @@ function aliased({ sql, columns, order, presence, isScalar }: Relation): Source 
   };
 }
 
-/** Makes a query that selects the values. `wrap` puts the other clauses around the list of columns. DuckDB drops unused columns. */
+/**
+ * Builds a query that selects the values. `wrap` gets the select list and returns the whole query. Extra columns are harmless, since DuckDB drops
+ * unused ones.
+ */
 function select(
   { translation }: Scope,
   values: readonly Value[],
@@ -89,7 +92,7 @@ function select(
   return { sql, columns, order: sorts, presence, isScalar: items.length === 1 };
 }
 
-/** Gives the values of each column the same form. */
+/** Converts the values in each column of the rows to a common type in DuckDB. */
 function unifiedRows(rows: readonly (readonly Value[])[]): Value[][] {
   const columns = rows[0]!.map((_, index) => unified(rows.map((row) => row[index]!)));
   return rows.map((_, index) => columns.map((column) => column[index]!));
@@ -181,7 +184,10 @@ function functionScan(scope: Scope, entry: Node): Relation {
   );
 }
 
-/** Translates a series of integers with constant bounds, which DuckDB streams and can estimate. Returns undefined for any other function. */
+/**
+ * Translates `generate_series` over integers with constant bounds into DuckDB's table function. DuckDB can stream that, and estimate its size.
+ * Returns undefined for any other call.
+ */
 function seriesScan(scope: Scope, entry: Node): Relation | undefined {
   const { translation } = scope;
   const [call, ...others] = entry.list('functions').map((item) => item.child('funcexpr')) as [Node, ...Node[]];
@@ -301,7 +307,7 @@ function countOf(scope: Scope, field: string, word: string, state: string): stri
   return value?.constant === null ? undefined : (value?.constant ?? value?.sql);
 }
 
-/** Applies DISTINCT, ORDER BY and LIMIT to the rows, whose columns are all entries of the query's target list. */
+/** Applies DISTINCT, ORDER BY, LIMIT and OFFSET. `rows` must have a column for each entry of the query's target list, including the hidden ones. */
 function arranged(scope: Scope, rows: Relation): Relation {
   const { query } = scope;
   const targets = query.list('targetList');
@@ -330,7 +336,7 @@ function arranged(scope: Scope, rows: Relation): Relation {
   );
 }
 
-/** Translates the target list. If the rows get sorted, `order` keeps the elements of its set-returning functions in order. */
+/** Translates the target list. The returned `order` has extra sort keys that keep the output of set-returning functions in order when the rows are sorted. */
 function targetValues(scope: Scope, targets: readonly Node[]): { values: Value[]; order: Sort[] } {
   const { query } = scope;
   const keyTargets = query.list('distinctClause').map((clause) => targets[targetIndex(targets, clause)]);

@@ -15,15 +15,15 @@ export interface Source {
   /** The item in DuckDB's SQL, with its alias. */
   readonly sql: string;
   readonly columns: readonly Value[];
-  /** PostgreSQL gives the rows in this order, on which aggregates such as `json_agg` rely. */
+  /** The order in which PostgreSQL would return the rows. Aggregates such as `json_agg` depend on it. */
   readonly order: readonly Sort[];
-  /** The query without its alias, if it has exactly one column. DuckDB plans faster with fewer levels. */
+  /** The query without its alias, set only if it has exactly one column. Using it saves a level of nesting, so DuckDB plans faster. */
   readonly bare?: string | undefined;
   /** The SQL for a column that is null only where an outer join has found no row. */
   readonly presence?: string | undefined;
 }
 
-/** Holds what the expressions of one level of a statement can refer to. */
+/** The tables, groups and other values that expressions can refer to at one query level of a statement. */
 export interface Scope {
   readonly translation: Translation;
   readonly query: Node;
@@ -38,7 +38,7 @@ export interface Scope {
   order: readonly Sort[];
   /** The query's groups. It is set only during the translation of expressions that are computed after GROUP BY, such as HAVING. */
   groups?: Groups | undefined;
-  /** Returns the SQL for the elements of a list. It is set while GROUP BY or the target list is translated. */
+  /** Returns SQL that expands a list into one row per element. It is set only while GROUP BY or the target list is translated. */
   unnest?: ((list: string) => string) | undefined;
   /** The value that a simple CASE compares. */
   testValue?: Value | undefined;
@@ -51,7 +51,7 @@ export interface Groups {
   aggregate(sql: string): string;
   /** Adds a key to all sets of GROUP BY, and returns its column. */
   addKey(sql: string): string;
-  /** Returns the name of the key that a reference of GROUP BY stands for. */
+  /** Returns the column name of the GROUP BY key with this reference number (`tleSortGroupRef`). */
   keyName(reference: number): string;
 }
 

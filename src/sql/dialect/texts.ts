@@ -19,7 +19,7 @@ export function decimalType({ precision, scale }: Digits): string {
   return `decimal(${precision},${scale})`;
 }
 
-/** Returns the texts of an array's elements. */
+/** Parses PostgreSQL's text of an array, such as `{a,NULL}`, into the texts of its elements. */
 export function elementTexts(text: string): (string | null)[] {
   if (/^(\[|\{\{)/.test(text)) {
     throw unsupported(
@@ -50,7 +50,7 @@ export function fromText(type: string, sql: string): string {
   return type === 'bytea' ? `unhex(substr(${sql}, 3))` : `${sql}::${duckType(type)}`;
 }
 
-/** Returns a value that fails when a row needs it. An error in a branch that no row takes must not end the statement. */
+/** Returns a value whose SQL raises the error only when a row evaluates it. An error in a branch that no row takes must not fail the statement. */
 export function failing(type: string, error: unknown): Value {
   if (!(error instanceof SqlError)) throw error;
   return { type, sql: `error(${quoted(faultMessage(error.fault))})::${duckType(type)}` };
@@ -103,7 +103,7 @@ export function arrayText(array: Value, textOf: (element: Value) => string): str
   );
 }
 
-/** Returns the SQL for a text from which PostgreSQL reads the value. It need not be the text that PostgreSQL prints. */
+/** Returns SQL that converts the value to a text that PostgreSQL can parse. That text may differ from the one that PostgreSQL would print. */
 export function inputText(value: Value): string {
   if (value.type.endsWith('record')) throw unsupported('This use of an array of rows', 'Use json_agg() instead.');
   if (elementType(value.type)) return arrayText(value, inputText);

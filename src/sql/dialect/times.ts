@@ -1,7 +1,7 @@
 import { type Call, guarded, type Native } from './fallback.ts';
 import { bindSql, quoted, type Session, type Value } from './value.ts';
 
-/** Returns the SQL for the local time in the zone at an instant. */
+/** Returns SQL that converts a `timestamptz` to the local time in the zone. */
 export function local(zone: string, instant: string): string {
   return zone === 'UTC' ? `make_timestamp(epoch_us(${instant}))` : `timezone(${quoted(zone)}, ${instant})`;
 }
@@ -25,8 +25,9 @@ export function zoneNamed(zones: Session['zones'], name: string | null | undefin
 }
 
 /**
- * Computes a call from the local time of the argument at `index`. `zoneArg` names a zone to use in place of the session's. The zone matters only if
- * the argument or the result is a `timestamptz`.
+ * Translates a call that depends on the local time of the argument at `index`. `fast` returns DuckDB's SQL, which is used for the years of
+ * `isUsualTime`. `zoneArg` overrides the session's time zone. The zone matters only if the argument or the result is a `timestamptz`. Returns
+ * undefined if DuckDB does not know the zone.
  */
 function onClock(
   call: Call,
@@ -139,7 +140,7 @@ function shift(operator: string): Native {
     if (call.type === 'timestamp') return `${a}::timestamp ${operator} ${b}`;
     const span = call.args[1]!.constant ?? '';
     const isFixed = call.session.zone === 'UTC' || /^-?[\d:.]+$/.test(span);
-    // PostgreSQL looks up the offset after the months, and again after the days.
+    // PostgreSQL looks up the UTC offset after adding the months, and again after adding the days. So intervals that mix units are left to PostgreSQL.
     if (!isFixed && !/^-?\d{1,3} (days?|mons?)$/.test(span)) return undefined;
     const fast = (time: string, zone: string, _: string, sql: string) => instantOf(zone, `${time} ${operator} ${sql}`);
     return onClock(isFixed ? { ...call, session: { ...call.session, zone: 'UTC' } } : call, 0, fast);
@@ -163,7 +164,7 @@ export const timeNatives: [string, Native][] = [
   ['-(date,date)', (call) => guarded(call, (a, b) => [`isfinite(${a}) and isfinite(${b})`, `(${a} - ${b})::integer`])],
   [
     'to_timestamp(float8)',
-    // PostgreSQL rounds after it has moved the number to its own epoch, the year 2000.
+    // PostgreSQL shifts the number to its own epoch, the year 2000, before it rounds. We do the same to get the same microsecond.
     (call) =>
       guarded(call, (a) => [
         `abs(${a}) < 1e11`,

@@ -15,7 +15,7 @@ export interface Remembered {
   readonly constants: Map<Node, Value>;
 }
 
-/** The first of these fields that a node has holds its type. A node with none is a condition. */
+/** The fields in which a node may store its type's OID. The first one that the node has counts. A node without any is a boolean. */
 const typeFields = `consttype vartype paramtype funcresulttype opresulttype resulttype casetype coalescetype minmaxtype
   array_typeid row_typeid refrestype aggtype wintype typeId type typid`.split(/\s+/);
 const varyingKinds = new Set(['VAR', 'AGGREF', 'WINDOWFUNC', 'GROUPINGFUNC', 'SUBLINK', 'COLLATEEXPR']);
@@ -67,7 +67,7 @@ export class Translation {
     this.#parameters = run.parameters;
   }
 
-  /** Says whether the SQL holds a parameter, the time or another value that the next run must compute again. */
+  /** Whether the SQL contains a parameter, the current time or another value that may differ in the next run. If so, the SQL must not be cached. */
   get varies(): boolean {
     return this.#varyingCount > 0;
   }
@@ -134,7 +134,7 @@ export class Translation {
     };
     const tree = hole(node) ?? node.print(hole);
     const text = getOrAdd(this.#remembered.deparsed, node, () => this.#postgres.deparse(tree, this.session.settings));
-    // PostgreSQL does not print an implicit cast at the top.
+    // Add the cast explicitly, because PostgreSQL omits an implicit cast at the top of an expression.
     const pieces = `(${text})::${typeName(this.typeOf(node))}`.split(/('[^']*'|"[^"]*"|\$\d+)/);
     return pieces.map((piece) => (/^\$\d+$/.test(piece) ? holes[Number(piece.slice(1)) - 1]! : piece));
   }
@@ -152,7 +152,7 @@ export class Translation {
   #evaluate(node: Node, type: string): Value {
     if (node.kind === 'PARAM') return constant(type, this.#parameter(node));
     if (node.kind === 'CONST' && (type === 'int4' || type === 'text') && node.number('constlen') !== -2) {
-      // Long lists of these constants are common, and need no call of PostgreSQL.
+      // Decode integers and texts here, without calling PostgreSQL, because long lists of such constants are common.
       const bytes = Buffer.from(node.name('constvalue').split(' ').slice(2, -1).map(Number));
       return constant(type, type === 'int4' ? `${bytes.readInt32LE()}` : bytes.toString('utf8', 4));
     }
@@ -169,7 +169,10 @@ export class Translation {
     return this.#parameters[node.number('paramid') - 1] as string | null;
   }
 
-  /** Notes whether a node can have another value in the next run. Returns the SQL for it if it is a parameter or the time. */
+  /**
+   * Marks the translation as varying if the node may have another value in the next run. For a parameter or the current time, it returns SQL for this
+   * run's value.
+   */
   #varying(node: Node): string | undefined {
     if (node.kind === 'PARAM') return constantInPostgres(this.typeOf(node), this.#parameter(node));
     const called = node.kind === 'FUNCEXPR' ? this.callable(node.number('funcid')) : undefined;

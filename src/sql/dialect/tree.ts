@@ -39,7 +39,7 @@ export class Node {
     return (Array.isArray(item) ? item : [item]) as T[];
   }
 
-  /** Returns the numbers in a field, without the letter for their type with which PostgreSQL begins such a list. */
+  /** Returns a field's list of numbers. PostgreSQL begins such a list with a letter for its type, as in `(i 1 2)`, and that letter is skipped. */
   numbers(field: string): number[] {
     return this.list<string>(field).slice(1).map(Number);
   }
@@ -67,7 +67,7 @@ function unescaped(token: string): string {
 }
 
 export function parseTree(text: string): Node {
-  // PostgreSQL breaks its lines at a space, and breaks a longer token after 78 characters.
+  // Undo PostgreSQL's line wrapping. It breaks lines at a space, or after 78 characters inside a longer token.
   const line = text.replace(/^([^ \n]{78})\n(?![:"])/gm, '$1').replaceAll('\n', ' ');
   const tokens = line.match(/[(){}]|(?:\\.|[^ (){}\\])+/gs)!;
   let at = 0;
@@ -85,7 +85,7 @@ export function parseTree(text: string): Node {
     const fields = new Map<string, Item>();
     while (tokens[at] !== '}') {
       const field = (item() as string).slice(1);
-      // The bytes of a constant follow their count, in brackets.
+      // A constant's value is printed as its length, followed by its bytes in brackets. These tokens are kept together as one field.
       if (field === 'constvalue' && tokens[at] !== none) {
         const end = tokens.indexOf(']', at) + 1;
         fields.set(field, tokens.slice(at, end).join(' '));

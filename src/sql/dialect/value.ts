@@ -17,7 +17,7 @@ export interface Value {
   readonly sql: string;
   /** Set if a numeric is held as a DECIMAL. Every other numeric is held as its text, also in arrays and rows. */
   readonly digits?: Digits | undefined;
-  /** The SQL for the text of a DECIMAL, if PostgreSQL may print it with other trailing zeros. */
+  /** SQL for the text that PostgreSQL would print for a DECIMAL. It is set if that text may have other trailing zeros than the DECIMAL's scale gives. */
   readonly spelling?: string | undefined;
   /** The dividend and the divisor, if the value is the quotient of two DECIMALs. */
   readonly quotient?: readonly [Value, Value] | undefined;
@@ -33,7 +33,7 @@ export interface Field extends Value {
   readonly name: string;
 }
 
-/** A piece of PostgreSQL's SQL, or a value that stands in it. */
+/** A fragment of an expression in PostgreSQL's SQL: either literal SQL, or a value to insert there. */
 export type Part = string | Value;
 
 export interface Session {
@@ -63,7 +63,10 @@ const duckTypes: Readonly<Record<string, string>> = {
 export const integerTypes: readonly string[] = ['int2', 'int4', 'int8'];
 export const textTypes: readonly string[] = ['text', 'varchar', 'name'];
 
-/** Returns the type of an array's elements, or undefined for other types. An array of boxes has another separator, so it stays a text. */
+/**
+ * Returns the type of an array's elements, or undefined for other types. `box[]` is treated as plain text, because its elements are not separated by
+ * commas.
+ */
 export function elementType(type: string): string | undefined {
   return type.startsWith('_') && type !== '_box' ? type.slice(1) : undefined;
 }
@@ -113,7 +116,7 @@ export function isSimple(value: Value): boolean {
   return value.constant !== undefined || /^[\w.]+$/.test(value.sql);
 }
 
-/** Lets `body` use each value several times, while DuckDB computes it once. The body must hold no subquery. */
+/** Returns SQL that evaluates each value once and binds it to a variable, so that `body` can use it several times. The body must not contain a subquery. */
 export function bind(values: readonly Value[], body: (...values: Value[]) => string): string {
   if (values.every(isSimple)) return `(${body(...values)})`;
   const bound = values.map((value) => (value.constant === undefined ? at(value, freshName('v')) : value));

@@ -15,12 +15,12 @@ const exclusions = { 'exclude current row': 0x8000, 'exclude group': 0x10000, 'e
 export interface Window {
   /** The clauses PARTITION BY and ORDER BY. */
   readonly rows: string;
-  /** The clauses of `rows`, extended so that equal rows keep the order in which they arrive. */
+  /** The same PARTITION BY and ORDER BY as in `rows`, with extra sort keys so that ties keep their input order. */
   readonly stableRows: string;
   readonly frame: string;
 }
 
-/** Returns the key and the offsets of a frame such as RANGE 5 PRECEDING, in types in which DuckDB can add them. */
+/** Returns SQL for the sort key and the offsets of a frame such as RANGE 5 PRECEDING. They are cast to types in which DuckDB can add an offset to the key. */
 function ranged({ translation }: Scope, key: Value, offsets: readonly Value[]): string[] {
   const all = [key, ...offsets];
   if (all.every((value) => value.digits)) {

@@ -8,9 +8,12 @@ import { type Call, canceled, errorOf, type ListedTable, type Outcome, type Ques
 import { SqlError } from '../sql-error.ts';
 import type { JobEvents, SqlProcess } from './process.ts';
 
-/** The sender of statements. Each method uses the rights that the client has at the time of the call. */
+/** A client that sends SQL statements. Each method uses the rights that the client has at the time of the call. */
 export interface SqlClient {
-  /** Returns a text that is equal only for clients that may read the same rows. Throws `access_denied` if the client has no `sql` right at all. */
+  /**
+   * Returns a text that identifies the client's read rights. Two clients get the same text only if they may read the same rows. Throws
+   * `access_denied` if the client has no `sql` right at all.
+   */
   rights(): string;
   /** Lists the tables that the client may use in SQL. */
   tables(): Promise<readonly ListedTable[]>;
@@ -23,7 +26,7 @@ export interface SqlClient {
 }
 
 export interface RunOptions {
-  /** Returns the consistency for one table. `topics` are those of all tables that the statement reads. The default is `local`. */
+  /** Returns the consistency level for one table. `topics` lists the topics of all tables that the statement reads. The default is `local`. */
   readonly consistency?: ((table: TableApi, topics: readonly string[]) => Consistency) | undefined;
   /** Cancels the statement at any time before its result is closed. If the signal's reason is a `SqlError`, the statement fails with that error. */
   readonly signal: AbortSignal;
@@ -52,7 +55,7 @@ interface JobOptions extends RunOptions {
 
 /** One statement in the node, from its first call until its result is closed. The job enforces the time limits, and checks the client's rights. */
 export class Job implements JobEvents {
-  /** Holds the facts of the tables that the process has asked for. */
+  /** The topic and staleness of each table that the SQL process has opened for this job, by name. */
   readonly tables = new Map<string, Omit<ReadTable, 'positions'>>();
   readonly #options: JobOptions;
   readonly #id: number;
@@ -82,7 +85,7 @@ export class Job implements JobEvents {
     });
   }
 
-  /** Closes the job and throws if the client's rights are no longer those of the process. */
+  /** Closes the job and throws if the client's rights have changed from those for which the SQL process was started. */
   checkRights(): void {
     const { client, rights } = this.#options;
     try {
@@ -127,7 +130,7 @@ export class Job implements JobEvents {
   async onQuestion(question: Question): Promise<unknown> {
     this.checkRights();
     const answer = await (question.kind === 'tables' ? this.#options.client.tables() : this.#feed(question));
-    // Rows that were read with other rights must not reach the process.
+    // Check again, because the rights may have changed meanwhile. Rows that were read with other rights must not reach the process.
     this.checkRights();
     return answer;
   }
@@ -172,7 +175,10 @@ export class Job implements JobEvents {
     this.onEnd(reason instanceof SqlError ? reason : canceled());
   };
 
-  /** Limits the time of a call while the child works on it, or the time for which a result waits for its reader. */
+  /**
+   * Restarts the job's timer. While the SQL process works on a call, the timer enforces the rest of `timeoutMs`. Between calls, it enforces `idleMs`.
+   * No timer runs while a call is queued or is copying tables.
+   */
   #setTimer(): void {
     const { timeoutMs, idleMs, clock } = this.#options;
     this.#stopTimer();

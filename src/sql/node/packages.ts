@@ -15,8 +15,8 @@ interface Manifest {
 const names = ['@duckdb/node-api', '@electric-sql/pglite', 'libpg-query'];
 
 /**
- * Throws `sql_disabled`, with a command to install them, unless the optional packages are installed in the tested versions. It loads none of them.
- * package.json accepts any version, because npm would otherwise refuse to install bitacora in a project that has other versions.
+ * Checks that SQL's optional packages are installed in the tested versions, without loading them. If not, it throws `sql_disabled` with the command
+ * to install them. package.json accepts any version, because npm would otherwise refuse to install bitacora in a project that has other versions.
  */
 export function checkPackages(manifest: URL = packageFile('package.json')): void {
   const { resolve } = createRequire(manifest);

@@ -18,7 +18,7 @@ import { SqlError } from '../sql-error.ts';
 
 export type EndReason = 'idle' | 'room' | 'time' | 'memory' | 'crash' | 'stop';
 
-/** The process tells a job of these events. */
+/** The callbacks by which a `SqlProcess` reports events to a job. */
 export interface JobEvents {
   /** The job's call has been sent, and the process has started. */
   onRunning(): void;
@@ -55,7 +55,7 @@ export class SqlProcess {
   readonly #child: ChildProcess;
   readonly #closed = deferred();
   readonly #jobs = new Map<number, JobEvents>();
-  /** Holds the calls that wait for their turn, by job, the oldest first. */
+  /** The calls that are queued to be sent to the child, by job, the oldest first. */
   readonly #waiting = new Map<number, Call>();
   /** The calls that the child is working on, by job. If a job is closed, a timer kills the child unless the call stops in time. */
   readonly #sent = new Map<number, { readonly takesTurn: boolean; cancelKill?: () => void }>();

@@ -7,7 +7,7 @@ export interface MemoryFacts {
   readonly processesMax: number;
   /** BITACORA_SQL_MEMORY_MAX, if it is set. */
   readonly bytesMax: number | undefined;
-  /** MEMORY_MAX, which SQL must leave to the tables even while they need less. */
+  /** The setting MEMORY_MAX. This memory is reserved for the tables, so SQL may not use it even while the tables need less. */
   readonly tablesBytesMax: number;
 }
 
@@ -15,7 +15,7 @@ export interface Room {
   readonly processesMax: number;
   /** Each process may have this much resident memory. */
   readonly bytesMax: number;
-  /** Says how to allow more processes. */
+  /** Advice for an error message on how to allow more processes, such as "raise BITACORA_SQL_PROCESSES_MAX". */
   readonly setting: string;
 }
 

@@ -6,7 +6,10 @@ import type { SqlFault } from '../sql-error.ts';
 export const nameLengthMax = 63;
 const listedMax = 20;
 
-/** Returns the name under which PostgreSQL knows a table. A long name ends in a hash, after a character that no topic has. */
+/**
+ * Returns a table's name in PostgreSQL. A name that is too long is cut, and gets `~` and a hash. No topic's name contains `~`, so the result cannot
+ * collide with one.
+ */
 export function shortName(name: string): string {
   if (name.length <= nameLengthMax) return name;
   return `${name.slice(0, 52)}~${createHash('sha256').update(name).digest('hex').slice(0, 8)}`;
@@ -16,7 +19,7 @@ export function quoted(name: string): string {
   return `"${name.replaceAll('"', '""')}"`;
 }
 
-/** Returns advice if the error is at the name of a table that lacks its quotes. */
+/** Returns a hint to quote a table's name, if the error's position is at such a name and the name needs quotes. */
 export function quotingHint(text: string, { position }: SqlFault, tables: readonly string[]): string | undefined {
   if (position === undefined) return undefined;
   const at = [...text].slice(0, position - 1).join('').length;

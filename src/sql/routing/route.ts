@@ -14,7 +14,7 @@ export interface Relation {
   readonly location: number;
 }
 
-/** The facts about a read-only statement that parsing yields, without the catalogue. */
+/** What the parser alone can tell about a read-only statement, without the catalogue. It decides whether PGlite or DuckDB runs the statement. */
 export interface Route {
   /** The statement, with `shortName` in place of long table names. Padding keeps all positions unchanged. */
   readonly text: string;
@@ -24,7 +24,7 @@ export interface Route {
   readonly constants: readonly string[];
   /** Whether an alias has a line break, which PostgreSQL's analysed tree cannot tell from a space. */
   readonly hasBrokenName: boolean;
-  /** If this is set, the statement reads only one `_key`. A string is the key itself, and a number names the parameter that has it. */
+  /** Set if the statement reads only one `_key`. A string is the key itself. A number is that of the parameter with the key, such as 1 for `$1`. */
   readonly key: string | number | undefined;
 }
 
@@ -33,7 +33,7 @@ const textTypes = [0, 25, 705, 1043];
 const namingMembers = new Set(['name', 'ctename', 'colname', 'alias', 'aliascolnames']);
 const writingNodes = new Set(['InsertStmt', 'UpdateStmt', 'DeleteStmt', 'MergeStmt']);
 
-/** Throws a `SqlError` unless the text is one SELECT, VALUES, TABLE or SHOW that only reads. */
+/** Parses a statement and returns its `Route`. Throws a `SqlError` unless the text is exactly one read-only SELECT, VALUES, TABLE or SHOW. */
 export function routeOf(text: string): Route {
   const [tree, second] = treesOf(text);
   if (tree === undefined || second !== undefined) {
@@ -52,7 +52,7 @@ export function routeOf(text: string): Route {
   const shortened = withShortNames(text, relations);
   if (shortened !== text) return routeOf(shortened);
   const key = 'SelectStmt' in node && relations.length === 1 ? keyIn(node.SelectStmt) : undefined;
-  // A parameter that is used twice does not count as the key: its other use could give it another type, and so another text.
+  // A parameter that is used twice is not treated as the key. Its other use could give it another type, which could change its text.
   return {
     text,
     relations,
@@ -75,7 +75,7 @@ export function positionOf({ text }: Route, { location }: Relation): number {
   return codePointsIn(Buffer.from(text).subarray(0, location)) + 1;
 }
 
-/** Walks through a tree of the parser. */
+/** Walks a parse tree and collects its relations, names, constants and parameters. It throws if the statement writes or locks rows. */
 class Survey {
   readonly relations: Relation[] = [];
   readonly words = new Set<string>();
@@ -132,8 +132,8 @@ function hasLineBreak(part: unknown): boolean {
 }
 
 /**
- * Replaces long table names with their `shortName`, because the parser cuts them and several topics may begin alike. Spaces fill the rest, so that
- * errors keep their positions.
+ * Replaces long table names in the statement with their `shortName`. The parser would truncate them, and so confuse topics that begin alike. Each
+ * replacement is padded with spaces, so that errors keep their positions.
  */
 function withShortNames(text: string, relations: readonly Relation[]): string {
   const cut = new Set(relations.map(({ name }) => name).filter(({ length }) => length === nameLengthMax));

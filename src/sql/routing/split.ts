@@ -124,7 +124,7 @@ function setOf({
   return { kind: 'set', name, value: values.map((value) => item(value)).join(', '), isLocal };
 }
 
-/** Reads the value of `SET TIME ZONE INTERVAL '+01:00' HOUR TO MINUTE`, with which Sequelize begins. No other SET takes a cast. */
+/** Parses the value of `SET TIME ZONE INTERVAL '+01:00' HOUR TO MINUTE`, which Sequelize sends on connecting. No other SET accepts a cast. */
 function zoneIntervalOf(node: Node): string | undefined {
   const text = 'TypeCast' in node ? constantOf(node.TypeCast.arg!) : undefined;
   return /^[+-]?\d+:\d+$/.test(text ?? '') ? `interval '${text}'` : undefined;

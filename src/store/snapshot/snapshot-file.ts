@@ -34,8 +34,9 @@ export interface SnapshotFileOptions {
 export type SnapshotSubject = Omit<SnapshotHeader, 'entryLayout' | 'ordered' | 'seed' | 'headersKnownFrom'>;
 
 /**
- * Returns the path `DATA_DIR/snapshots/TOPIC-NODENAME-PORT.snapshot`, with characters that every file system allows. Long names are cut. Where
- * topics that differ only by case would share a file, a name with capitals gets a hash too, unless the file exists without one.
+ * Returns the path `DATA_DIR/snapshots/TOPIC-NODENAME-PORT.snapshot`, using only characters that every file system allows. A long name is cut and
+ * gets a hash. On a system that ignores case, a topic with capitals also gets a hash, so that `Orders` and `orders` do not share a file. But if that
+ * topic's file already exists without a hash, it keeps its name.
  */
 export function snapshotPath(dataDir: string, node: { topic: string; nodename: string; apiPort: number }): string {
   const name = `${node.topic}-${node.nodename}-${node.apiPort}`.replaceAll(/[^A-Za-z0-9._-]/g, '_');
@@ -62,7 +63,7 @@ export class SnapshotFile {
   readonly #store: ArenaStore;
   readonly #disk: SnapshotDisk | undefined;
   #seed: HashSeed;
-  /** The names of the sort orders that were read at the start, or offered to the last snapshot. */
+  /** The names of the sort orders in the last snapshot: those that were restored at the start, or those that were ready when a snapshot was last written. */
   #savedOrders: readonly string[] = [];
 
   constructor({ path, store, seed, disk }: SnapshotFileOptions) {

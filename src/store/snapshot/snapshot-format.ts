@@ -4,16 +4,16 @@ import { blockBytesMax, blockEntriesMax, slotBytes } from '../store-dump.ts';
 import { checksum } from './file-bytes.ts';
 
 /*
- * The format of a snapshot, described in docs/contributors/SNAPSHOT.md: header, blocks, parts, index of the blocks, summary, and a footer
- * of fixed length that leads to the rest. Lengths are compared with the size of the file before memory is allocated for
- * them.
+ * The format of a snapshot, described in docs/contributors/SNAPSHOT.md. In order, the file has a header, the blocks, the parts, an index of the
+ * blocks, a summary, and a fixed-length footer that locates the index and the summary. Each stored length is checked against the file's size before
+ * memory is allocated for it.
  */
 
 const startMagic = Buffer.from('BITASNP\x02', 'latin1');
 const endMagic = Buffer.from('BITAEND\x02', 'latin1');
 /** The oldest version that can be read. Version 1 has no parts and no `idEnd`. */
 const versionMin = 1;
-/** The limit of ids, which entries hold as signed 32-bit numbers. */
+/** The upper limit for `idEnd`. Entries store ids as signed 32-bit numbers. */
 const idEndMax = 2 ** 31;
 export const versionAt = startMagic.length - 1;
 /** The size of the magic number and the header's length, with which the file begins. */
@@ -23,7 +23,7 @@ const checksumBytes = 4;
 const textBytesMax = 16 * 1024 * 1024;
 const rowBytes = 24;
 export const footerBytes = 20;
-/** The limit of blocks in a file. Even the largest store with the smallest entries has fewer. */
+/** The most blocks that a file may have. Even the largest store with the smallest entries needs fewer. */
 const blocksMax = 2 ** 20;
 
 /** The metadata at the start of a snapshot file, before the entries. */
@@ -33,12 +33,12 @@ export interface SnapshotHeader {
   readonly topic: string;
   /** The topic's id, or undefined if the brokers have no topic ids. */
   readonly topicId: string | undefined;
-  /** The text of the records by which the topic is recognized. It is set only if there is no `topicId`. */
+  /** The serialized landmarks, which are the records by which the topic is recognized. It is set only if there is no `topicId`. */
   readonly landmarks?: string | undefined;
   readonly clusterId: string | undefined;
   /** The partitioner that all keys are known to follow, or `auto` if none is known. */
   readonly partitioner: string;
-  /** The text of the table's `OwnerRecords`. It is empty if there are none. */
+  /** The table's `OwnerRecords`, serialized. It is empty if there are none. */
   readonly owners: string;
   /** Says which partitions the node kept. It is absent if the node kept all. */
   readonly coverage?: string | undefined;
@@ -54,7 +54,7 @@ export interface SnapshotHeader {
   readonly positions: readonly number[];
   /** For each partition, its first offset at the time when the node began to read it. */
   readonly logStarts: readonly number[];
-  /** For each partition, the offset from which entries say whether their records have headers. If this is absent, no entry says so. */
+  /** For each partition, the offset from which entries record whether they have headers. If this is absent, no entry records that. */
   readonly headersKnownFrom?: readonly number[] | undefined;
   /** The number of records before `positions` that the node has skipped, by reason. It is absent if there were none, or the node did not count them. */
   readonly skipped?: Readonly<Partial<Record<string, number>>> | undefined;
@@ -70,7 +70,7 @@ export interface SnapshotSummary {
   readonly leaderEpochs: readonly number[];
   /** The serialized schemas that were used to tell delete events from rows. It is absent if the table has no such events, or no registry. */
   readonly schemas?: string | undefined;
-  /** The text of the table's `Overruns`. It is absent if there are none. */
+  /** The table's `Overruns`, serialized. It is absent if there are none. */
   readonly overruns?: string | undefined;
   readonly entries: number;
   readonly tombstones: number;
@@ -102,7 +102,7 @@ export interface BlockRow {
   readonly valueBytes: number;
 }
 
-/** The file is not a valid snapshot. `byte` is where the fault was found. */
+/** The error for a file that is not a valid snapshot. `byte` is the offset at which the fault was found. */
 export class SnapshotFault extends Error {
   readonly byte: number;
 
@@ -205,7 +205,7 @@ export function encodeTail(rows: readonly BlockRow[], summary: SnapshotSummary):
   return bytes;
 }
 
-/** Reads from the footer how long the index, the summary and the footer are together. */
+/** Returns the combined length of the index, the summary and the footer, as the footer states it. */
 export function tailBytes(footer: Buffer, fileBytes: number): number {
   const at = fileBytes - footerBytes;
   if (footer.length < footerBytes || !isMagic(footer.subarray(footerBytes - endMagic.length), endMagic)) {

@@ -47,8 +47,8 @@ interface Block {
 }
 
 /**
- * A snapshot whose header, index and summary are valid. Its methods reject with a `SnapshotFault` if the file is
- * damaged, and with the error of the system if it cannot be read.
+ * Reads a snapshot whose header, index and summary have been validated. Its methods reject with a `SnapshotFault` if the file is damaged, and with
+ * the system's error if the file cannot be read.
  */
 export class SnapshotReader {
   readonly header: SnapshotHeader;
@@ -105,7 +105,7 @@ export class SnapshotReader {
     return this.#rows.length;
   }
 
-  /** Copies all blocks into a store, one for each turn of the event loop, while the next ones are read. */
+  /** Copies all blocks into a store, one block per turn of the event loop. Later blocks are read from the file in the background meanwhile. */
   async restoreTo(restore: StoreRestore, signal: AbortSignal): Promise<void> {
     while (!restore.prepare()) await yieldToEventLoop();
     const reads: BlocksRead[] = [];

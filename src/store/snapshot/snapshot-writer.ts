@@ -21,7 +21,7 @@ import {
 /** The file system, which tests replace. */
 export type SnapshotDisk = Pick<typeof files, 'open' | 'rename' | 'rm'>;
 
-/** Says which records the dump may contain. */
+/** The fields of the summary that are known only after the last entry is dumped, such as the offsets up to which the dump may contain records. */
 export type SnapshotReach = Pick<SnapshotSummary, 'knownTo' | 'leaderEpochs' | 'schemas' | 'overruns'>;
 
 export interface SnapshotWriting {
@@ -46,9 +46,9 @@ export interface WrittenSnapshot {
 export const unfinishedInfix = '.tmp-';
 
 /**
- * Writes a snapshot in the background, one step of the dump for each turn of the event loop, writing one block while
- * the next is filled. The file has a temporary name until it is complete and on the disk; then it replaces the previous
- * snapshot. If anything fails or `signal` aborts, it is removed and the previous snapshot remains.
+ * Writes a snapshot in the background. It does one step of the dump per turn of the event loop, and writes one block while it fills the next. The
+ * file has a temporary name until it is complete and synced, and then replaces the previous snapshot. If anything fails or `signal` aborts, the
+ * temporary file is removed and the previous snapshot remains.
  */
 export async function writeSnapshot(writing: SnapshotWriting): Promise<WrittenSnapshot> {
   const { path, signal, disk = files } = writing;
@@ -105,7 +105,7 @@ async function writeAll(
       signal.throwIfAborted();
     }
   } finally {
-    // Waits for the write before the file is closed.
+    // Wait for the pending write, because the caller closes the file next.
     await underway.catch(() => {});
   }
   await underway;

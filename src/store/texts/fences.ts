@@ -7,7 +7,10 @@ const slotBytes = 24;
  */
 export class Fences {
   readonly texts: string[] = [];
-  /** Has a slot for each fence, with its length up to `slotBytes` and its first bytes. Reading `texts` instead would miss the processor's cache. */
+  /**
+   * Has a slot for each fence: one byte with its length, capped at `slotBytes`, and then its first bytes. Searching here causes fewer cache misses
+   * than reading `texts`.
+   */
   #slots = Buffer.alloc(0);
 
   insert(number: number, fence: string): void {
@@ -26,8 +29,8 @@ export class Fences {
   }
 
   /**
-   * Returns the number of the leaf for a text, by binary search. A prefix that the text shares with both bounds of the search is not compared
-   * again, since all fences between them have it too.
+   * Returns the number of the leaf in which a text belongs, by binary search. The search skips the prefix that the text shares with both current
+   * bounds, because all fences between those bounds have that prefix too.
    */
   leafOf(text: Buffer, start: number, length: number): number {
     const slots = this.#slots;

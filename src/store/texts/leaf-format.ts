@@ -1,8 +1,8 @@
 import { copyText } from './text-list.ts';
 
 /*
- * A leaf has texts in order. The entry of each is the length that it shares with the text before, the length of the rest, and the rest. The
- * first text shares nothing. Snapshots contain leaves as they are here: see `IndexKeeper`.
+ * A leaf stores sorted texts with prefix compression. Each entry has three parts: the length of the prefix shared with the previous text, the length
+ * of the rest, and the rest. The first text shares nothing. `IndexKeeper` saves leaves in snapshots in this same format.
  */
 
 /** A length below this value is stored in one byte. Any other length is stored as this marker and four more bytes. */
@@ -17,7 +17,7 @@ export function entryBytes(shared: number, length: number): number {
   return headBytes(shared, length - shared) + length - shared;
 }
 
-/** Writes the two lengths, and returns where the rest begins. */
+/** Writes an entry's head, which is the shared length and the length of the rest. Returns the offset at which the rest begins. */
 export function writeHead(to: Buffer, at: number, shared: number, rest: number): number {
   return writeLength(to, writeLength(to, at, shared), rest);
 }
@@ -32,7 +32,7 @@ function writeLength(to: Buffer, at: number, length: number): number {
   return length < longLength ? at + 1 : to.writeUInt32BE(length, at + 1);
 }
 
-/** Reads one entry after the other. */
+/** Decodes the entries of a leaf, one at a time. */
 export class LeafReader {
   shared = 0;
   restStart = 0;
@@ -65,7 +65,10 @@ export class LeafReader {
     this.length = copyText(this.text, this.shared, leaf, this.restStart, this.restEnd);
   }
 
-  /** Reads the entry at `starts[i]` when `text` holds only its first `known` bytes. The rest of the shared prefix comes from the entries before it. */
+  /**
+   * Reads the entry at `starts[i]` while iterating backwards. Only the first `known` bytes of `text` are valid for this entry, so the rest of its
+   * prefix is copied from earlier entries.
+   */
   readBackwards(leaf: Buffer, starts: readonly number[], i: number, known: number): void {
     this.readHead(leaf, starts[i]!);
     const { shared } = this;

@@ -9,7 +9,7 @@ export function sortedOrder(list: TextList): Int32Array {
   const order = new Int32Array(count);
   for (let i = 0; i < count; i += 1) order[i] = i;
   const moved = new Int32Array(count);
-  // A text that has ended goes into bucket 0. Any other text goes into the bucket numbered its byte plus 1.
+  // The bucket of each text is its byte at the current depth plus 1, or 0 if the text ends before that depth.
   const buckets = new Uint16Array(count);
   const places = new Int32Array(257);
   // The ranges that are left, three numbers each: start, end, and how many bytes their texts are known to share.
@@ -48,7 +48,10 @@ export function sortedOrder(list: TextList): Int32Array {
   return order;
 }
 
-/** Returns how many bytes after the first `depth` all texts of the range share. It checks at most 16, so that a fruitless check stays cheap. */
+/**
+ * Returns the length of the prefix that all texts in the range share, starting at byte `depth`. It checks at most 16 bytes, to stay cheap when the
+ * check finds nothing.
+ */
 function commonLength(
   { bytes, starts }: TextList,
   order: Int32Array,

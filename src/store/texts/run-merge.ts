@@ -7,7 +7,7 @@ export type Run = Buffer[];
 const ended = -1;
 const byteBits = 9;
 
-/** Merges runs into leaves. The state of the runs is in a few arrays, because an object for each run would not stay in the processor's cache. */
+/** Merges sorted runs into leaves. The runs' state is kept in a few flat arrays, because one object per run would not fit into the processor's cache. */
 export class RunMerge {
   /** The total size of the blocks that the merge has read and released. */
   freedBytes = 0;
@@ -15,18 +15,18 @@ export class RunMerge {
   /** For each run: its current block, and the place of its next entry there. */
   readonly #blocks: Buffer[];
   readonly #places: Int32Array;
-  /** The current text of each run, at intervals of `#lengthMax`. */
+  /** The current text of each run. The text of run `i` starts at `i * #lengthMax`. */
   readonly #texts: Buffer;
   readonly #lengths: Int32Array;
   readonly #lengthMax: number;
   /** A tournament tree of the runs' current texts. Node `i` has the run that lost there, and its children are `2i` and `2i + 1`. Node 0 has the winner. */
   readonly #losers: Int32Array;
-  /** For each run, the `#codeOf` its text relative to the text that it lost to. The winner's code is relative to the previous winner. */
+  /** For each run, the code of its current text (see `#codeOf`), relative to the text that beat it. The winner's code is relative to the previous winner. */
   readonly #codes: Int32Array;
   readonly #reader = new LeafReader();
   #leaf = Buffer.alloc(0);
 
-  /** Takes at least one run. No text is longer than `lengthMax`. */
+  /** `runs` must not be empty, and no text may be longer than `lengthMax`. */
   constructor(runs: readonly Run[], lengthMax: number) {
     const { length } = runs;
     const losers = new Int32Array(length);
@@ -48,8 +48,8 @@ export class RunMerge {
   }
 
   /**
-   * Merges the next texts into a leaf, or returns undefined if none is left. The leaf has up to `bytesMax` bytes, unless its first text takes most of
-   * that. It is valid until the next call.
+   * Merges the next texts into a leaf, or returns undefined if none is left. The leaf has up to `bytesMax` bytes, or more if its first text takes
+   * over three quarters of that. The buffer is valid until the next call.
    */
   nextLeaf(bytesMax: number): Buffer | undefined {
     const losers = this.#losers;

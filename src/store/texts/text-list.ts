@@ -1,7 +1,7 @@
-/** Texts as bytes, one after the other in one buffer. It is meant to be cleared and used again. */
+/** A list of byte strings, stored back to back in one buffer. It is meant to be cleared and reused. */
 export class TextList {
   bytes: Buffer = Buffer.alloc(0);
-  /** Text `i` is in `bytes` from `starts[i]` on, and before `starts[i + 1]`. */
+  /** The offsets of the texts. Text `i` is `bytes[starts[i], starts[i + 1])`. */
   starts: Int32Array = new Int32Array(16);
   count = 0;
 
@@ -9,7 +9,7 @@ export class TextList {
     return this.starts[this.count]!;
   }
 
-  /** Returns `bytes`, with room for the next text at `end`. */
+  /** Makes room for `length` more bytes after `end`, and returns the buffer, which may be a new one. */
   reserve(length: number): Buffer {
     const needed = this.end + length;
     if (needed > this.bytes.length) this.bytes = Buffer.concat([this.bytes], 2 * needed);

@@ -9,8 +9,8 @@ const runBytesMax = 256 * 1024;
 const blockBytes = 16 * 1024;
 
 /**
- * Sorts any number of texts in short steps. It sorts them in runs, which it keeps compressed, and then merges all runs at once into leaves.
- * Equal texts count as one.
+ * Sorts any number of texts in short steps, and removes duplicates. It first sorts them in runs, which it stores compressed. Then it merges all runs
+ * at once into leaves.
  */
 export class TextSorter {
   /** Add texts here, and call `endRun` whenever `isFull`. */
@@ -69,8 +69,8 @@ export class TextSorter {
   }
 
   /**
-   * Returns the next texts as a leaf, or undefined if none is left. The leaf has up to `bytesMax` bytes, unless its first text takes most of that.
-   * It is valid until the next call.
+   * Returns the next sorted texts as a leaf, or undefined if none is left. The leaf has up to `bytesMax` bytes, or more if its first text takes over
+   * three quarters of that. The buffer is valid until the next call.
    */
   nextLeaf(bytesMax: number): Buffer | undefined {
     return this.#merge!.nextLeaf(bytesMax);
