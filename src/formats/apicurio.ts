@@ -7,7 +7,10 @@ import { attempt, type Codec } from './codec.ts';
 
 export const apicurioFramingBytes = 9;
 
-/** Returns the schema id in Apicurio's framing, or undefined if there is none. Ids of 2^32 or more are not read: their framing looks like Confluent's. */
+/**
+ * Returns the schema id in Apicurio's framing, or undefined if there is none. Ids of 2^32 or more are not supported, because their framing cannot be
+ * told from Confluent's.
+ */
 export function apicurioIdIn(bytes: Buffer): number | undefined {
   if (bytes.length < apicurioFramingBytes || bytes[0] !== 0 || bytes.readInt32BE(1) !== 0) return undefined;
   return bytes.readUInt32BE(5) || undefined;
@@ -15,7 +18,7 @@ export function apicurioIdIn(bytes: Buffer): number | undefined {
 
 /** Describes how Apicurio's serializer wrote a value. */
 export interface ApicurioManner {
-  /** The short name of the Protobuf message, if a header has it. Otherwise the name precedes the message in the bytes. */
+  /** The Protobuf message's short name, if the record gave it in a header. Without such a header, the name precedes the message in the value's bytes. */
   readonly message?: string | undefined;
   /** Avro's encoding, `BINARY` or `JSON`. */
   readonly encoding?: string | undefined;
@@ -45,7 +48,7 @@ function protobufCodec(codec: Codec, inHeader: string | undefined): Codec {
   const indexesOf = (name: string): Buffer => {
     const index = names.indexOf(name);
     if (index < 0) throw new MalformedError('the schema has no such message');
-    // Both the count and the index are zigzag numbers.
+    // Confluent's framing has the number of indexes and then each index, all in zigzag encoding. A single 0 stands for the first message.
     return index === 0 ? varint(0) : Buffer.concat([varint(2), varint(2 * index)]);
   };
   const open = (bytes: Buffer): readonly [name: string, data: Buffer] => {

@@ -7,18 +7,18 @@ import { depthMax } from './json/depth.ts';
 import { nestsTooDeep, parseNumbersAsText } from './json/text.ts';
 import { fitsFloat, shortFloat } from './numbers.ts';
 
-/** Converts between bytes and JSON by one schema. */
+/** Converts values between bytes and JSON according to one schema. */
 export interface Codec {
   /** Returns the value in `bytes`, which have no framing, as JSON text. Throws a `MalformedError` if the bytes do not fit the schema. */
   read(bytes: Buffer): string;
   /**
-   * Returns JSON in which values that mean the same are equal and sort correctly, whichever version of the schema wrote them. Every integer and
-   * decimal is a number, and a time has its `comparableText`. Without this method, `read` returns such JSON.
+   * Returns the value as JSON for comparing keys. In this JSON, equal values look the same and sort correctly, whichever version of the schema wrote
+   * them. Every integer and decimal is a number, and a time has its `comparableText`. If this method is absent, use `read`.
    */
   comparable?(bytes: Buffer): string;
   /**
-   * Returns the JSON that queries see of a value. It differs from `comparable`, which is for keys, in two ways: times have the marks of
-   * `timeForms`, and fields that Protobuf leaves out have their default. Without this method, `read` returns such JSON.
+   * Returns the value as the JSON that queries see. It differs from `comparable`, which is for keys, in two ways. Times begin with a byte that marks
+   * their form (see `timeForms`), and fields that Protobuf leaves out have their default. If this method is absent, use `read`.
    */
   queried?(bytes: Buffer): string;
   /**
@@ -30,7 +30,7 @@ export interface Codec {
   headLength?(bytes: Buffer): number;
   /** Encodes a value that is given as JSON text. Throws a `MismatchError` if the value does not fit the schema. */
   write(json: string, as?: WriteAs): Buffer;
-  /** The full names of the records or messages that `write` can make. Without a name, it makes the first. */
+  /** The full names of the records or messages that `write` can encode. The first is the default, which applies if `WriteAs.name` is not given. */
   readonly names?: readonly string[];
   /** Returns which of `names` is the type of the value. Without this method, the type is the first name. Throws a `MalformedError`. */
   nameOf?(bytes: Buffer): string;
@@ -47,7 +47,7 @@ export interface Codec {
   forConnect?(): Codec;
 }
 
-/** Returns the longest JSON that a value of this size may have. JSON repeats the schema's names, so a few bytes could otherwise become megabytes. */
+/** Returns the length limit for the JSON of a value of this many bytes. JSON repeats the schema's names, so a few bytes could otherwise become megabytes. */
 export const jsonLengthMaxOf = (bytes: number): number => 64 * 1024 + 64 * bytes;
 
 /** Selects a value's JSON form: `shown` for responses, `comparable` for comparing keys, or `queried` for queries. */
@@ -63,9 +63,9 @@ export type KeyManner = 'loose' | 'strict';
 export interface WriteAs {
   /** Set if the value is a key. */
   readonly key?: KeyManner | undefined;
-  /** One of `Codec.names`. */
+  /** The name of the record or message to encode. It must be one of `Codec.names`. */
   readonly name?: string | undefined;
-  /** The stored value. Where the JSON fits several branches of a union, the stored value's branch is kept. */
+  /** The key's current value. If the new JSON fits several branches of a union, the branch that this value has is chosen. */
   readonly like?: { readonly codec: Codec; readonly bytes: Buffer } | undefined;
   /**
    * Whether the JSON is a changed copy of `like`, which has this schema. An edit must not lose data that the JSON does not show. A missing nullable
@@ -82,16 +82,20 @@ export class MismatchError extends Error {
 /** Matches ASCII text that needs no escaping in JSON: it has no control character, quote or backslash. */
 export const plainText = /^[ !#-[\]-~]*$/;
 
-/** Checks that the bytes are JSON, and returns their text. `levelsAbove` is the depth at which other JSON will contain it. Throws a `MalformedError`. */
+/**
+ * Validates the bytes as JSON, and returns their text. `levelsAbove` is the number of levels that will enclose this JSON, which count toward the
+ * depth limit. Throws a `MalformedError`.
+ */
 export function jsonText(bytes: Buffer, levelsAbove = 0): string {
-  // `JSON.parse` takes ten times as long for many small objects.
+  // `isValid` is used because `JSON.parse` takes ten times as long on JSON with many small objects.
   if (isValid(documentOf(bytes), levelsAbove)) return bytes.toString('utf8');
   const isDeep = isUtf8(bytes) && nestsTooDeep(bytes.toString('utf8'), levelsAbove);
   throw new MalformedError(isDeep ? `it is nested deeper than ${depthMax} levels` : 'it is not JSON');
 }
 
 /**
- * Like `JSON.parse`, but an integer beyond 2^53 becomes text. Throws a `MismatchError`, also for any other number that would be rounded.
+ * Parses JSON, and turns each integer beyond 2^53 into a string. Throws a `MismatchError` if the JSON is invalid, is nested too deeply, or has any
+ * other number that would be rounded.
  */
 export function parseJson(json: string): unknown {
   if (nestsTooDeep(json)) throw new MismatchError(`it is nested deeper than ${depthMax} levels`);
@@ -114,7 +118,7 @@ export function roundingError(number: string, bits: 32 | 64, field?: string): Mi
   return new MismatchError(`${shown} ${fate} as a float of ${bits} bits`);
 }
 
-/** Encodes a string as UTF-8. Throws a `MismatchError` where `Buffer.from` would write U+FFFD. */
+/** Encodes a string as UTF-8. Throws a `MismatchError` for a lone surrogate, which `Buffer.from` would silently replace with U+FFFD. */
 export function utf8Of(text: string): Buffer {
   if (/\p{Surrogate}/u.test(text)) throw new MismatchError('a text has half of a surrogate pair');
   return Buffer.from(text);
@@ -130,7 +134,10 @@ export function integerJson(value: bigint): string {
   return value <= Number.MAX_SAFE_INTEGER && value >= Number.MIN_SAFE_INTEGER ? String(value) : `"${value}"`;
 }
 
-/** Reads an integer as `integerJson` writes it. Returns undefined if the value is no integer, or needs more than `bits` bits. */
+/**
+ * Converts a parsed JSON value to a bigint. The value must be a safe integer, or a string with an integer beyond 2^53. Returns undefined for any
+ * other value, or if the integer needs more than `bits` bits.
+ */
 export function integerOf(value: unknown, bits: 32 | 64): bigint | undefined {
   const isInteger = typeof value === 'number' ? Number.isSafeInteger(value) : isLongInteger(value);
   if (!isInteger) return undefined;

@@ -3,7 +3,7 @@
 /** Matches a number, including the decimals and longs that a schema shows as text. */
 export const numeric = /^-?\d+(?:\.\d+)?(?:[eE][-+]?\d+)?$/;
 
-/** Prefixes an apostrophe where a spreadsheet could run the text as a formula, or take empty text for an empty cell. */
+/** Prefixes the text with an apostrophe if a spreadsheet could run it as a formula. Empty text gets one too, to distinguish it from an empty cell. */
 export function guarded(text: string): string {
   return /^(?:[=+\-@'\s]|$)/.test(text) ? `'${text}` : text;
 }
@@ -18,7 +18,7 @@ export function csvLine(cells: readonly string[]): string {
   return `${cells.map((cell) => (/[",;\t\r\n]/.test(cell) ? `"${cell.replaceAll('"', '""')}"` : cell)).join()}\n`;
 }
 
-/** Returns a line that is never empty, because readers of CSV skip an empty one. */
+/** Joins cells into a line of CSV. A single empty cell is written as `""`, because CSV readers skip an empty line. */
 export function resultLine(cells: readonly string[]): string {
   return cells.length === 1 && cells[0] === '' ? '""\n' : csvLine(cells);
 }

@@ -42,7 +42,10 @@ export function base64Integer(text: Buffer, start: number, end: number): number 
   return 2 * unsigned < range ? unsigned : unsigned - range;
 }
 
-/** Returns the digits of `value` with `scale` of them after the point. Returns undefined unless the scale is an integer from -1,000 to 1,000. */
+/**
+ * Formats `value` as a decimal with `scale` digits after the point: 1250 with scale 2 is `12.50`. Returns undefined unless the scale is an integer
+ * from -1,000 to 1,000.
+ */
 export function scaledText(value: number | bigint, scale: number): string | undefined {
   if (!Number.isInteger(scale) || Math.abs(scale) > 1_000) return undefined;
   if (scale <= 0) return String(scale === 0 ? value : BigInt(value) * 10n ** BigInt(-scale));

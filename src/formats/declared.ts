@@ -4,7 +4,7 @@ export type DeclaredType =
   | ('date' | 'local' | 'zoned' | 'clock' | 'zonedClock')
   | DeclaredDecimal;
 
-/** The precision and the scale are 0 where the schema leaves them open. */
+/** The type of a decimal field. The precision or the scale is 0 if the schema does not specify it. */
 export interface DeclaredDecimal {
   readonly precision: number;
   readonly scale: number;

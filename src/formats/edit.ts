@@ -3,7 +3,7 @@ import { jsonText } from './codec.ts';
 import { asUtf8, type Bytes, type Format, refusal } from './format.ts';
 import { mergePatch } from './merge-patch.ts';
 
-/** Returns the JSON of the new value, given the JSON of the stored value. */
+/** A callback that takes the JSON of the stored value, and returns the JSON of the new value. */
 export type Change = (json: string) => string;
 
 /** Applies a merge patch to a stored value, and returns the new bytes. Throws a `BitacoraError`. */
@@ -27,7 +27,7 @@ export function editJson({ latin1 }: Bytes, change: Change): Buffer {
   return editWith(() => jsonText(Buffer.from(latin1, 'latin1')), change, Buffer.from);
 }
 
-/** Implements `Format.edit` with a `read` and a `write` function. The message of an error that they throw is shown to the user. */
+/** Edits a value: decodes it with `read`, applies `change`, and encodes the result with `write`. The messages of their errors are shown to the user. */
 export function editWith(read: () => string, change: Change, write: (json: string) => Buffer): Buffer {
   let json: string;
   try {

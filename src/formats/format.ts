@@ -13,7 +13,10 @@ import type { FieldType } from './query/types/field-type.ts';
 import type { Spellings } from './spelling.ts';
 import type { UsedSchemas } from './used-schemas.ts';
 
-/** Says how to interpret the data of a request. Keys, and values without a content type, are `text`. Other values are `json`. */
+/**
+ * Says how to interpret the data of a request. `text` is for keys, and for values without a content type: it may be a bare string. `json` is for
+ * other values.
+ */
 export type Form = 'text' | 'json';
 
 /** Converts the keys, or the values, of a table from bytes to JSON, and from text to bytes. docs/FORMATS.md describes each format. */
@@ -31,9 +34,9 @@ export interface Format {
   typeOf?(value: Buffer, contentType: string | undefined): string | undefined;
   /** Returns the types that the value's schema gives its fields. Values of one schema get the same object. */
   fieldsOf?(value: Buffer, contentType: string | undefined): DeclaredFields | undefined;
-  /** Returns the fields of the latest schema, for a table without values. Never rejects. */
+  /** Returns the field types of the latest schema, for use when the table has no values yet. Never rejects. */
   latestFields?(): Promise<DeclaredFields | undefined>;
-  /** Whether the bytes need a schema that the registry has not returned yet, so that `members` may decode them later. */
+  /** Whether the bytes need a schema that the registry has not returned yet. If so, `members` cannot decode them now, but may be able to later. */
   lacksSchema?(latin1: string, contentType?: string): boolean;
   /** Returns the columns that hold JSON as text, according to the value's schema. */
   jsonColumns?(value: Buffer, contentType: string | undefined): ReadonlySet<string> | undefined;
@@ -50,13 +53,13 @@ export interface Format {
    * `BitacoraError`. Without this method, the stored bytes are the JSON.
    */
   edit?(stored: Bytes, change: (json: string) => string): Buffer;
-  /** Returns the headers that name the schema of a key without framing, or undefined if the table has no such keys. */
+  /** Returns the headers that a written record needs to name its key's schema. Returns undefined unless the table has keys without framing. */
   keyHeaders?(likeness: () => Promise<Likeness>): Promise<IdHeaders> | undefined;
   /** Whether `bytesOf` uses a `Likeness` to write a value like the stored ones. */
   readonly followsStored?: boolean;
   /** Decodes values for queries. If it is absent, queries read each stored value as JSON. */
   readonly documents?: Documents | undefined;
-  /** Returns the parts of a stored value that `$search` reads. Without it, a search reads the row's key and its whole value. */
+  /** Returns the parts of a stored value that `$search` reads. Without this method, a search reads the row's key and its whole value. */
   searchedParts?(bytes: Buffer, start: number, end: number, contentType: string | undefined): ShownPart[];
   /** Returns true if the stored bytes alone show that the row does not contain the search text. A format with `searchedParts` must implement this too. */
   surelyLacks?(sought: Sought, stored: WordBytes, start: number, end: number, type: string | undefined): boolean;
@@ -70,9 +73,9 @@ export interface Format {
   readonly spellings?: Spellings | undefined;
 }
 
-/** A key, a value or the headers of a row, stored in `bytes[start, end)`. */
+/** A part of a row that a search reads: its key, its value or its headers. The part is stored in `bytes[start, end)`. */
 export interface ShownPart extends Omit<Document, 'isTyped'> {
-  /** Whether everything that reads show of this part appears literally in its bytes, as text or as JSON. */
+  /** Whether the stored bytes literally contain the text that reads show. If so, a search can rule the part out without decoding it. */
   readonly isVerbatim: boolean;
   /** Returns the JSON that reads show, or undefined if the bytes cannot be decoded. */
   read(): Document | undefined;
@@ -82,7 +85,7 @@ export interface ShownPart extends Omit<Document, 'isTyped'> {
 export interface Documents {
   /** Whether this value's stored bytes already are the JSON that queries see. `firstByte` is -1 or NaN for an empty value. */
   isAsStored(firstByte: number, contentType: string | undefined): boolean;
-  /** Whether reads show the stored bytes, even if queries compare other JSON. Without this method, use `isAsStored`. */
+  /** Whether reads show the stored bytes unchanged, even if queries see a converted form. Without this method, use `isAsStored`. */
   showsStored?(firstByte: number, contentType: string | undefined): boolean;
   /** Returns the JSON that a read shows, or undefined if the value cannot be decoded, or its schema has not been fetched yet. */
   shown(latin1: string, contentType: string | undefined): string | undefined;
@@ -91,7 +94,10 @@ export interface Documents {
    * `timeForms`). Returns undefined if the value cannot be decoded, or its schema has not been fetched yet.
    */
   comparable(latin1: string, contentType: string | undefined): string | undefined;
-  /** Returns the `comparable` JSON of `bytes[start, end)`, in place if possible. It may omit the `rowParts` whose bits are not set in `parts`. */
+  /**
+   * Returns the JSON that queries compare for the value in `bytes[start, end)`, without copying it if possible. `parts` is a bit mask of `rowParts`;
+   * the result may omit the other parts.
+   */
   comparableAt?(
     bytes: Buffer,
     start: number,
@@ -99,14 +105,14 @@ export interface Documents {
     contentType: string | undefined,
     parts: number,
   ): Document | undefined;
-  /** Returns a field reader for the values of which `isAsStored` is false, or undefined if there is none. See docs/adr/0049-field-readers.md. */
+  /** Returns a field reader for the values that need decoding (`isAsStored` is false), or undefined if there is none. See docs/adr/0049-field-readers.md. */
   fieldReader?(root: Field): FieldReader | undefined;
 }
 
-/** The bytes of a value. They come with headers only if its record needs those to name the schema. */
+/** The result of encoding a value: its bytes, together with headers if the record must name its schema in headers. */
 export type Encoded = Buffer | { readonly bytes: Buffer; readonly headers: IdHeaders };
 
-/** Clues for choosing the type of a value that is being written, where its JSON does not decide the type. */
+/** Hints for choosing the record type and framing of a value that is being written, since its JSON may fit several types. */
 export interface Likeness {
   /** The full name of a record or message, if the client has given one. */
   readonly name?: string | undefined;
@@ -122,10 +128,10 @@ export interface Bytes {
   readonly contentType: string | undefined;
 }
 
-/** The meaning of a record. `other` is a heartbeat, a schema change or the like. */
+/** The kind of a record in a topic of change events. `other` is a record such as a heartbeat or a schema change. */
 export type RecordKind = 'row' | 'deletion' | 'other';
 
-/** Recognizes the values that delete their key, although they are not tombstones. */
+/** Recognizes values that delete their key although they are not tombstones, such as Debezium's delete events. */
 export interface Deletions {
   readonly format: Format;
   /** Returns the kind of a value. The kind `other` deletes the key too. If the value names a schema, call the format's `prepare` first. */
@@ -136,7 +142,7 @@ export interface Deletions {
 export interface KeptRow {
   /** The JSON of the row, unless the note says that the record cannot be decoded. */
   readonly value: string | Buffer;
-  /** The note, which is stored in place of the content type. See kept/row-note.ts. */
+  /** Says how queries must convert the row, or why the record cannot be decoded. It is stored in place of the content type. See kept/row-note.ts. */
   readonly note: string | undefined;
 }
 
@@ -148,7 +154,7 @@ export interface Keep {
 
 /** Turns records into rows, for a table with `keep: rows`. */
 export interface Keeper extends Keep {
-  /** Reads the values of records. `TableFormat.value` reads the stored rows. */
+  /** The format that decodes the values of Kafka's records. In contrast, `TableFormat.value` reads the rows that are stored in memory. */
   readonly source: Format;
   /** A readable summary of the settings. It is equal for tables that store the same data for each record, and is also shown to users. */
   readonly settings: string;
@@ -163,7 +169,7 @@ export interface TableFormat {
   readonly value: Format;
   /** Set if the values are a database's change events, which only its connector may write. */
   readonly deletions?: Deletions | undefined;
-  /** Set if the table keeps only the rows of its records, and so takes no writes. */
+  /** Set if the table has `keep: rows`. Such a table stores decoded rows instead of the records' bytes, and so refuses writes. */
   readonly keep?: Keeper | undefined;
   /** How often a key or value was shown as bytes because it could not be decoded. */
   readonly counts?: { readonly undecodable: number };
@@ -171,7 +177,7 @@ export interface TableFormat {
   readonly keyValues?: KeyValues | undefined;
   /** Whether the JSON of keys and values depends only on the stored bytes, and not on this node's options or the registry. */
   readonly isPlain: boolean;
-  /** This member is set if the values are the shown fields of a named view. */
+  /** Set if this is the format of a named view, whose values have only the fields that the view shows. */
   readonly isOfView?: true;
   /** Whether this is a table of records: each record is a row, stored as records/record-row.ts describes. */
   readonly hasRecords?: boolean;
@@ -197,7 +203,10 @@ export function base64Member(name: keyof typeof encodings, bytes: Buffer): strin
   return `"${name}":"${bytes.toString('base64')}","${encodings[name]}":"base64"`;
 }
 
-/** Returns the JSON members for bytes that do not fit the format. A key is shown in base64, so that it is not mistaken for a key that fits. */
+/**
+ * Returns the JSON members for bytes that do not fit the format. A value gets a `decodeError`. A key is shown in base64, so that it is not mistaken
+ * for a valid key.
+ */
 export function misfit(part: Part, latin1: string, reason: string): string {
   if (part === 'key') return base64Member(part, Buffer.from(latin1, 'latin1'));
   return `${bytesMember(part, latin1)},"decodeError":${JSON.stringify(reason)}`;
@@ -213,7 +222,7 @@ export function jsonMember(part: Part, json: string): string {
 /** Converts a value to UTF-8 without a byte order mark, before a format encodes it. Throws a `TextError`. */
 export function asUtf8(value: Buffer, form: Form): Buffer {
   const { encoding, markBytes } = encodingOf(value);
-  // A zero byte proves UTF-16 only in JSON, so text without a byte order mark stays unchanged.
+  // Zero bytes indicate UTF-16 only in JSON. Other text may really contain them, so it is converted only if it has a byte order mark.
   return form === 'text' && markBytes === 0 && encoding !== 'utf-8' ? value : toUtf8(value);
 }
 

@@ -66,7 +66,7 @@ interface Fixed {
   read(bytes: Buffer): string;
   write(text: Buffer, form: Form): Buffer;
   readonly spellings?: Spellings;
-  /** Whether the bytes are a binary integer. They are not text then, so only `read` gives their JSON. */
+  /** Whether the bytes are a binary integer. Patches and queries must then call `read`, because the stored bytes are not JSON. */
   readonly isInteger?: boolean;
 }
 
@@ -104,7 +104,7 @@ const jsonKey: Fixed = {
 
 const noOrders = new FieldOrders();
 
-/** Returns one text for all spellings of a JSON key, such as `1` and `1.0`. Any other key is returned unchanged. */
+/** Returns a normalized text that is the same for all spellings of a JSON key, such as `1` and `1.0`. Any other key is returned unchanged. */
 export function jsonKeyValue(json: string): string {
   if (!isJson(json)) return json;
   return attempt(() => keySortText(sortedValue(json, noOrders, false))) ?? json;
@@ -169,7 +169,7 @@ function fixedFormat(part: Part, { read, write, spellings, isInteger }: Fixed, m
   };
 }
 
-/** Converts a value's JSON, as responses show it, to the text to write. In formats whose values may be text, a string loses its quotes. */
+/** Converts a value's JSON, as responses show it, to the text that a write takes. A string loses its quotes if the format stores plain text or bytes. */
 export function textOfJson(json: string, format: string): string {
   const isText = json.startsWith('"') && ['auto', 'string', 'bytes', 'gzip'].includes(format);
   return isText ? (JSON.parse(json) as string) : json;
@@ -181,7 +181,7 @@ export interface TableFormatOptions {
   readonly value: FormatName;
   readonly registry: SchemaRegistry | undefined;
   readonly schemaFiles?: SchemaFiles | undefined;
-  /** Set to `key` if this format's values are really the topic's keys, whose schemas have their own subject. */
+  /** Set to `key` if the value format is used to decode the topic's keys, as in a table of records. Schemas then come from the subject `TOPIC-key`. */
   readonly valuesAre?: Part;
   readonly keep?: Keep | undefined;
   readonly types?: TypeList | undefined;

@@ -13,12 +13,12 @@ export type ApicurioId = 'globalId' | 'contentId';
 
 /** The headers that hold text. `msgType` names a Java class. */
 const textFields = ['encoding', 'msgType'] as const;
-/** The header with the short name of a Protobuf message. Keys and values share the header's name, and the value's header comes last. */
+/** The header with the short name of a Protobuf message. Keys and values use the same header name. If both have one, the value's comes last. */
 const messageField = 'protobuf.type';
-/** Apicurio's deserializers prefer the content id. */
+/** The headers that hold a schema id. The content id comes first, because Apicurio's deserializers prefer it. */
 const idFields = ['contentId', 'globalId'] as const;
 
-/** The values of Apicurio's headers for a key or a value. Each is keyed by the end of the header's name. */
+/** The values of Apicurio's headers for a key or a value, by the end of the header's name. For example, `globalId` is for `apicurio.value.globalId`. */
 export type ApicurioFields = Readonly<
   Partial<Record<ApicurioId | (typeof textFields)[number] | typeof messageField, string>>
 >;
@@ -39,7 +39,7 @@ const headerNames = {
   value: { ids: namesOf('value', idFields), texts: namesOf('value', [...textFields, messageField]) },
 };
 
-/** Returns the content type parameters that stand for a record's headers. The result is empty for most records. */
+/** Encodes a record's schema headers as parameters for its content type. The result is empty for most records, which have no such headers. */
 export function idParameters(headers: ReadonlyMap<string, Buffer>): string {
   const key = headers.get(keyHeader);
   const confluent =

@@ -13,7 +13,7 @@ format.url = format.uri!;
 
 /** Limits arrays for `uniqueItems`. The library compares all pairs of items, so a value of one megabyte would block the node for many minutes. */
 const uniqueItemsMax = 1_000;
-/** Decimals with a scale of three digits can make a value's JSON so long that the plain decoder refuses it. */
+/** Matches a schema with a decimal scale of three or more digits. Such a schema gets no field reader, because the plain decoder may refuse its long JSON. */
 const unusualScale = /"scale"\s*:(?!\s*(\{|"?-?\d\d?["\s,}]))/;
 
 export interface Reference {
@@ -23,8 +23,8 @@ export interface Reference {
 }
 
 /**
- * Returns the codec for a JSON Schema. Like Confluent's own deserializer, it reads any JSON. It checks only the JSON that it writes. Throws if the
- * schema is invalid.
+ * Returns the codec for a JSON Schema. Only writes are validated against the schema. Reads accept any JSON, as Confluent's own deserializer does.
+ * Throws if the schema is invalid.
  */
 export function jsonSchemaCodec(schema: string, references: readonly Reference[]): Codec {
   const parsed = JSON.parse(schema) as Schema | boolean;
@@ -79,14 +79,14 @@ function readerOf(root: Field, times: JsonType | undefined, connectTypes?: JsonT
 
 type Times = (json: string, convert: ConvertTime) => string;
 
-/** Converts the times in a key. The key keeps its spaces unless one of its times changes. */
+/** Converts the times in a key's JSON. If no time changes, the original text is returned, including its white space. */
 function withKeyTimes(json: string, times: Times, convert: ConvertTime): string {
   const text = jsonText(Buffer.from(json)).trim();
   const converted = times(text, convert);
   return converted === times(text, (time) => time) ? json : converted;
 }
 
-/** Returns the parsed schema and a function that follows its references. Returns undefined if neither it nor its references have a time. */
+/** Returns the parsed schema and a function that resolves its `$ref`s. Returns undefined if neither the schema nor a referenced one has a time type. */
 function schemaWithTimes(
   schema: string,
   references: readonly Reference[],

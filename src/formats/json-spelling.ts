@@ -10,7 +10,7 @@ interface Style {
   readonly comma: string;
 }
 
-/** A value in an example key. Its parts are parsed once, when they are first needed. */
+/** A value within an example key, whose field order new keys copy. Its members and items are parsed on first use. */
 class Example {
   readonly json: string;
   /** The value's position among the members of its object. */
@@ -45,7 +45,7 @@ const examples = new ExampleCache<readonly [Example, Style]>();
 /** The spelling of keys that are JSON without a schema. */
 export const jsonSpelling: Spelling = {
   takesAnything: true,
-  // A short text cannot be nested too deep.
+  // Short JSON needs no round trip to validate it, because it cannot exceed the depth limit.
   keeps: (json) => json.length <= 200,
   read: (key) => {
     const text = key.toString('latin1');

@@ -24,15 +24,18 @@ interface Seen {
 
 type FieldKinds = 'strings' | 'others' | 'both';
 
-/** The key values that a text may stand for, as sort texts, the closest match first. The order does not depend on when a node met which schema. */
+/**
+ * The key values that a client's text may stand for, as sort texts, the closest match first. The order does not depend on the order in which the node
+ * saw the schemas.
+ */
 export interface Meanings {
-  /** The values of the text as a whole key: first literally, and then with the fields that a schema fills in. */
+  /** The matches for the text as a whole key. The literal value comes first, and then the values in which a schema has filled in missing fields. */
   readonly exact: readonly string[];
-  /** The values of one-field keys whose field is the text. */
+  /** The matches for the text as the value of a key's only field. For example, `42` may stand for `{"id":42}`. */
   readonly short: readonly string[];
 }
 
-/** One JSON value that a text may stand for, with the key values that the known schemas make of it. */
+/** One JSON value that a client's text may stand for. `values` holds the key values that result from encoding it with each known spelling. */
 interface Reading {
   readonly json: string;
   readonly isShort: boolean;
@@ -45,21 +48,24 @@ const jsonEndings = ['', '}', '"}', '0}', '":0}', ':0}', '"":0}'].flatMap((endin
 /** A quick test for JSON that may have no sort text. It matches an escape that may be half of a surrogate pair, or an exponent of five or more digits. */
 const signsOfNoValue = /\\ud|\d[eE][-+]?\d{5,}[",}\]]/;
 
-/** Limits the spellings, and the field names of one-field keys, that are remembered. Each look-up tries all of them. */
+/** Limit how many spellings, and how many field names of one-field keys, are remembered, because each look-up tries all of them. */
 const [spellingsMax, onlyFieldsMax] = [256, 8];
 
-/** The keys of a table as values. It learns from the stored keys how producers spell them. See docs/adr/0025-keys-by-value.md. */
+/**
+ * Finds and compares a table's keys by their decoded values, instead of by their bytes. It learns from the stored keys how producers spell them. See
+ * docs/adr/0025-keys-by-value.md.
+ */
 export class KeyValues {
   readonly orders = new FieldOrders();
   /** Counts the times that a stored key revealed a new spelling or new fields. After each, a client's text may match more keys than before. */
   lessons = 0;
-  /** Called when keys that were only bytes turn out to have values, or a schema has changed. */
+  /** Called when a schema has arrived or changed, so that keys may now decode differently. */
   onChange: (() => void) | undefined;
   readonly #format: KeyDisplay;
   readonly #spellings: Spellings;
   readonly #mayBeMongo: boolean;
   readonly #seen = new Map<Spelling, Seen>();
-  /** Caches parsed example keys. `spell` looks only at keys of one field, so a new order of fields does not make the cache stale. */
+  /** Caches parsed example keys. A newly learned field order does not invalidate the cache, because `spell` uses the parsed form only for one-field keys. */
   readonly #examples = new ExampleCache<SortedValue | undefined>();
   #hasStrings = false;
   #hasOthers = false;
@@ -70,7 +76,7 @@ export class KeyValues {
     this.#format = format;
     this.#spellings = spellings;
     spellings.onChange = () => {
-      // A schema that was seen may be gone.
+      // What was learned is discarded, because it may come from a schema that has changed.
       this.clear();
       this.onChange?.();
     };
@@ -91,7 +97,7 @@ export class KeyValues {
     return this.#seen.size > 0;
   }
 
-  /** Counts the changes that make earlier sort texts invalid. */
+  /** A number that changes whenever the sort texts that were computed earlier become invalid. */
   get version(): number {
     return 2 * this.orders.version + Number(this.#hasOthers && this.takesText);
   }
@@ -106,17 +112,17 @@ export class KeyValues {
     return this.#spellings.takesText ?? false;
   }
 
-  /** Whether the key seems to name a schema or to have a value. It does not ask the registry. */
+  /** Whether the key may be decodable, now or once its schema has been fetched. This does not ask the registry. */
   mayHaveValue(key: Buffer): boolean {
     return this.#spellings.of(key) !== undefined;
   }
 
-  /** Gets the schema of the key. Rejects with `schema_unavailable` while the registry is down. */
+  /** Fetches the key's schema. Returns undefined if there is nothing to fetch. Rejects with `schema_unavailable` while the registry is down. */
   prepare(key: Buffer): Promise<void> | undefined {
     return this.#spellings.of(key) === 'unknown' ? this.#spellings.prepare!(key) : undefined;
   }
 
-  /** Returns the sort text of a stored key. Returns undefined if the key is only bytes, and null if `prepare` must fetch its schema first. */
+  /** Returns the sort text of a stored key. Returns undefined if the key cannot be decoded, and null if `prepare` must fetch its schema first. */
   valueOf(key: Buffer, learns = true): string | undefined | null {
     const spelling = this.#spellings.of(key);
     if (spelling === undefined) return this.#plainValue(key, learns);
@@ -124,7 +130,7 @@ export class KeyValues {
     try {
       const { shapeCount } = this.orders;
       const value = sortedValue(spelling.read(key), this.orders, learns);
-      // A text with these fields now gets them in the order of this key.
+      // A new set of fields was learned. A client's text with these fields is now compared in this key's field order, and so may match more keys.
       if (this.orders.shapeCount > shapeCount) this.lessons += 1;
       if (learns) this.#learn(spelling, key, value);
       return keySortText(value);
@@ -144,7 +150,7 @@ export class KeyValues {
     return isAmbiguous ? `"key":${JSON.stringify(json)}` : this.#shown(latin1);
   }
 
-  /** Whether the key is JSON that has no sort text, such as `1e99999`. Only its bytes find such a key. */
+  /** Whether the key is JSON that has no sort text, such as `1e99999`. Such a key can be found only by its exact bytes. */
   isJsonWithoutValue(key: Buffer): boolean {
     if (!isUtf8(key) || !isJson(key.toString())) return false;
     return this.#spellings.of(key) === jsonSpelling && this.valueOf(key, false) === undefined;
@@ -171,8 +177,8 @@ export class KeyValues {
   }
 
   /**
-   * Returns the sort text for a bound of a range. The bound may omit the last fields of a key. Returns undefined if no key has a value. Throws
-   * `parameter_invalid`.
+   * Converts a range's bound, as the client sent it, to a sort text. The bound may omit the last fields of a key. Returns undefined if no stored key
+   * has been decoded. Throws `parameter_invalid` if the text is not a valid bound.
    */
   bound(text: Buffer): string | undefined {
     if (!this.hasAny) return undefined;
@@ -190,8 +196,8 @@ export class KeyValues {
   }
 
   /**
-   * Returns the bytes that the producer of the key `like` would write for the text, or undefined if the text does not fit. With `isStrict`, all
-   * texts of the same value get the same bytes.
+   * Encodes a client's text as a key, with the same schema and style as the stored key `like`. Returns undefined if the text does not fit. With
+   * `isStrict`, all texts of the same value get the same bytes.
    */
   spell(text: Buffer, like: Buffer, isStrict: boolean): Buffer | undefined {
     const spelling = this.#spellings.of(like);
@@ -202,7 +208,7 @@ export class KeyValues {
     const jsons = isShort
       ? this.#jsonCandidates(text, 'field', isStringText(parts[0]!)).map((json) => recordOf(shape.names[0]!, json))
       : this.#jsonCandidates(text, 'key');
-    // `{"$oid":…}` names a key even if no document has that id.
+    // MongoDB's extended JSON, such as `{"$oid":…}`, is tried as a document's id too, even if no stored document has that id.
     if (this.#mayBeMongo && !isShort && text.includes('"$'))
       jsons.push(...idTextsOf(text.toString()).map((id) => recordOf('id', JSON.stringify(id))));
     for (const json of jsons) {
@@ -212,7 +218,7 @@ export class KeyValues {
     return undefined;
   }
 
-  /** Spells the text with the most recently discovered spelling that it fits. Returns undefined if it fits none. */
+  /** Encodes a client's text as a key, with the most recently discovered spelling that it fits. Returns undefined if it fits none. */
   spellLikeAny(text: Buffer): Buffer | undefined {
     for (const { example } of [...this.#seen.values()].reverse()) {
       const key = this.spell(text, example, false);
@@ -253,7 +259,7 @@ export class KeyValues {
     return this.#hasStrings && this.#hasOthers && !this.#spellings.quotesStrings;
   }
 
-  /** Returns the members that show a key. JSON without a sort text is shown exactly as stored, because no other spelling finds it. */
+  /** Returns the JSON members that show a key. A JSON key without a sort text is shown exactly as stored, because only those bytes can find it again. */
   #shown(latin1: string): string {
     const members = this.#format.members(latin1);
     const key = signsOfNoValue.test(members) ? Buffer.from(latin1, 'latin1') : undefined;
@@ -304,7 +310,10 @@ export class KeyValues {
     return undefined;
   }
 
-  /** Returns the readings that the text may stand for, the exact ones first. */
+  /**
+   * Returns the JSON values that a client's text may stand for. Those that take the text as a whole key come before those that take it as a key's
+   * only field.
+   */
   #readingsOf(bytes: Buffer): Reading[] {
     if (!isUtf8(bytes)) return [];
     const text = bytes.toString('utf8');
@@ -323,7 +332,7 @@ export class KeyValues {
       const kind = startsRecord(json) ? 'hasRecords' : 'hasOthers';
       for (const [spelling, seen] of this.#seen) if (seen[kind]) add(spelling, seen.example, json, false);
     }
-    // A record that already fits is not also tried as the value of a one-field key, because the error would cost more than the look-up.
+    // An object that already fits as a whole key is not also tried as a key's only field. That attempt would throw, which costs more than the look-up.
     const isRecord = readings.length > 0 && startsRecord(text);
     if (isRecord && !(this.#mayBeMongo && text.includes('"$'))) return readings;
     const exact = readings.splice(0);
@@ -339,7 +348,7 @@ export class KeyValues {
     }
     // `{"id":42}` is shorter than `{"id":"42"}`, and so comes first.
     readings.sort((a, b) => a.json.length - b.json.length || (a.json < b.json ? -1 : 1));
-    // A double comes last, so that it hides no id of another type.
+    // A MongoDB id of type double is tried last, so that it cannot shadow an id of another type.
     const double = this.#mayBeMongo ? doubleIdOf(text) : undefined;
     for (const [spelling, { example, onlyFields }] of double === undefined ? [] : this.#seen) {
       if ((onlyFields.get('id') ?? 'others') !== 'others') add(spelling, example, recordOf('id', `"${double}"`), true);
@@ -347,7 +356,10 @@ export class KeyValues {
     return exact.length === 0 ? readings : [...exact, ...readings];
   }
 
-  /** Returns the text read as JSON and as a string, the likelier first. `isString` says that the field is likely to be a string. */
+  /**
+   * Returns the possible JSON for a client's text, the likelier first: for `42`, the number and the string. `isString` says that the field is likely
+   * a string.
+   */
   #jsonCandidates(given: Buffer | string, as: 'key' | 'field', isString = false): string[] {
     if (typeof given !== 'string' && !isUtf8(given)) return [];
     const text = given.toString();
@@ -388,7 +400,7 @@ function startsRecord(json: string): boolean {
   return /^\s*\{/.test(json);
 }
 
-/** Hides the content of a key, which the client may have no right to see, but keeps its form. */
+/** Masks a key for an error message: each digit becomes 1 and each letter a, except in field names. The client may have no right to see the real key. */
 function blurred(text: string): string {
   const blur = (part: string): string => part.replace(/\d/g, '1').replace(/\p{L}/gu, 'a');
   if (!startsRecord(text)) return blur(text).slice(0, 200);

@@ -44,7 +44,7 @@ export function shortFloat(value: number): number {
   return value;
 }
 
-/** Returns the same text for all spellings of a number. */
+/** Normalizes the text of a number, so that all its spellings give the same result. For example, `1.50` and `15e-1` both become `1.5`. */
 export function plainNumber(text: string): string {
   const { isNegative, digits, exponent } = partsOf(text);
   const sign = isNegative ? '-' : '';

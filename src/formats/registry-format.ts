@@ -31,21 +31,24 @@ import { UsedSchemas } from './used-schemas.ts';
 /** The size limit for decoding. A larger value would block other requests for too long. */
 export const decodedBytesMax = 1024 * 1024;
 
-/** A value names its schema and its type within this number of leading bytes. */
+/** The number of leading bytes that are examined to find a value's schema and type. */
 const typeBytesMax = 512;
 /** Type names are cut to this length, because the title of a JSON Schema may have any length, and each row repeats it. */
 const typeLengthMax = 1_000;
 
 /** A framing begins with byte 0 or 1, so a value that begins with this byte or a higher one has no framing. */
 const unframedByteMin = 2;
-/** The lowest first byte of a Protobuf message. A lower byte begins the indexes that name a message in Confluent's framing. */
+/** The lowest first byte of a Protobuf message. If data begins with a lower byte, it begins with the message indexes of Confluent's framing. */
 const protobufTagMin = 8;
 /** The indexes that name the first message of a file. */
 const firstMessage = Buffer.of(0);
 
 export interface RegistryFormatOptions {
   readonly part: Part;
-  /** The subject whose schema is used for writes, and for bytes that name no schema. It also tells the registry the context of an id. */
+  /**
+   * The subject whose latest schema is used for writes, and for bytes that name no schema. Requests by id include it, so that the registry knows the
+   * context.
+   */
   readonly subject: string;
   readonly registry: SchemaRegistry;
   /** Whether bytes without framing count as plain data, and the subject need not exist. */
@@ -67,7 +70,7 @@ interface Candidate {
 interface Decoded {
   readonly json: string;
   readonly schema: Schema;
-  /** Reads the candidate's data. */
+  /** The codec that reads the candidate's data. */
   readonly codec: Codec;
   readonly candidate: Candidate;
 }
@@ -131,13 +134,13 @@ export class RegistryFormat implements Format {
     const found = this.#isPlain(latin1, contentType) ? undefined : this.#decode(latin1, contentType);
     if (typeof found === 'object')
       return jsonMember(part, found.json) + (part === 'key' ? '' : `,"schema":${this.#schemaJson(found)}`);
-    // With `auto`, a short value is more likely a number than a foreign framing.
+    // With `auto`, a value of up to 16 bytes is not checked for another registry's framing, because it is more likely a binary number.
     const mayBeForeign = part === 'value' && (!isAuto || latin1.length > 16);
     const problem = (mayBeForeign && foreignFraming(latin1, registry.apicurioId !== undefined)) || found;
     return problem === undefined ? plain[part].members(latin1) : misfit(part, latin1, problem);
   }
 
-  /** Returns the JSON that `members` shows, or undefined if the bytes cannot be decoded. */
+  /** Decodes the bytes to the JSON that responses show. Returns undefined if they cannot be decoded. */
   jsonOf(latin1: string, contentType: string | undefined): string | undefined {
     const found = this.#decode(latin1, contentType);
     return typeof found === 'object' ? found.json : undefined;
@@ -162,7 +165,7 @@ export class RegistryFormat implements Format {
     return attempt(() => this.#codecOf(schema).fieldsOf?.(firstMessage, dialect === 'debezium'));
   }
 
-  /** Gives `ask` the value's codec and the first bytes of its data. Returns undefined if there is no codec, or `ask` throws. */
+  /** Calls `ask` with the value's codec and the first bytes of its data, and returns the result. Returns undefined if there is no codec, or `ask` throws. */
   #askCodec<T>(value: Buffer, contentType: string | undefined, ask: (codec: Codec, data: Buffer) => T): T | undefined {
     for (const given of this.#candidates(value.toString('latin1', 0, typeBytesMax), contentType)) {
       const schema = this.schemas.known(given.path);
@@ -200,7 +203,7 @@ export class RegistryFormat implements Format {
   bytesOf(text: Buffer, form: Form, likeness: Likeness | undefined): Encoded | Promise<Encoded>;
   bytesOf(text: Buffer, form: Form, likeness?: Likeness): Encoded | Promise<Encoded> {
     const { part, isAuto, registry } = this.#options;
-    // These bytes already name their schema, so they stay unchanged. A key that does not fit its schema is shown as bytes, which must find it again.
+    // Bytes that already have a framing are stored unchanged. A key that does not fit its schema is shown as bytes, and a client must find it by those bytes.
     if ((part === 'key' || (isAuto && form === 'text')) && framed(text, registry.apicurioId) !== undefined) return text;
     if (likeness !== undefined && this.#followsApicurio(likeness))
       return this.#encodeLikeApicurio(text, form, likeness);
@@ -274,8 +277,8 @@ export class RegistryFormat implements Format {
   }
 
   /**
-   * Encodes a value with the schema of the key's current value, or else the newest that other values have. Only these schemas can be used, because
-   * Confluent's API does not tell Apicurio's ids.
+   * Encodes a value as Apicurio's serializers do. It tries the schema of the key's current value, and then the schemas of other values, the newest
+   * first. No other schema can be used, because Confluent's API does not return Apicurio's ids.
    */
   async #encodeLikeApicurio(text: Buffer, form: Form, { stored, others, name }: Likeness): Promise<Encoded> {
     const idOf = ({ latin1, contentType }: Bytes): number => this.#candidates(latin1, contentType)[0]!.name.id!;
@@ -291,7 +294,7 @@ export class RegistryFormat implements Format {
       const bytes = choices[0] === kept ? attempt(() => written(choices[0]!, text, form, 'value')) : undefined;
       return bytes ?? writtenAsOne(choices, text, form) ?? written(choices[0]!, text, form, 'value');
     }
-    // The registry has answered meanwhile, and the stored bytes only resembled Apicurio's framing.
+    // The registry's answer may have shown meanwhile that the stored bytes only resemble Apicurio's framing. The value is then encoded in the usual way.
     if (!this.#followsApicurio({ stored, others })) return this.bytesOf(text, form, { stored, others, name });
     const { latin1, contentType } = stored ?? newestFirst[0]!;
     const found = this.#decode(latin1, contentType);
@@ -307,13 +310,16 @@ export class RegistryFormat implements Format {
     throw new BitacoraError('schema_unavailable', `There is no schema for "${subject}". ${answer.problem}${cure}`);
   }
 
-  /** Encodes a value as the type of the key's current value, or else as the type of other values, or else with the subject's schema. */
+  /**
+   * Encodes a value with the record type of the key's current value. If that does not fit, it tries the types of other values, and then the subject's
+   * schema.
+   */
   async #encodeLike(text: Buffer, form: Form, { stored, others }: Likeness): Promise<Encoded> {
     const latest = await this.#options.registry.find(this.#latest);
     const [own] = await this.#choices(stored === undefined ? [] : [stored], latest, true);
     const kept = own && attempt(() => written(own, text, form, 'value'));
     if (kept !== undefined) return kept;
-    // With `auto`, a key whose value names no schema does not take on the type of other values.
+    // With `auto`, if the key's current value has no schema, the types of other values are not tried.
     const isPlain = stored !== undefined && own === undefined && this.#options.isAuto;
     const hasOneType = 'codec' in latest && (latest.codec.names?.length ?? 1) === 1;
     const choices = isPlain || hasOneType ? [] : await this.#choices(others, latest, false);
@@ -343,15 +349,15 @@ export class RegistryFormat implements Format {
   }
 
   /**
-   * Groups the values by record type, and returns the schemas to try for writing each type. The latest schema comes first if it has the type, then
-   * the values' own.
+   * Groups the stored values by record type, and returns for each type the schemas to try for a write. The subject's latest schema comes first if it
+   * has the type. The schemas of the stored values follow.
    */
   async #choices(values: readonly Bytes[], latest: Answer | undefined, keepsUnions: boolean): Promise<Choice[]> {
     await Promise.all(values.map(({ latin1, contentType }) => this.prepare(latin1, contentType)));
     const choices = new Map<string | undefined, Target[]>();
     for (const { latin1, contentType } of values) {
       const found = this.#isPlain(latin1, contentType) ? undefined : this.#decode(latin1, contentType);
-      // Without its schema, the value might be written as another type.
+      // The write fails while the current value's schema is unavailable, because the new value might otherwise get a different record type.
       if (keepsUnions && typeof found === 'string' && this.lacksSchema(latin1, contentType))
         throw new BitacoraError('schema_unavailable', found);
       if (typeof found !== 'object') continue;
@@ -397,11 +403,11 @@ export class RegistryFormat implements Format {
         const { codec, candidate } = this.#readerOf(given, schema);
         const { data } = candidate;
         const json = view === 'queried' && codec.queried !== undefined ? codec.queried(data) : codec.read(data);
-        // Protobuf skips unknown fields, so many other bytes would pass for an empty message.
+        // Protobuf skips unknown fields, so unrelated bytes could decode as an empty message. Bytes without framing are refused in that case.
         if (candidate !== given && given.data.length > 0 && (view === 'shown' ? json : codec.read(data)) === '{}')
           throw new Error('it has no framing, and none of its fields is in the first message');
         const lengthMax = jsonLengthMaxOf(data.length);
-        // Queries see every value that reads show, however much the defaults add to it.
+        // The limit applies to the shown JSON, without the defaults that queries add. So queries see every value that reads can show.
         if (json.length > lengthMax && (view === 'shown' || codec.read(data).length > lengthMax))
           throw new Error(`its JSON has ${json.length} bytes`);
         return { json: findsRow ? rowOf(json.trim(), view) : json, schema, codec, candidate };
@@ -413,7 +419,7 @@ export class RegistryFormat implements Format {
     return problem;
   }
 
-  /** Returns the codec for a candidate, and the candidate with the data that this codec expects. */
+  /** Returns the codec for a candidate, and the candidate adapted to that codec. Protobuf data without framing gets the indexes of the first message. */
   #readerOf(candidate: Candidate, schema: Schema): Pick<Decoded, 'codec' | 'candidate'> {
     const { path, data, apicurio } = candidate;
     const codec = this.#codecOf(schema);

@@ -20,7 +20,7 @@ export interface RegistrySpellingsOptions {
  */
 const absentMax = 200;
 
-/** Keys that were written with the schemas of a registry: each schema is a spelling. */
+/** The spellings of keys that were written with the schemas of a registry. Each schema is one spelling. */
 export class RegistrySpellings implements Spellings {
   onChange: (() => void) | undefined;
   readonly takesText: boolean;

@@ -4,7 +4,7 @@ import { attempt, type Codec, isJson, MismatchError, type Part, type WriteAs } f
 import { asUtf8, type Encoded, type Form, refusal } from './format.ts';
 import type { IdHeaders } from './id-headers.ts';
 
-/** A schema with which to write, and the bytes that name it. */
+/** A schema to try for a write, with the framing that identifies the schema in the written bytes. */
 export interface Target extends WriteAs {
   readonly codec: Codec;
   readonly framing: Buffer;
@@ -12,7 +12,7 @@ export interface Target extends WriteAs {
   readonly headers?: IdHeaders | undefined;
 }
 
-/** The ways to write one type of record, the best first. */
+/** The schemas to try for writing one record type, the preferred one first. */
 export type Choice = readonly Target[];
 
 /** Encodes the text with the first target that it fits. If none fits, throws `value_mismatch` or `parameter_invalid` with the first target's reason. */
@@ -46,8 +46,8 @@ export function writtenAsOne(choices: readonly Choice[], text: Buffer, form: For
 }
 
 /**
- * Encodes text that may be either a bare string or JSON. A key is taken as a string if the schema allows one, so that each key has one text. Passes
- * on the codec's errors.
+ * Encodes text that may be either a bare string or JSON. A key is tried as a string first, so that each key has only one text. A value is tried as
+ * JSON first. Throws the codec's error if nothing fits.
  */
 function encodeText(target: Target, text: string, part: Part): Buffer {
   const string = JSON.stringify(text);

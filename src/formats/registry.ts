@@ -26,9 +26,9 @@ export interface Schema {
   readonly id: number | undefined;
   readonly type: string;
   readonly codec: Codec;
-  /** A hash of the schema with its id and all else that was fetched for it. */
+  /** A hash of everything that was fetched for the schema, including its id and its references. */
   readonly digest: string;
-  /** A hash that is equal for schemas that read bytes alike, by whichever path they were fetched. */
+  /** A hash of the schema's type, text and references. Unlike `digest`, it does not depend on the id or on the path by which the schema was fetched. */
   readonly fingerprint: string;
   /** The schema's text as it was registered, without its references. */
   readonly text: string;
@@ -36,7 +36,7 @@ export interface Schema {
   readonly references: readonly string[];
 }
 
-/** Why there is no schema. */
+/** Says why a schema is not available. */
 export interface NoSchema {
   readonly problem: string;
   /** Whether the registry has answered that it has no such schema, or the schema is unusable. Otherwise the registry may just be down. */
@@ -54,19 +54,20 @@ interface Known {
 
 /** While the registry is down, the node sends one request at this interval to see whether it is back. */
 const probeEveryMs = 5_000;
-/** How long the node waits before it asks again for a missing schema. The schema may still be registered, but a made-up id must cause few requests. */
+/** How long the node waits before it asks again for a missing schema. The schema may be registered later, but an invalid id must not cause many requests. */
 export const missingMs = 10 * 60_000;
 /** How long a subject's latest schema, or a refusal, is cached. Somebody may register a newer schema, or grant a right, at any time. */
 export const latestMs = 30_000;
 const foreverMs = Number.POSITIVE_INFINITY;
-/** The node remembers this many answers, including those about missing schemas, besides the ones that tables use. */
+/** The cache holds up to this many answers, including those for missing schemas. Answers that tables use do not count toward the limit. */
 const knownMax = 10_000;
 
 const unasked: NoSchema = { problem: 'The node has not fetched the schema yet.', isFinal: false };
 
 /**
- * The schemas of a registry with Confluent's API, by their paths (`registry/paths.ts`). Each is fetched once, and again by `refresh`. A copy on disk
- * counts only if the registry does not return the schema, because a registry that was set up again gives the same ids to other schemas.
+ * A client and cache for a schema registry with Confluent's API. Schemas are identified by their paths (`registry/paths.ts`). Each is fetched once,
+ * and again by `refresh`. A copy on disk is used only if the registry does not return the schema, because a registry that was set up again gives the
+ * same ids to other schemas.
  */
 export class SchemaRegistry {
   /** The kind of id that an 8-byte framing holds. It is undefined if the registry is not Apicurio. */
@@ -106,7 +107,7 @@ export class SchemaRegistry {
     if (isFresh && !isUnconfirmed) return known.answer;
     const pending = this.#loadOnce(path);
     if (known === undefined || isUnconfirmed) return pending;
-    // An old schema is good enough while the node asks again. But a subject that did not exist may have been registered long ago.
+    // An expired answer is returned while the new request runs. The exception is a subject that was missing: it may exist by now, so the caller waits.
     return isUp && isAbsent(known.answer) && subjectOfLatest(path) !== undefined ? pending : known.answer;
   }
 
@@ -164,7 +165,8 @@ export class SchemaRegistry {
         if (error instanceof BadResponseError) {
           const isForbidden = error instanceof ForbiddenError;
           if (isForbidden) this.#reportForbidden(path, error);
-          // A 403 for an id is passed on only if the registry may have several contexts. A copy that was saved by its id alone could then be the wrong one.
+          // After a 403, a copy that was saved by its id alone is not used. The registry may have several contexts, so the copy
+          // could be another context's schema.
           const last = await this.#lastKnown(path, { byIdAlone: !isForbidden });
           return this.#remember(path, last ?? failure(error), latestMs);
         }

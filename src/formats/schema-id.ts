@@ -24,13 +24,13 @@ export interface Framed {
 
 /** A record's header that names the schema of its value, in place of framing (Confluent's `HeaderSchemaIdSerializer`). */
 export const schemaHeader = '__value_schema_id';
-/** Room for a GUID and for the indexes of a deeply nested Protobuf message. */
+/** The size limit for the schema header. It leaves room for a GUID and for the indexes of a deeply nested Protobuf message. */
 const headerBytesMax = 96;
 /** The length of the longest framing, which is one byte and a GUID. */
 export const framingBytesMax = 17;
 const parameter = ';schema-id=';
 
-/** Adds the headers that name a schema to the content type, as parameters. The store keeps only the content type beside a value. */
+/** Returns the content type with the record's schema headers appended as parameters. That preserves them, since the store keeps no headers beside a value. */
 export function withSchemaId(
   contentType: string | undefined,
   headers: ReadonlyMap<string, Buffer>,

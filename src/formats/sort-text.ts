@@ -59,7 +59,7 @@ export class FieldOrders {
   /** Caches the one-field shape that `shapeOfOne` found last. */
   #single: Shape | undefined;
 
-  /** All learned orders, which another node can pass to its `learn`. */
+  /** All learned field orders. Another node can pass each to its `learn` to get the same orders. */
   get all(): readonly (readonly string[])[] {
     return [...this.#learned.values()];
   }
@@ -154,7 +154,7 @@ export function integerText(digits: string): string {
   return digitsText(digits, digits.length, 0);
 }
 
-/** The tag for keys that are only bytes. It makes them sort after all values. */
+/** The first character of the sort text of a key that cannot be decoded. It makes such keys sort after all decoded keys. */
 export const bytesTag = '\xff';
 
 export function bytesSortText(bytes: Buffer): string {
@@ -175,8 +175,8 @@ export function closed(bytes: string): string {
 }
 
 /**
- * Returns the sort text of a number. It throws for a huge exponent, unless `clamps` is set. Such a number then counts as 1e32000 or 1e-32000, which
- * is beyond any number that a filter may have.
+ * Returns the sort text of a number. Throws if the exponent is beyond ±32,767, unless `clamps` is set. The number then counts as 1e32000 or 1e-32000,
+ * which is beyond any number that a filter may have.
  */
 export function numberText(number: string, clamps = false): string {
   if (number === '0') return tags.zero;
@@ -196,7 +196,10 @@ export function plainNumberText(bytes: Buffer, start: number, end: number): stri
   return length < 0 ? undefined : shortText(numberBytes, 0, length);
 }
 
-/** Writes the sort text of a plain number into `to`, and returns the position after it. Returns -1 where `plainNumberText` returns undefined. */
+/**
+ * Writes the sort text of the number in `bytes[start, end)` into `to`, and returns the position after it. Returns -1 if the number is too long, or
+ * has anything other than digits, a minus sign and a point.
+ */
 export function writePlainNumber(bytes: Buffer, start: number, end: number, to: Buffer, toStart: number): number {
   if (end - start > plainNumberBytesMax) return -1;
   const mask = bytes[start] === 0x2d ? 0xff : 0;

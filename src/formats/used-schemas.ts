@@ -2,7 +2,7 @@ import { pause } from '../runtime/clock.ts';
 import { subjectOfLatest } from './registry/paths.ts';
 import { type Answer, latestMs, missingMs, type SchemaRegistry } from './registry.ts';
 
-/** Records the registry's answer for a path at the time when bytes were read with it. */
+/** Tracks one used schema: the fingerprint of the registry's answer, and when to check it again. */
 interface Use {
   fingerprint: string;
   /** How long to wait before the registry is asked again. */
@@ -13,7 +13,7 @@ interface Use {
 /** The fingerprint of a schema that does not exist or cannot be used. */
 const none = 'none';
 const formatVersion = 1;
-/** A replica of the registry may lag, so a missing schema is asked for again after this time, and then after twice as long each time. */
+/** The first wait before a missing schema is requested again, since a replica of the registry may lag. The wait then doubles, up to `waitMsMax`. */
 const retryMs = 5_000;
 /** Limits the missing schemas that are tracked, because binary values may each seem to name another schema by chance. */
 const missingMax = 1_000;
@@ -21,8 +21,8 @@ const missingMax = 1_000;
 const askedAtOnceMax = 20;
 
 /**
- * The schemas by which the keys, or the values, of one table were read. Whatever was derived from them, such as an index, is out of date
- * once the registry gives another answer for one of them.
+ * Tracks the schemas that were used to decode one table's keys or values. If the registry later gives a different answer for one of them, all derived
+ * data, such as an index, is out of date.
  */
 export class UsedSchemas {
   readonly #registry: SchemaRegistry;
@@ -58,14 +58,14 @@ export class UsedSchemas {
     for (const listener of this.#listeners) listener();
   }
 
-  /** Asks the registry for the used schemas from time to time, until `signal` is aborted. */
+  /** Polls the registry for changes to the used schemas, until `signal` is aborted. */
   async follow(signal: AbortSignal): Promise<void> {
     const registry = this.#registry;
     const { clock } = registry;
     registry.listen((path) => this.#compare(path), signal);
     for (await pause(clock, retryMs, signal); !signal.aborted; await pause(clock, retryMs, signal)) {
       const dueMs = ({ askedAtMs, waitMs }: Use): number => askedAtMs + waitMs;
-      // Missing ids may be many, and must not hold up the latest schema of a subject.
+      // A subject's latest schema is checked first, so that a large number of missing ids cannot delay it.
       const rank = ([path, use]: [string, Use]): number => (subjectOfLatest(path) === undefined ? dueMs(use) : -1);
       const due = [...this.#uses].filter(([, use]) => dueMs(use) <= clock.monotonicMs());
       for (const [path, use] of due.sort((a, b) => rank(a) - rank(b)).slice(0, askedAtOnceMax)) {
@@ -73,7 +73,7 @@ export class UsedSchemas {
         use.askedAtMs = clock.monotonicMs();
         use.waitMs = Math.min(2 * use.waitMs, waitMsMax(path));
         await registry.refresh(path);
-        // Answers that came before `follow` began were not compared.
+        // The listener above misses answers that arrived before `follow` began, so the answer is compared here too.
         this.#compare(path);
       }
     }
@@ -125,10 +125,10 @@ interface Saved {
   readonly fingerprints?: Readonly<Record<string, string>>;
 }
 
-/** Returns a text that is equal for answers that decode bytes alike, or undefined if the registry has not answered. */
+/** Returns the fingerprint of the registry's answer, or undefined if there is no answer yet. Answers with the same fingerprint decode bytes alike. */
 function fingerprintOf(path: string, answer: Answer): string | undefined {
   if (!('codec' in answer)) return answer.isFinal ? none : undefined;
-  // Earlier releases could not read Protobuf without framing, so the rows and indexes that they saved lack these values.
+  // Earlier releases could not read Protobuf without framing, so their saved rows and indexes lack such values. The suffix invalidates that saved data.
   const isForUnframed = answer.type === 'PROTOBUF' && subjectOfLatest(path) !== undefined;
   return isForUnframed ? `${answer.fingerprint} unframed` : answer.fingerprint;
 }

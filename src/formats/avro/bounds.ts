@@ -16,7 +16,7 @@ export class SchemaRefusedError extends Error {
  * each hold the next one twice, with an empty innermost record, are a billion values in zero bytes.
  */
 export const valuesMax = 100_000;
-/** A message may have this many values for each of its bytes. That keeps many small messages from causing more work than one large message. */
+/** A message may have this many values for each of its bytes. Without this limit, each tiny message could cause as much work as a large one. */
 const valuesPerByte = 8;
 const valuesOfSmallest = 64;
 export const depthMax = 64;
@@ -26,8 +26,8 @@ export function valuesMaxOf(bytes: number): number {
 }
 
 /**
- * Checks a value in place, before avsc decodes it. avsc reads past the end of its buffer before it notices, and loops as often as a
- * count says, so that four bytes can block the process forever.
+ * A cursor over Avro bytes that checks bounds and limits, so that a value can be validated before avsc decodes it. avsc alone reads past the end of
+ * its buffer and trusts item counts, so four bytes could block the process forever.
  */
 export class Walk {
   readonly bytes: Buffer;
@@ -43,7 +43,7 @@ export class Walk {
     this.#valuesMax = valuesMaxOf(bytes.length);
   }
 
-  /** The number of nested values so far. */
+  /** The number of nested values that have been visited so far. */
   get values(): number {
     return this.#values;
   }
@@ -106,7 +106,7 @@ export class Walk {
       const size = count < 0 ? this.long() : undefined;
       const start = this.at;
       for (let left = Math.abs(count); left > 0; left -= 1) element(this);
-      // avsc uses the size to skip what its reader does not need, and would continue at a place that was not checked.
+      // avsc uses the block's size to skip unwanted data. With a wrong size, it would continue at a position that was never checked.
       if (size !== undefined && this.at - start !== size) throw new MalformedError('the size of a block is wrong');
     }
   }
@@ -122,7 +122,7 @@ export class Walk {
   }
 }
 
-/** Skips one value of a type, or throws a `MalformedError`. */
+/** Validates one value of a certain type, and moves the cursor past it. Throws a `MalformedError` if the value is invalid. */
 export type Walker = (walk: Walk) => void;
 
 interface Introspected extends Type {

@@ -7,7 +7,7 @@ import { base64Json, bytesOf, primitives } from './scalars.ts';
 import { Draft, isObject, mismatch, Names, pathTo, type Reading, type Type } from './type.ts';
 import { typeNameOf, typeOf } from './types.ts';
 
-/** Holds for each codec a reader whose JSON also names the branch that each union has taken. */
+/** Maps each codec to its reader for the form `named`. That reader's JSON also says which branch each union has taken. */
 const namedReaders = new WeakMap<Codec, (bytes: Buffer) => string>();
 
 /**
@@ -18,7 +18,7 @@ const namedReaders = new WeakMap<Codec, (bytes: Buffer) => string>();
  * registries are full of.
  */
 export function avroCodec(schema: string, references: readonly string[], isConnect = false): Codec {
-  // The default of a long may have more digits than a JavaScript number.
+  // A long's default value may have more digits than a JavaScript number can hold, so such numbers are parsed as text.
   const parse = (text: string): unknown => parseNumbersAsText(text, isUnsafeInteger);
   const parsed = parse(schema);
   const types: Partial<Record<Reading, Type>> = {};
@@ -32,7 +32,7 @@ export function avroCodec(schema: string, references: readonly string[], isConne
   };
   const type = compiled('shown');
   const reader = (reading: Reading) => (bytes: Buffer) => {
-    // Confluent's serializer writes bytes that are the whole value without their length.
+    // If the whole schema is `bytes`, Confluent's serializer writes the bytes without a length prefix.
     if (type === primitives.bytes) return base64Json(bytes);
     const walk = new Walk(bytes, 0);
     types[reading] ??= reading === 'shown' ? type : compiled(reading);

@@ -26,7 +26,7 @@ import { valuesMaxOf, Walk } from './bounds.ts';
 import { primitives } from './scalars.ts';
 import type { Layout, Type } from './type.ts';
 
-/** Tells how to read one value. Without a field, the value is only checked. */
+/** One step of the field reader: it says how to read one Avro value, and which field receives it. If `field` is undefined, the value is only validated. */
 class Step {
   /** How the value is read. `whole` writes the complete JSON of an array or object into the field. `unknown` leaves the row to the plain decoder. */
   readonly kind: Layout['kind'] | 'whole' | 'unknown';
@@ -35,7 +35,7 @@ class Step {
   readonly size: number;
   readonly scale: number;
   readonly time: NumberedTime | undefined;
-  /** The JSON of each value that the type can have, if it has only a few. */
+  /** The JSON of each possible value, if the type is a null, a boolean or an enum. */
   readonly constants: readonly Buffer[];
   /** The most characters that field names, enum symbols and a decimal's zeros add to the JSON of the value. */
   readonly jsonLength: number;
@@ -44,7 +44,7 @@ class Step {
 
   constructor(type: Type, field: Field | undefined) {
     const { kind, names = [], size = -1, scale = 0, time, constants = [] } = type.layout ?? ({} as Partial<Layout>);
-    // A field name with a dot could match several parts of a path, so a record that has such a name is read whole.
+    // A field name such as "a.b" could match several parts of a path, so a record that has a name with a dot is read whole.
     const isEntered = kind === 'record' && field?.children && !names.some((name) => /[.\p{Surrogate}]/u.test(name));
     const isNested = kind === 'record' || kind === 'array' || kind === 'map';
     this.kind = isNested && !isEntered && field !== undefined && field !== written ? 'whole' : (kind ?? 'unknown');
@@ -90,15 +90,15 @@ function innerOf(step: Step): readonly Step[] {
   return step.inner;
 }
 
-/** How many more values, and how much more JSON, the current row may have. A row over either limit is declined, because the plain decoder might refuse it. */
+/** The current row's remaining budget of values and of JSON characters. A row that exceeds either is declined, because the plain decoder might refuse it. */
 const left = { values: 0, jsonLength: 0 };
 /** The most JSON that one byte of a row can become, apart from `Step.jsonLength`. A time is the worst case. */
 const jsonPerByteMax = 32;
 const jsonPerValueMax = 4;
-/** The largest scale of a variable-scale decimal for which the JSON stays within the budget of the decimal's bytes. */
+/** The largest scale that this reader accepts in a variable-scale decimal. A larger scale could produce more JSON than `jsonPerByteMax` allows for. */
 const variableScaleMax = 50;
 
-/** Returns a reader for values of a type, which must have been made for the view `queried`. */
+/** Returns a field reader that fills `root` from Avro values of this type. The type must have been compiled for the view `queried`. */
 export function avroReader(type: Type, root: Field): FieldReader {
   const steps = [stepOf(type, root)];
   return (bytes, start, end) => {
@@ -230,7 +230,7 @@ function readBytes(step: Step, bytes: Buffer, start: number, end: number): numbe
   return at;
 }
 
-/** Gives the field an integer or a time. Returns false for a value that no double holds, a time of day, or a time outside the years 1 to 9999. */
+/** Sets the field to an integer or a time. Returns false for an integer beyond 2^53, a time of day, or a time outside the years 1 to 9999. */
 function putInteger(field: Field, number: number, time: NumberedTime | undefined): boolean {
   if (!Number.isSafeInteger(number)) return false;
   if (time === undefined) {
@@ -247,7 +247,7 @@ function putInteger(field: Field, number: number, time: NumberedTime | undefined
   return true;
 }
 
-/** Lets the plain decoder read one rare value. The caller has already checked the value's bytes. */
+/** Decodes one value with the slower plain decoder, and sets the field to the result. The caller must have validated the value's bytes. */
 function putPlain({ type, field }: Step, bytes: Buffer, start: number, end: number): void {
   putJson(field!, type.read(new Walk(bytes.subarray(start, end), 0)));
 }

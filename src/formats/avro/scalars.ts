@@ -7,7 +7,7 @@ import { debeziumKeyJson, timeTextJson } from '../times/time.ts';
 import { MalformedError, type Walk } from './bounds.ts';
 import { type Json, malformed, mismatch, type Names, refuse, type Type } from './type.ts';
 
-// The types of Avro that contain no others: primitives, enums, fixeds, and the logical types on top of them.
+// Defines the Avro types that contain no other types: primitives, enums, fixeds, and the logical types that are based on them.
 
 export const primitives = {
   null: {
@@ -218,7 +218,10 @@ export function decimalRecord(type: Type, { reading }: Names): Type {
   };
 }
 
-/** Shows a date or time as ISO 8601 text, or as Avro's number if it has no such text. Writes accept both forms. */
+/**
+ * Wraps a numeric Avro type that stores a date or time. Values are shown as ISO 8601 text, or as the number if no such text exists. Writes accept
+ * both forms.
+ */
 export function dateOrTime(type: Type, time: NumberedTime, view: View): Type {
   const label = `a date or time in ISO 8601, or ${type.label}`;
   const numberOf = (value: unknown, isKey: boolean | undefined): unknown => {
@@ -259,7 +262,7 @@ function isComparable({ reading }: Names): boolean {
   return reading === 'comparable' || reading === 'queried';
 }
 
-/** Wraps a numeric type that JSON may show as text, so that keys and queries see a number without quotes. */
+/** Wraps a numeric type whose values responses may show in quotes, such as a long. For keys and queries, the wrapper removes the quotes. */
 export function asNumber(type: Type, names: Names): Type {
   return isComparable(names) ? { ...type, read: (walk) => type.read(walk).replaceAll('"', '') } : type;
 }

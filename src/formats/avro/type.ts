@@ -2,11 +2,14 @@ import { type KeyManner, MismatchError, type View } from '../codec.ts';
 import type { NumberedTime } from '../times/numbered.ts';
 import { depthMax, MalformedError, SchemaRefusedError, valuesMax, type Walk } from './bounds.ts';
 
-/** One type of a schema. JSON has one form for each value, so that what was read can be written again. docs/FORMATS.md lists them. */
+/**
+ * A compiled Avro type, which converts its values between bytes and JSON. Each value has one JSON form, so that what was read can be written again.
+ * docs/FORMATS.md lists the forms.
+ */
 export interface Type {
   /** Describes the valid values in error messages. */
   readonly label: string;
-  /** The layout for field readers. It is absent if only `read` can read the type. */
+  /** Describes the type's bytes for field readers. It is absent if field readers do not support the type, so that `read` must be used. */
   readonly layout?: Layout | undefined;
   /** Returns the value at `walk.at` as JSON text. Throws a `MalformedError`. */
   read(walk: Walk): string;
@@ -33,7 +36,7 @@ export interface Layout {
   readonly time?: NumberedTime;
 }
 
-/** Selects the JSON form of decoded values. Besides the views, there is `named`, which shows a union's branch too: `{"\u0000":[NAME,VALUE]}`. */
+/** Selects the JSON form of decoded values: a `View`, or `named`. The form `named` also shows which branch a union has taken, as `{"\u0000":[NAME,VALUE]}`. */
 export type Reading = View | 'named';
 
 /** Holds the named types of a schema, so that other types can refer to them, and the settings that all its types share. */
@@ -47,7 +50,7 @@ export class Names extends Map<string, Type> {
 
 export type Json = Readonly<Record<string, unknown>>;
 
-/** A value that is being written. */
+/** Collects the Avro bytes of a value while it is being encoded, and holds the options for encoding it. */
 export class Draft {
   readonly parts: Buffer[] = [];
   /** Whether the value is a default from the schema. Defaults give bytes as Latin-1 text instead of base64. */
@@ -72,7 +75,10 @@ export class Draft {
     this.parts.push(bytes);
   }
 
-  /** Writes a nested value, within the same limits as reading has. The limits also stop defaults that contain each other. */
+  /**
+   * Encodes a nested value, and enforces the limits on depth and on the number of values. The limits also end the recursion if defaults contain each
+   * other.
+   */
   nested(type: Type, value: unknown, path: string): void {
     this.#values += 1;
     this.#depth += 1;

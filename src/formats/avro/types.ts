@@ -16,7 +16,7 @@ import {
 } from './scalars.ts';
 import { isObject, type Json, malformed, mismatch, type Names, pathTo, refuse, shown, type Type } from './type.ts';
 
-/** Names are limited because the JSON of a value of a few bytes may repeat them ten thousand times. */
+/** The length limit for names. A value of a few bytes may repeat a name ten thousand times in its JSON. */
 const nameLengthMax = 255;
 
 export function typeOf(schema: unknown, names: Names, namespace: string): Type {
@@ -153,7 +153,7 @@ function union(branches: readonly Type[], names: readonly string[], showsNames: 
       let [index, value] = [branches[kept]?.accepts(given) ? kept : fitting(given), given];
       if (index < 0 && draft.key !== undefined) index = branches.findIndex((branch) => branch.accepts(given, true));
       if (index < 0 && namedIn(given) >= 0) [index, value] = [namedIn(given), Object.values(given as Json)[0]];
-      // An object that fits no branch goes to the first branch for objects, whose error names the wrong member.
+      // If an object fits no branch, the first branch for objects is tried anyway, because its error message names the member that is wrong.
       if (index < 0 && isObject(value)) index = objectBranch;
       if (index < 0 && draft.isDefault) index = 0;
       const branch = branches[index] ?? mismatch(path, label, value);
@@ -230,7 +230,7 @@ function record(schema: Json, names: Names, namespace: string): Type {
 }
 
 function named(schema: Json, names: Names, namespace: string, type: Type): Type {
-  // avsc writes schemas with types that have no name. Nothing can refer to those.
+  // avsc may write schemas in which a record, enum or fixed has no name. Nothing can refer to such a type, so it is not registered.
   if (schema.name !== undefined) names.set(fullName(checkedName(schema.name), namespaceOf(schema, namespace)), type);
   return type;
 }

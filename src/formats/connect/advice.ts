@@ -13,7 +13,10 @@ interface Sample extends Bytes {
  */
 const envelopeRatioMin = 2;
 
-/** Suggests settings that would show these records as rows, for the formats that the table leaves at `auto`. Returns undefined if there are none. */
+/**
+ * Suggests KEY_FORMAT and VALUE_FORMAT settings if the samples come from Connect or Debezium. Only formats that are still `auto` get a suggestion.
+ * Returns undefined if there is nothing to suggest.
+ */
 export function betterFormats({ names, value }: TableFormat, samples: readonly Sample[]): string | undefined {
   const envelopes = new Envelopes();
   const open = (bytes: Buffer) => attempt(() => envelopes.open(bytes));

@@ -18,7 +18,7 @@ const eventEndBytesMax = 160;
 const signsOfNoRow = /"(?:[dtm]|__deleted|ddl|event_count)"|\{\s*"ts_ms"|null[\s}]{0,28}$/;
 const eventName = /^(before|after|source|op|ts_[mun]s|transaction)$/;
 
-/** Every change event, foreign envelope or other special record has one of these members. An object with none of them is a plain row. */
+/** The member names that may mark a special record, such as a change event or a heartbeat. An object with none of these members is a plain row. */
 export const signNames: readonly string[] = [
   ...['op', '__deleted', 'ts_ms', 'ddl', 'event_count'],
   ...['data', 'isDdl', 'op_ts', 'documentKey', 'iodebeziumop'],
@@ -38,7 +38,10 @@ const foreignEnvelopes: Readonly<Record<string, (members: Members) => boolean>> 
   'Debezium with CloudEvents': (members) => hasAll(members, 'specversion', 'iodebeziumop'),
 };
 
-/** Returns the JSON of the row after a change event, or `null` after a deletion. Other JSON is already the row. Throws a `NoRowError`. */
+/**
+ * Extracts the row from a change event, as JSON. Returns `null` for a deletion or a record such as a heartbeat. Any other JSON is returned as the
+ * row. Throws a `NoRowError`.
+ */
 export function rowOf(json: string, view: View = 'shown'): string {
   const row = rowIn(json, view);
   return view === 'queried' ? withoutPlaceholders(row) : row;
@@ -82,7 +85,7 @@ export function kindOfOp(op: string): RecordKind {
 
 function kindByMembers(members: Members, isAnEvent = isEvent(members)): RecordKind {
   if (isAnEvent) return kindOfOp(members.get('op')![1]!);
-  // `ExtractNewRecordState` can mark a deleted row.
+  // Debezium's transform `ExtractNewRecordState` can mark a deleted row with the member `__deleted`.
   if (/^"?true"?$/.test(members.get('__deleted') ?? '')) return 'deletion';
   const isHeartbeat = members.size === 1 && members.has('ts_ms');
   const isSchemaChange = members.has('ddl') && membersIn(members.get('source')).has('connector');
@@ -92,15 +95,15 @@ function kindByMembers(members: Members, isAnEvent = isEvent(members)): RecordKi
 }
 
 /**
- * Whether the members are those of a change event. An unwrapped row may have columns with the same names, but they hold no objects. Null members
- * may be missing, because Protobuf and some converter settings leave them out.
+ * Whether the members are those of a change event. A plain row may have columns such as `op` and `source` too, but those columns hold no objects. An
+ * event may lack its null members, because Protobuf and some converter settings leave them out.
  */
 function isEvent(members: Members): boolean {
   if (!/^"[a-z]"$/.test(members.get('op') ?? '')) return false;
   const source = members.get('source');
   if (isObject(source)) return members.has('after') || membersIn(source).has('connector');
   if (source !== undefined && hasRow(members)) return true;
-  // Flink writes no source.
+  // Flink's change events have no member `source`.
   const rows = [members.get('before'), members.get('after')].filter((row) => row !== undefined);
   const areRows = rows.length > 0 && rows.every((row) => row === 'null' || isObject(row));
   return areRows && [...members.keys()].every((name) => eventName.test(name));

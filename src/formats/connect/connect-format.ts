@@ -174,8 +174,8 @@ export class ConnectFormat implements Format {
   }
 
   /**
-   * Checks that Connect's converter can read `bytes`, whose schema comes from `example`. If the converter cannot read the example either, it cannot
-   * be in use on this topic, so the bytes are accepted.
+   * Returns `bytes`, or throws if Connect's converter could not read them. Their schema was copied from the stored value `example`. If the converter
+   * cannot read the example either, no converter reads this topic, so the bytes are accepted.
    */
   #readableLike(bytes: Buffer, example: Buffer): Buffer {
     try {

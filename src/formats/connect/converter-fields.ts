@@ -19,7 +19,7 @@ export function converterReader(root: Field, envelopes: Envelopes): FieldReader 
   };
 }
 
-/** Returns a reader for JSON without an envelope. The reader declines any value that might have one. */
+/** Returns a field reader for JSON without Connect's `schema` and `payload` envelope. The reader declines any value that might have an envelope. */
 function bareReader(root: Field): FieldReader {
   const schema = root.child('schema') ?? new Field('schema', []);
   const value = root.alias(root.children && [...new Set([...root.children, schema])]);

@@ -22,7 +22,7 @@ export class Envelope implements Spelling {
   readonly opening: Buffer;
   readonly #openingText: string;
   readonly #envelopes: Envelopes;
-  /** Matches payloads that need no conversion: objects with one integer field, as most keys are. */
+  /** Matches payloads that need no conversion, such as `{"id":42}`. It is defined only if the schema has one integer field, as most key schemas do. */
   readonly #plain: RegExp | undefined;
   readonly #hasDecimals: boolean;
 
@@ -43,14 +43,14 @@ export class Envelope implements Spelling {
   }
 
   /**
-   * Returns the payload of a key, which is given in Latin-1, if it has this schema and is one integer that needs no conversion. Otherwise returns
-   * undefined.
+   * A fast path that extracts the payload from a key such as `{"schema":…,"payload":{"id":42}}`. `key` is in Latin-1. Returns undefined unless the
+   * key has this schema and one integer field that needs no conversion.
    */
   plainPayloadOf(key: string): string | undefined {
     const { length } = this.#openingText;
     if (this.#plain === undefined || key.slice(0, length) !== this.#openingText || !key.endsWith('}')) return undefined;
     const payload = key.slice(length, -1);
-    // A long of more digits may be shown as text.
+    // A long of 16 or more digits may have to be shown as text, so it cannot take the fast path.
     return this.#plain.test(payload) && !/\d{16}/.test(payload) ? payload : undefined;
   }
 
@@ -123,7 +123,7 @@ export class Envelopes {
       if (known !== undefined)
         return { envelope: known, payload: jsonText(bytes.subarray(known.opening.length, -1), 1).trim() };
     } catch {
-      // Other members may follow the payload.
+      // This is not an error yet: other members may follow the payload. The code below parses the whole object.
     }
     const json = jsonText(bytes).trim();
     const members = new Map(json.startsWith('{') && json.includes('"payload"') ? membersOf(json) : []);

@@ -53,7 +53,7 @@ function unwrappedReader(root: Field, readerOf: ReaderOf): FieldReader | undefin
   const row = root.alias(members);
   const read = readerOf(row);
   if (read === undefined) return undefined;
-  /** Whether a member of `signNames` is just a column of the row, and no sign of an event or a deletion. */
+  /** Whether a member with one of the `signNames` is an ordinary column here, and does not mark a change event, a heartbeat or a deletion. */
   const isHarmless = (sign: Field): boolean => {
     if (sign.name === 'ts_ms') return members.some((member) => member !== sign && member.holds !== holds.nothing);
     if (sign.name === 'data') return !isObject(sign);

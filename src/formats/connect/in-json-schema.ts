@@ -4,13 +4,13 @@ import { connectTimes } from '../times/numbered.ts';
 import type { JsonType } from './typed-fields.ts';
 import { type ConnectType, connectType, decimalName, variableDecimalName } from './types.ts';
 
-// Confluent's `JsonSchemaConverter` gives the name of a logical type as the `title` of its schema.
+// Converts Connect's logical types in values that have a JSON Schema. Confluent's `JsonSchemaConverter` puts a logical type's name in the `title`.
 
 type Schema = Readonly<Record<string, unknown>>;
 
-/** Returns the JSON that replaces a value of a logical type. */
+/** A callback that converts one value of a logical type, and returns its new JSON. */
 export type Convert = (type: ConnectType, json: string, path: string) => string;
-/** Converts each value of a logical type in valid JSON, and leaves the rest as it is. */
+/** Walks valid JSON, and replaces each value of a logical type with the result of `convert`. All other values stay unchanged. */
 export interface Converter {
   (json: string, convert: Convert, path: string): string;
   /** The logical type of the whole value, if it has one. */

@@ -3,7 +3,7 @@ import { JsonReader, membersOf, replaceTokens } from '../json/text.ts';
 import { fitsFloat, partsOf, queriedFloat } from '../numbers.ts';
 import { comparableTimeJson, parseTime, type Time } from '../times/time.ts';
 
-// MongoDB's extended JSON, in which Debezium writes documents and their ids.
+// Handles MongoDB's extended JSON, in which Debezium writes documents and their ids.
 
 const objectId = /^[\da-f]{24}$/i;
 const numberNames: readonly string[] = ['$numberInt', '$numberLong', '$numberDouble', '$numberDecimal'];
@@ -34,7 +34,7 @@ export function queriedDocument(json: string): string {
   return value();
 }
 
-/** Returns the JSON or the time that valid extended JSON such as `{"$oid":"…"}` stands for. Returns undefined for any other value. */
+/** Converts a valid extended JSON value, such as `{"$oid":"…"}` or `{"$date":…}`, to plain JSON or to a `Time`. Returns undefined for any other value. */
 export function extendedValue(json: string): string | Time | undefined {
   const members = /^\{\s*"\$/.test(json) && json.length < 1_000 ? membersOf(json) : [];
   return members.length === 1 ? meaningOf(members[0]![0], queriedDocument(members[0]![1])) : undefined;
@@ -52,7 +52,10 @@ function meaningOf(name: string, json: string): string | Time | undefined {
   return /^-?(0|[1-9]\d*)(\.\d+)?(e[+-]?\d{1,4})?$/i.test(text) ? text : undefined;
 }
 
-/** Returns the JSON texts of `_id` that a user may mean by this text. Debezium's key is `{"id":TEXT}`, where TEXT holds the JSON of `_id`. */
+/**
+ * Converts a MongoDB id, as a user typed it, into the possible JSON texts of `_id`. For example, `42` may be a string, a number or a `$numberLong`.
+ * Debezium's key is `{"id":TEXT}`, where TEXT holds one such JSON text.
+ */
 export function idTextsOf(text: string): string[] {
   const meaning = attempt(() => extendedValue(text));
   const bare = typeof meaning === 'string' ? meaning.replaceAll('"', '') : text;

@@ -10,7 +10,7 @@ interface Fields {
   readonly required: readonly string[];
 }
 
-/** Caches the fields of each struct. A request may bring its own schema, so the work for an object must not grow with the fields that it omits. */
+/** Caches the fields of each struct. A request may bring its own huge schema, so checking an object must not take time for each field that it omits. */
 const knownFields = new WeakMap<Schema, Fields>();
 const logical = 'org.apache.kafka.connect.data.';
 const dayMs = 86_400_000;

@@ -9,7 +9,7 @@ import type { NumberedTime } from '../times/numbered.ts';
 
 /** Converts the JSON of a value according to its type in a schema, for example from a number of days to a date. */
 export interface JsonType {
-  /** Returns the value in a view. A value that does not fit the type stays as it is. */
+  /** Converts a value to its JSON for the given view. A value that does not fit the type stays unchanged. */
   show(json: string, view: View): string;
   /** A fast path that converts a field's JSON in place to the form that queries see. Returns false if the caller must use `show` instead. */
   readonly convert?: ((field: Field) => boolean) | undefined;
@@ -60,10 +60,13 @@ export function convertTimeText(field: Field): boolean {
   return !isNoText(field) && putTimeText(field, bytes, start + 1, end - 1);
 }
 
-/** A time in nanoseconds that is more seconds away from 1970 than this may be one of Debezium's infinities. */
+/** The limit of the fast path for times in nanoseconds, in seconds from 1970. A time beyond it may be one of Debezium's values for infinity. */
 const finiteSecondsMax = 9e9;
 
-/** Converts a numeric time for queries. It reads the seconds and their fraction separately, since a double cannot hold all the nanoseconds. */
+/**
+ * Converts a field's numeric time in place to the form that queries see. Returns false if the slow path is needed. The seconds and their fraction are
+ * parsed separately, since a double cannot hold all the nanoseconds.
+ */
 export function convertTime(field: Field, { form, digits }: NumberedTime): boolean {
   const { bytes, start, end } = field.json;
   const isNegative = bytes[start] === 0x2d;
@@ -91,7 +94,7 @@ export function convertTime(field: Field, { form, digits }: NumberedTime): boole
 export function convertDecimal(field: Field, scale: number): boolean {
   const { bytes, start, end } = field.json;
   if (!isNoText(field)) return putDecimal(field, base64Integer(bytes, start + 1, end - 1), scale);
-  // With `decimal.format=NUMERIC`, only a number with an exponent changes.
+  // The decimal is a JSON number (`decimal.format=NUMERIC`). It needs a conversion only if it has an exponent.
   for (let at = start; at < end; at += 1) if (bytes[at]! > 0x39) return false;
   return true;
 }
@@ -108,7 +111,7 @@ export function convertVariableDecimal(field: Field): boolean {
   return at > 0 && bytes[end - 2] === quote && putDecimal(field, base64Integer(bytes, at, end - 2), scale);
 }
 
-/** Returns the position after `expected` if that stands at `start`. Returns -1 if it does not, or if `start` is -1. */
+/** Returns the position after `expected` if the bytes at `start` match it. Returns -1 if they do not, or if `start` is -1. */
 function afterBytes(expected: Buffer, bytes: Buffer, start: number, end: number): number {
   const { length } = expected;
   if (start < 0 || start + length > end) return -1;

@@ -20,16 +20,19 @@ export interface StoreAs {
   readonly key?: KeyManner | undefined;
 }
 
-/** One type of a schema of Kafka Connect. All values are valid JSON, as text, so that numbers keep their digits. */
+/** A type in a Kafka Connect schema. Its methods take and return values as valid JSON text, so that numbers keep all their digits. */
 export interface ConnectType extends JsonType {
   /**
    * Says how `show` treats a value. `given` is never changed. A `number` may get quotes in responses. `timeText` is a time stored as text, and a
    * `TimeForm` is a time stored as a number. A `struct` is converted member by member. It is undefined for other types.
    */
   readonly shownAs?: 'given' | 'number' | 'timeText' | TimeForm | 'struct' | undefined;
-  /** Converts shown JSON back to the JSON of a payload. Throws a `MismatchError`. */
+  /** Converts a value from the JSON that clients see to the JSON that Connect stores in a payload. Throws a `MismatchError`. */
   store(json: string, path: string, as?: StoreAs): string;
-  /** Whether this value has its decimals as numbers. Returns undefined if it has no decimals. The method is absent if the type never has any. */
+  /**
+   * Whether the decimals in this value are stored as JSON numbers, instead of base64. Returns undefined if the value has no decimals. The method may
+   * be absent if the type never has any.
+   */
   isNumeric?(json: string): boolean | undefined;
 }
 
@@ -57,7 +60,8 @@ export function connectType(given: unknown): ConnectType {
       if (json !== 'null') return type.store(json, path, as);
       if (schema.optional === true) return json;
       const fallback = schema.default ?? mismatch(path, 'there', json);
-      // A key does not get the default: it would then name another row, and as the bound of a range it would skip the rows below the default.
+      // A null in a key is not replaced by the default. The key would then name another row, and a range with this bound would
+      // skip the rows below the default.
       if (as?.key !== undefined) return json;
       // The default is written out, because Connect does not fill it in with `replace.null.with.default=false`.
       return schema.type !== 'string' && isUnsafeInteger(fallback) ? fallback : JSON.stringify(fallback);

@@ -9,7 +9,7 @@ import { secondNanos, timeTextJson } from '../times/time.ts';
 import { type Encoding, Limits } from './encoding.ts';
 import { checkNotKey, encodableOf, nameJson, nestedNameError, scalarJson, timeJson } from './scalars.ts';
 
-// The package exports itself only to `import`, which is asynchronous. This code is synchronous, so it requires the package's file directly.
+// Loads cborg on first use. The package exports itself only to `import`, which is asynchronous, so this synchronous code requires its file directly.
 const library = onDemand(
   () => createRequire(import.meta.url)(fileURLToPath(import.meta.resolve('cborg'))) as typeof Library,
 );

@@ -1,16 +1,16 @@
 import { MalformedError } from '../avro/bounds.ts';
 import type { View } from '../codec.ts';
 
-/** A way to write values as bytes that needs no schema. `encodedFormat` makes a `Format` of it. */
+/** A conversion between bytes and JSON that needs no schema, such as CBOR. `encodedFormat` wraps it in a `Format`. */
 export interface Encoding {
   /**
-   * Decodes the bytes to JSON. Throws an error with a reason for users if they do not fit. In the view `comparable`, which is for keys, it also
-   * throws if `write` could not make the key again from its JSON.
+   * Decodes the bytes to JSON. Throws an error with a reason for users if the bytes are invalid. In the view `comparable`, which is for keys, it also
+   * throws if `write` could not recreate the key from that JSON.
    */
   read(bytes: Buffer, view: View): string;
   /** Encodes valid JSON. Throws a `MismatchError`. */
   write(json: string): Buffer;
-  /** Whether only keys can be written, because the JSON of a value loses information that its bytes have. */
+  /** Whether values are read-only in this encoding, while keys can be written. The reason is that a value's JSON lacks information that its bytes have. */
   readonly writesOnlyKeys?: boolean;
   /** Whether each key has exactly one spelling. */
   readonly isUnique?: boolean;
@@ -27,7 +27,7 @@ const valuesMax = 100_000;
 /** Limits tagged values, such as times and decimals. Each takes several times as long to decode as a plain value. */
 const taggedMax = 10_000;
 
-/** Counts the values that a decoder meets in one key or value. */
+/** Counts the values that a decoder finds in one key or value, and enforces the limits on their number and depth. */
 export class Limits {
   #values = 0;
   #tagged = 0;

@@ -7,7 +7,7 @@ import { paddedJson } from './padded-json.ts';
 import { protobufFields } from './protobuf-fields.ts';
 import { sessionWindow, timeWindow, timeWindowChangelog } from './windows.ts';
 
-/** The encodings by the names of their formats. docs/FORMATS.md describes each. */
+/** Maps each format name to its encoding. docs/FORMATS.md describes each. */
 export const encodings = {
   float,
   double,

@@ -4,7 +4,7 @@ import { MalformedError } from '../avro/bounds.ts';
 import { attempt, jsonText, MismatchError, utf8Of } from '../codec.ts';
 import { type Encoding, encodedBytesMax } from './encoding.ts';
 
-/** Gzipped content, which is a JSON object or array, or else text. Some producers compress only large values, so plain values are read too. */
+/** The encoding for gzipped JSON objects, JSON arrays or text. It also reads uncompressed values, because some producers compress only large ones. */
 export const gzip: Encoding = {
   takesText: true,
   read: (bytes) => {
@@ -24,7 +24,10 @@ export function isGzipped(bytes: Buffer): boolean {
   return bytes[0] === 0x1f && bytes[1] === 0x8b;
 }
 
-/** Returns the inflated size of a value. A value that cannot be inflated counts as the largest size, since it may have cost as much work. */
+/**
+ * Returns the decompressed size of a value. A value that cannot be decompressed counts as `encodedBytesMax`, since the attempt may have cost that
+ * much work.
+ */
 export function contentBytes(bytes: Buffer): number {
   return isGzipped(bytes) ? (attempt(() => inflated(bytes).length) ?? encodedBytesMax) : bytes.length;
 }

@@ -43,14 +43,17 @@ function jsonOf(value: unknown, view: View): string {
   return timeJson(BigInt(sec) * secondNanos + BigInt(nsec), view);
 }
 
-/** Describes one type of value. A count of `lengthBytes` bytes follows the type's byte. The content has that count plus `length` bytes, items or pairs. */
+/**
+ * Describes the layout of one MessagePack type. The type's byte is followed by a count of `lengthBytes` bytes. That count plus `length` is the size
+ * of the content: in bytes, array items or map pairs.
+ */
 type Head = readonly [content: 'bytes' | 'extension' | 'text' | 'array' | 'map', lengthBytes: number, length: number];
 
 const sized = (content: Head[0], lengthBytes: number[], length = 0): Head[] =>
   lengthBytes.map((size) => [content, size, length]);
 const fixed = (content: Head[0], lengths: number[]): Head[] => lengths.map((length) => [content, 0, length]);
 
-/** The heads from 0xc4 to 0xdf: bin, ext, float, uint, int, fixext, str, array and map. */
+/** The layouts of the type bytes 0xc4 to 0xdf, in order: bin, ext, float, uint, int, fixext, str, array and map. */
 const longHeads: readonly Head[] = [
   ...sized('bytes', [1, 2, 4]),
   ...sized('extension', [1, 2, 4], 1),
@@ -69,8 +72,8 @@ function headOf(byte: number): Head {
 }
 
 /**
- * Checks the value at `start`, and returns the position after it. The library has no limit on depth, allocates each array by the length
- * that the array claims, and does not check that text is UTF-8.
+ * Validates the value at `start`, and returns the position after it. This must precede decoding, because the library has no limit on depth, allocates
+ * each array at whatever length it claims, and does not check that text is UTF-8.
  */
 function valueEnd(bytes: Buffer, start: number, level: number, limits: Limits): number {
   limits.count(level);

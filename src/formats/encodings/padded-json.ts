@@ -5,7 +5,7 @@ import type { Encoding } from './encoding.ts';
 
 /** JSON that may follow a byte order mark, as .NET writes it, and may end in NULs, as C writes it. */
 export const paddedJson: Encoding = {
-  // The JSON does not say which padding the consumers of a value expect.
+  // Values are read-only, because their JSON does not say which padding their consumers expect.
   writesOnlyKeys: true,
   read: (bytes) => {
     const text = attempt(() => toUtf8(bytes)) ?? bytes;

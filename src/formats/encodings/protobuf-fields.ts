@@ -9,7 +9,7 @@ import { encodableOf, scalarJson } from './scalars.ts';
 
 const wireTypes = { varint: 0, fixed64: 1, delimited: 2, fixed32: 5 } as const;
 const fieldNumberMax = 2 ** 29 - 1;
-/** Deeper messages are shown as bytes, which keeps the JSON within the depth that queries read. */
+/** Messages that are nested deeper than this are shown as bytes or text. That keeps the JSON within the depth limit of queries. */
 const nestingMax = 30;
 
 /** Protobuf without its schema, shown as an object with a member for each field number. The bytes do not give the fields' types, so they are guessed. */
@@ -20,7 +20,7 @@ export const protobufFields: Encoding = {
   read: (bytes, view) => {
     const json = messageJson(bytes, 0, new Limits(), view);
     if (json === undefined) throw new MalformedError('it is not Protobuf');
-    // A key stays bytes unless encoding its JSON gives the same bytes again.
+    // A key is decoded only if encoding its JSON gives the same bytes again. Any other key is treated as raw bytes.
     if (view === 'comparable' && !protobufFields.write(json).equals(bytes))
       throw new MalformedError('its JSON does not say which bytes it has');
     return json;
@@ -28,7 +28,7 @@ export const protobufFields: Encoding = {
   write: (json) => messageBytes(encodableOf(json)),
 };
 
-/** Returns the JSON of a message, or undefined if the bytes are not one. It does not throw then, because it is tried on every text and byte string. */
+/** Returns the JSON of a message, or undefined if the bytes are not a message. That case is no exception, because every text and byte string is tried. */
 function messageJson(bytes: Buffer, level: number, limits: Limits, view: View): string | undefined {
   const fields = new Map<number, (bigint | [wireType: number, content: Buffer])[]>();
   let at = 0;
@@ -64,24 +64,27 @@ function messageJson(bytes: Buffer, level: number, limits: Limits, view: View): 
   return `{${members}}`;
 }
 
-/** Shows a length-delimited field as a message, text or bytes. The tag of field 1 is a line break, so text that begins with one may be a message. */
+/**
+ * Guesses whether a length-delimited field is a message, text or bytes, and returns its JSON. Text that begins with a line break is tried as a
+ * message too, because the tag of field 1 is the same byte.
+ */
 function delimitedJson(bytes: Buffer, level: number, limits: Limits, view: View): string {
   const isText =
     bytes.every((byte) => byte >= 0x20 || byte === 0x09 || byte === 0x0a || byte === 0x0d) && isUtf8(bytes);
-  // A first tag of several bytes is more likely a number of a packed array.
+  // If the first tag would take several bytes, the content is more likely a packed array of numbers than a message.
   const mayBeMessage = level < nestingMax && bytes[0]! < 0x80 && (!isText || bytes[0] === 0x0a);
   const message = mayBeMessage ? messageJson(bytes, level + 1, limits, view) : undefined;
   return message ?? (isText ? JSON.stringify(bytes.toString()) : `{"base64":"${bytes.toString('base64')}"}`);
 }
 
-/** Shows a fixed-size field as a float if that float has an everyday magnitude, and otherwise as an integer. */
+/** Returns the JSON of a fixed-size field. The bytes are read as a float if its magnitude is between 1e-9 and 1e15, and otherwise as an integer. */
 function fixedJson(bytes: Buffer, view: View): string {
   const float = bytes.length === 4 ? bytes.readFloatLE() : bytes.readDoubleLE();
   if (Math.abs(float) > 1e-9 && Math.abs(float) < 1e15) return String(bytes.length === 4 ? shortFloat(float) : float);
   return scalarJson(bytes.length === 4 ? BigInt(bytes.readInt32LE()) : bytes.readBigInt64LE(), view);
 }
 
-/** Writes integers as varints, in the order of the field numbers. */
+/** Encodes an object whose member names are field numbers as a Protobuf message. Fields are written in ascending order, and integers become varints. */
 function messageBytes(message: unknown): Buffer {
   const refusal =
     'it must be an object with field numbers as names, and with integers, texts or such objects as values';

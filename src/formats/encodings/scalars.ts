@@ -4,7 +4,7 @@ import { JsonReader } from '../json/text.ts';
 import { fitsFloat, plainNumber, queriedFloat } from '../numbers.ts';
 import { avroTimes } from '../times/numbered.ts';
 
-// Converts the simple values that several encodings share to JSON. They look the same as values of Avro's types.
+// Converts the scalar values that several encodings share to JSON. The JSON has the same form as for the corresponding Avro types.
 
 export type Scalar = string | number | bigint | boolean | null | undefined | Uint8Array;
 
@@ -14,7 +14,7 @@ const nearNanos = 6n * 10n ** 19n;
 
 export function scalarJson(value: Scalar, view: View): string {
   if (typeof value === 'bigint') {
-    // CBOR has integers below the lowest that `encodableOf` can make, so no request could name such a key.
+    // CBOR allows integers below -2^63, which `encodableOf` cannot produce. No request could name such a key by value, so the key is treated as raw bytes.
     if (value < integerMin) checkNotKey(view);
     return view === 'shown' ? integerJson(value) : String(value);
   }
@@ -36,7 +36,7 @@ export function floatJson(value: number, view: View): string {
 export function timeJson(nanos: bigint, view: View): string {
   const [unit, size] =
     nanos % 1_000_000n === 0n ? ['millis', 1_000_000n] : nanos % 1_000n === 0n ? ['micros', 1_000n] : ['nanos', 1n];
-  // Queries must not match a value that reads cannot show.
+  // This call throws if the time cannot be shown. Queries must not match a value that reads cannot show.
   if (view !== 'shown' && (nanos > nearNanos || nanos < -nearNanos)) timeJson(nanos, 'shown');
   const json = avroTimes[`long timestamp-${unit}`]!.jsonOf(nanos / size, view);
   if (json === undefined) throw new MalformedError('it has a time that ISO 8601 cannot express');
@@ -55,8 +55,8 @@ export function nestedNameError(): MalformedError {
 }
 
 /**
- * Throws in the view `comparable`, which is for keys. Call it for a value whose type JSON lacks, such as bytes. Two different keys could otherwise
- * get the same JSON, so a key with such a value is treated as raw bytes.
+ * Throws if a key is being decoded, which is the view `comparable`. Call it for a value whose type JSON lacks, such as bytes. Two different keys
+ * could otherwise get the same JSON, so a key with such a value is treated as raw bytes.
  */
 export function checkNotKey(view: View): void {
   if (view === 'comparable') throw new MalformedError('it has a value that JSON has no type for');

@@ -52,7 +52,10 @@ function windowed(suffixBytes: number, places: Partial<Record<Field, number>>): 
   };
 }
 
-/** Shows the inner key as text or base64. The bytes of small integers are valid UTF-8, so a key with control characters does not count as text. */
+/**
+ * Returns the JSON members for the key inside a windowed key, as text or base64. A key with control characters gets base64, because it is probably a
+ * small binary integer, which happens to be valid UTF-8.
+ */
 function keyMembers(key: Buffer): string {
   if (isUtf8(key) && key.every((byte) => byte >= 0x20)) return `"key":${JSON.stringify(key.toString())}`;
   return `"key":"${key.toString('base64')}","keyEncoding":"base64"`;

@@ -1,9 +1,9 @@
 import { Field } from './field.ts';
 import { afterCharacter, scratch } from './scratch.ts';
 
-// The readers of Avro and Protobuf share these parts. A function that returns a position returns -1 to decline the row.
+// Helpers for the field readers of Avro and Protobuf. A function that returns a position returns -1 to decline the row.
 
-/** A marker field. A value that is given to it is appended to `scratch`, as a part of an array or object. */
+/** A special field for values inside an array or object. A value that is assigned to this field is appended to `scratch` as JSON. */
 export const written = new Field('');
 
 /** The deepest nesting that a field reader accepts. The plain decoders allow at least 64 levels, but count a union or a map as an extra level. */
@@ -11,7 +11,7 @@ export const levelsMax = 30;
 
 export const powersOfTen: readonly number[] = Array.from({ length: 23 }, (_, power) => Number(`1e${power}`));
 
-/** The two halves of the number that `afterVarint` has read last. */
+/** The low and high 32 bits of the number that `afterVarint` has read last. */
 const varint = { low: 0, high: 0 };
 
 /** Reads a varint of up to 64 bits, and returns the position after it. `varintValue` then returns the number. */
@@ -37,13 +37,13 @@ export function afterVarint(bytes: Buffer, start: number, end: number, isZigzag:
   return at;
 }
 
-/** Passes over a varint of up to 64 bits. */
+/** Skips a varint of up to 64 bits, and returns the position after it. */
 export function skipVarint(bytes: Buffer, start: number, end: number): number {
   for (let at = start; at < end && at < start + 9; ) if (bytes[at++]! < 0x80) return at;
   return afterVarint(bytes, start, end, false);
 }
 
-/** Returns the last varint as a signed number, which is rounded unless it is a safe integer. */
+/** Returns the number that `afterVarint` has read last, as a signed number. It is rounded beyond 2^53. */
 export function varintValue(): number {
   const { low, high } = varint;
   return high === low >> 31 ? low : high * 4_294_967_296 + (low >>> 0);
@@ -56,7 +56,7 @@ export function exactVarint(): bigint {
 /** Whether `bytes[start, end)` is valid UTF-8. `view` must be a view of `bytes`. */
 export function isText(bytes: Buffer, view: DataView, start: number, end: number): boolean {
   if (end - start >= 4) {
-    // Most texts are ASCII. The last word may overlap the one before it.
+    // Most texts are ASCII, so the bytes are first checked four at a time. The last four may overlap the ones before.
     let bits = view.getInt32(start, true) | view.getInt32(end - 4, true);
     if (end - start > 8) bits |= view.getInt32(end - 8, true);
     for (let at = start + 4; at < end - 8; at += 8) bits |= view.getInt32(at, true) | view.getInt32(at + 4, true);
@@ -86,7 +86,7 @@ export function putConstant(field: Field, json: Buffer): void {
   else field.setJson(json, 0, json.length);
 }
 
-/** Gives the field the JSON that a plain decoder has made of a rare value. */
+/** Sets the field to JSON text, such as the output of a plain decoder. The text is copied into `scratch`. */
 export function putJson(field: Field, json: string): void {
   const first = scratch.end;
   if (!scratch.hasOverflowed) scratch.bytes.write(json, first);
@@ -95,7 +95,7 @@ export function putJson(field: Field, json: string): void {
   field.setWritten(first);
 }
 
-/** Returns the big-endian integer in `bytes[start, end)`. Returns NaN beyond six bytes, which have at most 15 digits. */
+/** Returns the signed big-endian integer in `bytes[start, end)`. Returns NaN for more than six bytes, because a double holds only 15 digits exactly. */
 export function unscaledAt(bytes: Buffer, start: number, end: number): number {
   if (end - start > 6) return Number.NaN;
   let number = start < end ? (bytes[start]! << 24) >> 24 : 0;
@@ -103,7 +103,7 @@ export function unscaledAt(bytes: Buffer, start: number, end: number): number {
   return number;
 }
 
-/** Gives the field a decimal. Returns false if the decimal cannot be passed as a double. */
+/** Sets the field to the decimal `unscaled / 10^scale`. Returns false if `unscaled` is NaN, or the scale is not from 0 to 22. */
 export function putDecimal(field: Field, unscaled: number, scale: number): boolean {
   const number = unscaled / (powersOfTen[scale] ?? Number.NaN);
   if (Number.isNaN(number)) return false;

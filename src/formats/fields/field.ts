@@ -29,8 +29,9 @@ export interface Label {
 const noBytes = Buffer.alloc(0);
 
 /**
- * A node in the tree of the wanted paths, with its value in one row. If the value is an object and the field has `children`, a reader fills the
- * children. Otherwise the reader gives the field the whole value. A reader may give any object whole, and must do so if a member's name has a dot.
+ * A node in the tree of the paths that a query wants. It holds that path's value in the current row. If the value is an object and the field has
+ * `children`, a reader normally fills the children. Otherwise it stores the whole value in the field. A reader may store any object whole, and must
+ * do so if a member's name has a dot.
  */
 export class Field {
   readonly name: string;
@@ -93,7 +94,7 @@ export class Field {
     return isText;
   }
 
-  /** Forgets the values of this field and of all below it. */
+  /** Clears the values of this field and of all its descendants. */
   clear(): void {
     const { children } = this;
     this.holds = holds.nothing;

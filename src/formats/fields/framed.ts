@@ -1,6 +1,6 @@
 import type { FieldReader } from './field.ts';
 
-/** Tells how to read the values that have one content type and begin with the same bytes. */
+/** Describes one framing for a field reader. It applies to all values that have the same content type and begin with `head`. */
 export interface Framing {
   /** The bytes before the data, which name its schema and its type. */
   readonly head: Buffer;
@@ -10,10 +10,10 @@ export interface Framing {
   readonly read: FieldReader | undefined;
 }
 
-/** A reader remembers this many framings, and declines values that have any other. */
+/** A reader caches up to this many framings. Once the cache is full, it declines values with any other framing. */
 const framingsMax = 64;
 
-/** Returns a reader for values that name their schemas. `framingOf` returns undefined if a value's schema has not been fetched. */
+/** Returns a field reader for values whose framing or header names their schema. `framingOf` returns undefined if that schema has not been fetched. */
 export function framedReader(
   bytesMax: number,
   framingOf: (value: Buffer, contentType: string | undefined) => Framing | undefined,

@@ -17,7 +17,7 @@ const levelsMax = depthMax - 8;
 
 const labelBytesMax = 56;
 const labelsMax = 128;
-/** Deeper objects get no labels, which bounds the memory for many long paths. */
+/** Objects that are nested deeper than this get no cached labels. That limits the memory for queries with many long paths. */
 const labelLevelsMax = 4;
 const noLabels: readonly Label[] = [];
 /** `childNamed` returns this if a name has an escape or a dot, so that only `Path` can tell whether it matches. */
@@ -147,7 +147,7 @@ function hasLabel(words: DataView, at: number, end: number, label: Label): boole
   return true;
 }
 
-/** Remembers the bytes in `[start, end)` as the label of the object's member with the number `member`. */
+/** Caches the bytes in `[start, end)` as the label of the object's member at position `member`. `index` is the matching child field's index. */
 function noteLabel(labels: Label[], member: number, index: number, words: DataView, start: number, end: number): void {
   if (member >= labelsMax) return;
   // A new label matches nothing, since NaN equals no number.
@@ -195,7 +195,7 @@ function readNumber(field: Field | undefined, bytes: Buffer, words: DataView, st
   return readAnyNumber(field, bytes, start, end);
 }
 
-/** Reads any number. A wanted number of up to 15 digits also becomes a double here, as in `shortNumberAt`. */
+/** Reads any number. If the field is wanted and the number has up to 15 digits and no exponent, this also sets `field.number`, as `shortNumberAt` would. */
 function readAnyNumber(field: Field | undefined, bytes: Buffer, start: number, end: number): number {
   const first = bytes[start] === 0x2d ? start + 1 : start;
   let whole = 0;
@@ -251,7 +251,10 @@ function afterString(bytes: Buffer, words: DataView, start: number, end: number)
   return at < end && bytes[at] === 0x22 ? at + 1 : afterRestOfString(bytes, words, at, end);
 }
 
-/** Finds the first byte of the word that is a quote, a backslash, a control character or not ASCII. That byte's high bit is the result's lowest set bit. */
+/**
+ * Tests four bytes at once for a quote, a backslash, a control character or a non-ASCII byte. Returns 0 if there is none. Otherwise the result's
+ * lowest set bit is the high bit of the first such byte.
+ */
 function stopsIn(word: number): number {
   return (word | ((word ^ 0x02020202) - 0x21212121) | ((word ^ 0x5c5c5c5c) - 0x01010101)) & 0x80808080;
 }

@@ -6,10 +6,10 @@ import { type Field, type FieldReader, fieldTree, holds } from './field.ts';
 import { jsonReader, releaseView } from './json-fields.ts';
 import { scratch } from './scratch.ts';
 
-/** Tests turn the readers off to compare them with the plain decoders, and count the rows that readers have taken and declined. */
+/** A switch and counters for tests. Tests turn the field readers off to compare them with the plain decoders, and count the accepted and declined rows. */
 export const fieldReading = { isOn: true, taken: 0, declined: 0 };
 
-/** Gets the values of some paths from stored rows, in one pass over each row. An instance is out of date once a schema of the format changes. */
+/** Extracts the values of some paths from stored rows, in one pass over each row. An instance must be replaced when a schema of the format changes. */
 export class RowFields {
   /** Whether the last row was decoded by its format, instead of being read as stored JSON. */
   isTyped = false;
@@ -19,7 +19,7 @@ export class RowFields {
   readonly #root: Field;
   /** For each path, the fields from the root to the one that has its value. */
   readonly #chains: readonly (readonly Field[])[];
-  /** For each path, the field at its very end. The entry is undefined if `Path` must always search further or convert the value. */
+  /** For each path, the field that holds its final value. The entry is undefined if `Path` must always search inside a field or convert the value. */
   readonly #leaves: readonly (Field | undefined)[];
   readonly #asStored: FieldReader;
   readonly #decoding: FieldReader | undefined;
@@ -75,7 +75,7 @@ export class RowFields {
     return isWritten ? json : undefined;
   }
 
-  /** Returns the value of the path at this index if the reader has it as a double, and otherwise NaN. `reach` works for every value. */
+  /** Returns the value of the path at this index as a double, or NaN if the reader did not store one. Call `reach` then, which works for every value. */
   numberOf(index: number): number {
     const leaf = this.#leaves[index];
     return leaf === undefined || leaf.holds === holds.nothing ? Number.NaN : leaf.number;

@@ -1,4 +1,4 @@
-/** The JSON of each ASCII character that a string cannot hold as it is. */
+/** The JSON form of each ASCII character up to the backslash, indexed by its code. It is used for the characters that need an escape. */
 const escapes: readonly string[] = Array.from({ length: 0x5d }, (_, code) =>
   JSON.stringify(String.fromCharCode(code)).slice(1, -1),
 );
@@ -7,7 +7,7 @@ const escapes: readonly string[] = Array.from({ length: 0x5d }, (_, code) =>
 class Scratch {
   readonly bytes = Buffer.alloc(64 * 1024);
   end = 0;
-  /** Counts the bytes of this row's JSON that took a slow way: a plain decoder made them, or a `Path` searched them. */
+  /** Counts the bytes of this row's JSON that took a slow path: a plain decoder produced them, or a `Path` searched them. */
   plainBytes = 0;
 
   get hasOverflowed(): boolean {
@@ -53,7 +53,7 @@ class Scratch {
 
 export const scratch = new Scratch();
 
-/** Returns the position after the character that begins with a byte beyond ASCII at `at`, or -1 if it is not UTF-8. */
+/** Returns the position after the multi-byte UTF-8 character at `at`, or -1 if the character is invalid. */
 export function afterCharacter(bytes: Buffer, at: number, end: number): number {
   const first = bytes[at]!;
   const after = at + (first < 0xe0 ? 2 : first < 0xf0 ? 3 : 4);

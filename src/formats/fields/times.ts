@@ -7,8 +7,8 @@ const yearOneSeconds = -62_135_596_800;
 const yearTenThousandSeconds = 253_402_300_800;
 
 /**
- * Adds a time to `scratch`, as `comparableTimeJson` writes it for queries. `seconds` is whole, and `nanos` is from 0 to 999,999,999. Returns
- * false outside of the years 1 to 9999.
+ * Appends a time to `scratch`, in the form that queries compare (see `comparableTimeJson`). `seconds` is an integer, and `nanos` is from 0 to
+ * 999,999,999. Returns false for a time outside the years 1 to 9999.
  */
 export function addTime(form: 'date' | 'local' | 'zoned', seconds: number, nanos: number): boolean {
   if (!(seconds >= yearOneSeconds && seconds < yearTenThousandSeconds)) return false;
@@ -18,7 +18,7 @@ export function addTime(form: 'date' | 'local' | 'zoned', seconds: number, nanos
 
 const timeBytes = Buffer.alloc(40);
 
-/** Gives the field the time whose text is in `bytes[start, end)`. Returns false if the text is not in a common ISO 8601 form. */
+/** Parses the time text in `bytes[start, end)`, and sets the field to its form for queries. Returns false if the text is not in a common ISO 8601 form. */
 export function putTimeText(field: Field, bytes: Buffer, start: number, end: number): boolean {
   const length = writeIsoTime(bytes, start, end, timeBytes);
   if (length === 0) return false;

@@ -7,18 +7,18 @@ import { spellingOf } from '../registry-spellings.ts';
 import { written } from '../registry-writer.ts';
 import type { FileType } from './schema-files.ts';
 
-/** Returns the JSON of bytes of this type. Throws an error with a reason for users. */
+/** Decodes bytes of this type to JSON. Throws an error with a reason for users. */
 export function readAs({ codec }: FileType, bytes: Buffer, view: 'shown' | 'queried' = 'shown'): string {
   if (bytes.length > decodedBytesMax) throw new MalformedError('it is larger than 1 MiB');
   const json = view === 'shown' ? codec.read(bytes) : codec.queried!(bytes);
   const lengthMax = jsonLengthMaxOf(bytes.length);
-  // Queries see every value that reads show, however much the defaults add to it.
+  // The limit applies to the shown JSON, without the defaults that queries add. So queries see every value that reads can show.
   if (json.length > lengthMax && (view === 'shown' || codec.read(bytes).length > lengthMax))
     throw new MalformedError(`its JSON has ${json.length} bytes`);
   return json;
 }
 
-/** Returns the format for keys, or values, that have one type of a schema file and no framing. */
+/** Returns a format that reads and writes keys or values as one type from a schema file. The bytes have no framing. */
 export function fileFormat(part: Part, type: FileType, misfit: Misfit): Format {
   const { codec, fingerprint } = type;
   const bytesIn = (latin1: string): Buffer => Buffer.from(latin1, 'latin1');

@@ -9,11 +9,11 @@ import type { Declaration, OnBroken, SchemaFile } from './declaration.ts';
 /** A .proto file, as text or as a descriptor. */
 interface Source extends ReturnType<typeof outlineOf> {
   readonly text: string;
-  /** Returns undefined if the imported file is missing or ambiguous. */
+  /** Returns the source of a file that this one imports, or undefined if that file is missing or ambiguous. */
   find(imported: string): Source | undefined;
 }
 
-/** The codec has these files built in. */
+/** Matches the paths of Google's well-known files, which the codec has built in. */
 const builtIn = /(^|\/)google\/protobuf\/(any|descriptor|duration|empty|field_mask|struct|timestamp|wrappers)\.proto$/;
 
 /** Returns the messages of .proto files and descriptor sets. `root` is the folder in which imports are looked for first. */
@@ -22,7 +22,7 @@ export function protoDeclarations(root: string, files: readonly SchemaFile[], on
   const parsed = new Map<string, Source>();
   const sourceAt = (path: string): Source =>
     getOrAdd(parsed, path, () => {
-      // Without the added line break, the codec would take a file of one word for a descriptor in base64.
+      // The added line break keeps the codec from mistaking a file of one word for a descriptor in base64.
       const text = `${decodeLoosely(byPath.get(path)?.bytes ?? readFileSync(path))}\n`;
       return { text, ...outlineOf(text), find: (imported) => findImport(path, imported) };
     });
@@ -38,7 +38,7 @@ export function protoDeclarations(root: string, files: readonly SchemaFile[], on
     } catch (error) {
       throw new Error(`the import ${imported} cannot be parsed: ${(error as Error).message}`);
     }
-    // Nothing tells which of several different files the producer has used.
+    // If several different files match, the import is ambiguous: there is no way to tell which one the producer used.
     if (sources.some(({ text }) => text !== sources[0]!.text)) return undefined;
     return sources[0];
   };
@@ -75,7 +75,7 @@ function declarationsOf(file: string, source: Source): Declaration[] {
     }
     const texts = [...new Set([...needed].map(({ text }) => text))];
     try {
-      // A missing file does no harm if it has only options, such as those for validation.
+      // Compiling is tried even if imports are missing. A missing file does no harm if it only defines options, such as those for validation.
       return { codec: protobufCodec(texts[0]!, texts.slice(1)), texts };
     } catch (error) {
       if (missing.size === 0) throw error;

@@ -18,7 +18,7 @@ export function isFileFormatName(name: string): name is FileFormatName {
   return /^(avro|protobuf)\/./.test(name);
 }
 
-/** A type of a schema file that is ready for use. */
+/** A compiled type from a schema file. */
 export interface FileType {
   readonly name: FileFormatName;
   readonly codec: Codec;
@@ -44,7 +44,7 @@ export class SchemaFiles {
   readonly #path: string;
   /** One message for each file that cannot be parsed. */
   readonly #problems: string[] = [];
-  /** Returns the declarations by format name. Each is listed under its full name, and under a name that begins with its file. */
+  /** Returns the declarations by format name. Each is listed under its type's name, such as `avro/shop.Order`, and under `avro/FILE#shop.Order`. */
   readonly #byName: () => ReadonlyMap<FileFormatName, readonly Declaration[]>;
   readonly #types = new Map<FileFormatName, FileType>();
   #names: readonly FileFormatName[] | undefined;
@@ -118,7 +118,7 @@ function namesOf({ language, file, name }: Declaration): FileFormatName[] {
 function compile(name: FileFormatName, declaration: Declaration): FileType {
   try {
     const { codec, texts } = declaration.compile();
-    // Git may check the same file out with other line ends.
+    // Line endings are normalized, because Git may check out the same file with CRLF on another machine.
     const content = JSON.stringify([declaration.name, texts.map((text) => text.replaceAll('\r\n', '\n'))]);
     return { name, codec, fingerprint: createHash('sha256').update(content).digest('hex').slice(0, 16) };
   } catch (error) {
@@ -146,7 +146,7 @@ function readFiles(given: string): { readonly root: string; readonly files: read
     if (entries > entriesMax || bytes > bytesMax)
       throw new Error('it has more than 100,000 entries or 64 MiB of schemas, so name a smaller folder');
     if (isSchema) files.push({ path, name: name || basename(path), bytes: readFileSync(path) });
-    // A link may lead back to a folder above it.
+    // Each folder is visited only once, because a symbolic link may form a cycle.
     if (!stats?.isDirectory() || folders.has(realpathSync(path))) return;
     folders.add(realpathSync(path));
     for (const entry of readdirSync(path).sort())

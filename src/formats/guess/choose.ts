@@ -4,7 +4,7 @@ import { type FileFormatName, isFileFormatName } from '../files/schema-files.ts'
 import type { FormatName } from '../formats.ts';
 import type { Finding, Kind } from './findings.ts';
 
-/** The format for the keys, or the values, of a sample. */
+/** The format that the guess has chosen for a sample's keys or values. */
 export interface Choice {
   readonly format: FormatName;
   /** Describes the kind of data to the user. */
@@ -30,7 +30,7 @@ const formats: Readonly<Record<Exclude<Kind, EncodingName | FileFormatName>, For
 
 const formatOf = (kind: Kind): FormatName => (isEncodingName(kind) || isFileFormatName(kind) ? kind : formats[kind]);
 
-/** A format with fields wins if at least this share of the values fits it, because it still shows the other values as text or bytes. */
+/** A structured format, such as `json`, is chosen if at least this share of the values is structured. It still shows the other values as text or bytes. */
 const fieldsShareMin = 0.25;
 /** The binary formats. The guess chooses one of them if it can read more than half of a sample. */
 const binaryFormats: readonly FormatName[] = ['int', 'long', ...encodingNames];
@@ -84,9 +84,9 @@ function formatFor(
   const countOf = (...names: FormatName[]): number =>
     counts.reduce((sum, [kind, count]) => sum + (names.includes(formatOf(kind)) ? count : 0), 0);
   if (part === 'key') {
-    // Only the format `registry` reads a key without a framing, by the schema of its subject.
+    // If all keys name their schema in a header, they have no framing. Only the format `registry` reads such keys, with the schema of their subject.
     if (findings.every(({ kind, isNamedInHeader }) => isNamedInHeader && kind !== 'unknown schema')) return 'registry';
-    // Debezium's keys are records of Connect, even when they come without their schema.
+    // Debezium's keys need the format `connect`, even if they have no embedded schema.
     for (const name of isOfDebezium ? (['debezium', 'json', 'registry'] as const) : (['debezium'] as const))
       if (wanted.delete(name)) wanted.add('connect');
   }
@@ -96,11 +96,11 @@ function formatFor(
   );
   if (majorityFormat !== undefined) return majorityFormat;
   const withFields = countOf('json', 'connect', 'debezium', 'registry');
-  // A key that does not fit its format is shown in base64, and `auto` shows text as it is.
+  // Keys need `auto` if even one is unstructured: another format would show that key in base64, while `auto` shows text as it is.
   if (withFields < findings.length * (part === 'key' ? 1 : fieldsShareMin)) return 'auto';
   if (wanted.has('debezium') && 2 * countOf('debezium') >= withFields) return 'debezium';
   const hasSchemas = wanted.has('registry') || wanted.has('auto');
-  // `connect` reads plain JSON beside the schemas of a registry.
+  // The format `connect` can read a mix of plain JSON and values with a registry's schema.
   if (wanted.has('connect') || wanted.has('debezium') || (wanted.has('json') && hasSchemas)) return 'connect';
   return hasSchemas ? 'auto' : 'json';
 }

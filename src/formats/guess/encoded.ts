@@ -9,12 +9,12 @@ import { type Finding, isUnread } from './findings.ts';
 interface Candidate {
   readonly kind: EncodingName;
   readonly parts: readonly Part[];
-  /** Whether the JSON that the encoding reads is unlikely to come from other bytes by chance. */
+  /** Whether the decoded JSON is plausible for this encoding, so that the bytes probably did not decode by chance. */
   isLikely(json: string): boolean;
 }
 
 const anyPart = ['key', 'value'] as const;
-/** Whether the JSON is a map or an array that is not empty. An unknown tag or extension is shown as an object, but is no map. */
+/** Whether the JSON is a non-empty map or array. An unknown CBOR tag or MessagePack extension is shown as an object too, but does not count. */
 const hasParts = (json: string): boolean => /^(\{"(?!tag":\d+,"value"|extension":-?\d+,"data")|\[[^\]])/.test(json);
 
 function isWindow(json: string): boolean {
@@ -37,7 +37,10 @@ const candidates: readonly Candidate[] = [
 
 const byteOrderMark = '\xef\xbb\xbf';
 
-/** Updates the findings for samples that an encoding can read. The encoding must read most of the unread samples, because a few fit any by chance. */
+/**
+ * Tries encodings such as CBOR on the unrecognized samples, and returns the updated findings. Except for gzip, an encoding must decode more than half
+ * of those samples, because a few may fit any encoding by chance.
+ */
 export async function withEncodings(
   part: Part,
   all: readonly Bytes[],

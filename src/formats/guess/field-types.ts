@@ -23,7 +23,7 @@ const guessedMax = 32;
 const valueBytesMax = 80;
 /** A field gets a type only if at least this share of its values fits the type. */
 const fittingShare = 0.9;
-/** A field in less than this share of the rows gets no type, because it is probably a key of a map. */
+/** A field that occurs in less than this share of the rows gets no type, because its name is probably a key of a map. */
 const presentShare = 0.02;
 const wholesMin = 5;
 
@@ -90,7 +90,10 @@ function asEpoch(field: string, values: readonly string[]): Verdict | undefined 
   return { note: `${shown(field)} has times in several units (${found.join(', ')}), so it gets no type.` };
 }
 
-/** Guesses whether quoted digits are numbers. Only the field's name or a fixed number of decimals tells an amount from a code, which must stay text. */
+/**
+ * Guesses whether a field with quoted digits, such as "12.50", should get the type `number`. Codes such as ZIP codes must stay text, so the field
+ * needs a name like `price` or a fixed number of decimals.
+ */
 function asNumber(field: string, values: readonly string[]): Verdict | undefined {
   const words = wordsOf(field);
   const areNumbers = values.every((json) => /^("?)-?(0|[1-9]\d*)(\.\d+)?\1$/.test(json));
@@ -115,7 +118,7 @@ function unitOf(json: string): TypeName | undefined {
   return [...epochDigits].find(([, digits]) => number >= from * 10 ** digits && number < to * 10 ** digits)?.[0];
 }
 
-/** Returns `created at` for `order.createdAt`. */
+/** Splits the last part of a field's path into lower-case words. For example, `order.createdAt` becomes `created at`. */
 function wordsOf(field: string): string {
   const name = field.slice(field.lastIndexOf('.') + 1).replace(/([a-z\d])([A-Z])/g, '$1 $2');
   return name

@@ -20,13 +20,13 @@ export type Kind =
 
 export interface Finding {
   readonly kind: Kind;
-  /** Set if a header names the schema, and not the bytes. */
+  /** Whether the schema's id is in a record header, instead of in the bytes. */
   readonly isNamedInHeader?: boolean;
   /** Tells the user why the bytes cannot be decoded or may be of another kind, and what to do. */
   readonly problem?: string | undefined;
 }
 
-/** Whether the bytes are neither text nor known to name a schema. */
+/** Whether the sample is still unrecognized: it is binary, or its first bytes look like the id of a schema that cannot decode it. */
 export function isUnread({ kind, isNamedInHeader }: Finding): boolean {
   return kind === 'binary' || (kind === 'unknown schema' && !isNamedInHeader);
 }

@@ -26,7 +26,7 @@ interface SchemaReference {
   readonly isNamedInHeader: boolean;
 }
 
-/** If a sample seems to name more schemas than this, its bytes only resemble a framing by chance. */
+/** If the samples seem to name more schemas than this, the guess assumes that their first bytes only resemble a framing by chance. */
 const schemasMax = 32;
 const schemasOfLongsMax = 2;
 const registryWithinMs = 10_000;
@@ -37,7 +37,7 @@ const writtenByKafka =
   'Kafka writes this topic in a format of its own. To see groups and transactions, run "bitacora groups list" and "bitacora transactions list".';
 const nullValues = 'If Debezium wrote them for deleted rows, choose "valueFormat: debezium".';
 
-/** Finds the kind of each key, or of each value. It needs the whole sample, because a single one may look like a number by chance. */
+/** Classifies each sampled key, or each sampled value. The samples are judged together, because a single one may look like a number by chance. */
 export async function findKinds(source: Source, all: readonly Bytes[]): Promise<Finding[]> {
   if (topicsOfKafka.includes(source.topic))
     return all.map(() => ({ kind: 'binary', problem: source.part === 'value' ? writtenByKafka : undefined }));
@@ -53,7 +53,7 @@ export async function findKinds(source: Source, all: readonly Bytes[]): Promise<
   const findings = await withEncodings(source.part, all, plain);
   const hasSize = (_: unknown, i: number): boolean => all[i]!.latin1.length === size;
   const number = size && numberFinding(source.part, all.filter(hasSize), findings.filter(hasSize));
-  // The zero bytes of ordinary numbers would fit many schemas.
+  // Plausible numbers are not tried against the schema files, because their zero bytes would fit many schemas by chance.
   const typed = number && number.problem !== enormous ? findings : await withTypes(source, all, findings);
   return typed.map((finding, i) => {
     if (!number || !hasSize(finding, i)) return finding;
@@ -125,7 +125,7 @@ function schemaNameOf({ part, registry }: Source, { latin1, contentType }: Bytes
 
 function plainFinding(latin1: string, envelopes: Envelopes): Finding {
   if (!isText(latin1)) return { kind: 'binary', problem: foreignFraming(latin1, false) ?? resemblanceOf(latin1) };
-  // The formats do not decode a value of this size either, and checking it would hold up other requests.
+  // A value of this size is classified by its first character. The formats do not decode it either, and parsing it would delay other requests.
   if (latin1.length > decodedBytesMax) return { kind: /^\s*[[{]/.test(latin1) ? 'JSON' : 'text' };
   const opened = attempt(() => envelopes.open(Buffer.from(latin1, 'latin1')));
   if (opened === undefined) return { kind: 'text' };

@@ -14,17 +14,17 @@ export function numberSizeOf(all: readonly Bytes[]): number | undefined {
   return [4, 8].find((size) => 2 * all.filter(({ latin1 }) => latin1.length === size).length > all.length);
 }
 
-/** Guesses the type of number for samples that all have 4, or all have 8 bytes. Returns undefined if `findings` can already read most of them. */
+/** Guesses the numeric type of samples that all have 4 bytes, or all have 8. Returns undefined if `findings` has already recognized most of them. */
 export function numberFinding(part: Part, all: readonly Bytes[], findings: readonly Finding[]): Finding | undefined {
   if (2 * findings.filter(isUnread).length < findings.length) return undefined;
   const numbers = all.map(({ latin1 }) => Buffer.from(latin1, 'latin1'));
   const isShort = numbers[0]!.length === 4;
   const kind = isShort ? 'int' : 'long';
-  // Without the registry, nothing tells a long from a schema's id with three bytes of Avro.
+  // Without the registry, a long cannot be told from a framing of five bytes followed by three bytes of Avro.
   if (findings.every((each) => each.kind === 'unknown schema'))
     return { kind, problem: `They may also name a schema. ${findings[0]!.problem}` };
   if (areFractions(numbers)) {
-    // Ids around a billion have the bytes of everyday floats, and keys are ids far more often than floats.
+    // An int around a billion has the same bytes as a typical float. Keys are ids far more often than floats, so they are guessed to be ints.
     if (part === 'key' && isShort) return { kind, problem: 'If they are fractions, choose "float".' };
     return { kind: isShort ? 'float' : 'double', problem: `If they are enormous integers, choose "${kind}".` };
   }
@@ -38,7 +38,7 @@ function isEnormous(bytes: Buffer): boolean {
   return bytes[0] !== 0 && bytes[0] !== 0xff;
 }
 
-/** Whether all numbers are floats or doubles of an everyday magnitude. Read as integers, the same bytes would be enormous. */
+/** Whether all non-zero samples, read as floats or doubles, have a magnitude between 1e-9 and 1e15. As integers, the same bytes would be enormous. */
 function areFractions(numbers: readonly Buffer[]): boolean {
   const sizes = numbers
     .map((bytes) => Math.abs(bytes.length === 4 ? bytes.readFloatBE() : bytes.readDoubleBE()))

@@ -1,12 +1,12 @@
 // biome-ignore-all lint/suspicious/noControlCharactersInRegex: Control characters tell text from other bytes.
 import { isUtf8 } from 'node:buffer';
 
-/** Matches the control characters that text does not have: all but white space and the escape of color codes. */
+/** Matches the control characters that do not occur in text. That is all of them except white space and ESC, which begins color codes. */
 const controls = /[\x00-\x08\x0e-\x1a\x1c-\x1f]/;
 /** Matches control characters that never separate fields. FIX, HL7, Hive and the like use a few of the others as separators. */
 const nonSeparators = /[\x00\x04-\x08\x0e-\x1a]/;
 
-/** Recognizes data that no format reads by its first bytes. */
+/** Patterns for the first bytes of data that no format can read, each with a message for users. */
 const signatures: readonly (readonly [RegExp, string])[] = [
   [/^\xac\xed\x00\x05/, "It seems to be an object of Java's ObjectOutputStream, which only Java can read."],
   [/^Obj\x01/, 'It seems to be a whole file of Avro with its header, which no format reads.'],

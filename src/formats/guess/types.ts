@@ -26,7 +26,7 @@ export async function withTypes(
   findings: readonly Finding[],
 ): Promise<Finding[]> {
   const { part, schemaFiles } = source;
-  // A record whose fields are all texts may look like text itself. In Protobuf, it then begins with a line break, the tag of field 1.
+  // A message with only text fields may have been classified as text. In Protobuf, it begins with a line break, which is the tag of field 1.
   const isBinary = (finding: Finding, i: number): boolean =>
     isUnread(finding) || (finding.kind === 'text' && all[i]!.latin1[0] === '\n');
   if (!findings.some(isBinary)) return [...findings];
@@ -49,7 +49,7 @@ export async function withTypes(
       ? 'name the folder of their schemas with --schema-path'
       : 'add the schema that wrote them to --schema-path and run the command again: no type there fits them';
   const numbered = `The ${part}s seem to be Protobuf, so their fields are shown by number, with guessed types. To see the names, ${remedy}.`;
-  // Keys are often just bytes, such as a UUID.
+  // Binary keys get no advice, because keys are often just bytes, such as a UUID.
   const lacksAdvice = (finding: Finding): boolean =>
     part === 'value' && finding.kind === 'binary' && finding.problem === undefined;
   const advice: Finding = { kind: 'binary', problem: `If the values are Avro or Protobuf, ${remedy}.` };
@@ -73,8 +73,8 @@ function doubtOf({ topic, part }: TypeSource, best: FileType, rivals: readonly F
 }
 
 /**
- * Returns the types that fit the largest number of samples, the best first. They are ranked by the words shared with the topic's name, then by the
- * fewest unused fields.
+ * Returns the types that fit the largest number of samples, the best first. A type ranks higher if its name shares more words with the topic's name,
+ * and then if the samples leave fewer of its fields unused.
  */
 async function bestTypes(
   { topic, part }: TypeSource,
@@ -112,7 +112,7 @@ function wordsOfType(format: string): Set<string> {
   return wordsOf(format.slice(format.indexOf('/')));
 }
 
-/** Whether the bytes fit the type. The test is an edit, because reading skips unknown Protobuf fields, while an edit refuses to lose them. */
+/** Whether the bytes fit the type. They are decoded and written back as an edit, because an edit throws on unknown Protobuf fields, which reading skips. */
 function fits(type: FileType, bytes: Buffer): boolean {
   const { codec } = type;
   return attempt(() => codec.write(readAs(type, bytes), { like: { codec, bytes }, isEdit: true })) !== undefined;

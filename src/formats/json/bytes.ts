@@ -16,14 +16,17 @@ export interface Document {
   bytes: Buffer;
   start: number;
   end: number;
-  /** Whether a schema has made the JSON, so that its numbers and times may be shown as text. */
+  /** Whether the JSON was decoded with a schema, so that responses may show its numbers and times as text. */
   isTyped: boolean;
   /** The table's setting `types`. A `Path` applies them to the values that it reaches. */
   types?: ReadonlyMap<string, ValueType> | undefined;
 }
 
 export interface ValueType {
-  /** Returns the value as queries see it, at position 0 and valid until the next call. Returns undefined if the value stays as it is. */
+  /**
+   * Converts the value at `at` to the form that queries see. The result begins at position 0, and is valid until the next call. Returns undefined if
+   * the value needs no conversion.
+   */
   convert(document: Document, at: number): Document | undefined;
 }
 
@@ -89,7 +92,7 @@ export function skipValue(bytes: Buffer, start: number, end: number): number {
     for (let byte = first; at < end && (byte > 0x2c ? (byte | 0x20) < 0x7b : byte === 0x2b); byte = bytes[at]!) at += 1;
     return at;
   }
-  // Brackets differ from braces in one bit.
+  // The ASCII codes of brackets and braces differ only in the bit 0x20, so one test finds both.
   for (let at = start + 1, depth = 1; at < end; at += 1) {
     const byte = bytes[at]!;
     if (byte === 0x22) at = skipString(bytes, at, end) - 1;
@@ -124,7 +127,10 @@ export function valueAfter(bytes: Buffer, nameEnd: number, end: number): number 
   return at >= end ? missing : at;
 }
 
-/** Returns the position of the value of the first member with this name in the object at `start`, or `missing`. With `isPrefix`, `name` is a prefix. */
+/**
+ * Finds the first member with this name in the object at `start`. Returns the position of its value, or `missing`. With `isPrefix`, the member's name
+ * only has to begin with `name`.
+ */
 export function findMember(bytes: Buffer, start: number, end: number, name: Buffer, isPrefix = false): number {
   const { length } = name;
   for (let at = nameAt(bytes, firstItem(bytes, start, end)); at !== missing; ) {
@@ -135,7 +141,7 @@ export function findMember(bytes: Buffer, start: number, end: number, name: Buff
       next = bytes[at + 1 + same];
     }
     const nameEnd = skipString(bytes, at + same, end);
-    // Most JSON has no spaces, and a scan spends its time here.
+    // This is a fast path for JSON without spaces, which is the usual case. A scan spends most of its time here.
     const isTight = nameEnd + 1 < end && bytes[nameEnd] === colon && bytes[nameEnd + 1]! > 0x20;
     const value = isTight ? nameEnd + 1 : valueAfter(bytes, nameEnd, end);
     if (value === missing || (same === length && (next === quote || isPrefix))) return value;
@@ -154,12 +160,15 @@ function nameAt(bytes: Buffer, at: number): number {
 
 /** Returns the content of the JSON string in `bytes[start, end)` as UTF-8, with its escapes resolved. */
 export function unescaped(bytes: Buffer, start: number, end: number): Buffer {
-  // A check takes much less time than an exception.
+  // The string is validated first, because that is much faster than catching an exception from `JSON.parse`.
   if (checkString(bytes, start, end) !== end) return bytes.subarray(start, end);
   return Buffer.from(JSON.parse(bytes.toString('utf8', start, end)) as string);
 }
 
-/** Returns the object or array that is encoded in the string at `at` of a typed document, as in a JSON column. Returns undefined if there is none. */
+/**
+ * Parses the string at `at` as a JSON object or array, as a database's JSON column holds it. Returns undefined if the string holds neither, or if the
+ * document was not decoded with a schema.
+ */
 export function documentInText({ bytes, end, isTyped, types }: Document, at: number): Document | undefined {
   const first = bytes[at + 1]!;
   if (!isTyped || bytes[at] !== quote || ((first | 0x20) !== openBrace && first !== 0x20 && first !== backslash))
@@ -174,7 +183,7 @@ export function isNested({ bytes }: Document, at: number): boolean {
   return (bytes[at]! | 0x20) === openBrace;
 }
 
-/** Counts values without parsing them, up to one more than `valuesMax`. */
+/** Estimates the number of values in JSON by counting its commas and opening brackets. It stops once the count exceeds `valuesMax`. */
 export function countValues(bytes: Buffer, valuesMax: number): number {
   let values = 0;
   for (let at = 0; at < bytes.length && values <= valuesMax; at += 1) {
@@ -188,7 +197,7 @@ export function countValues(bytes: Buffer, valuesMax: number): number {
 /** Set if a string in the document that `isValid` is checking has bytes beyond ASCII. */
 let hasHighBytes = false;
 
-/** Whether the document is JSON in UTF-8, and not nested too deeply. `levelsAbove` is the depth at which other JSON contains it. */
+/** Whether the document is valid JSON in UTF-8, within the depth limit. `levelsAbove` is the number of enclosing levels, which count toward that limit. */
 export function isValid({ bytes, start, end }: Document, levelsAbove = 0): boolean {
   hasHighBytes = false;
   const after = checkValue(bytes, start, end, levelsAbove);

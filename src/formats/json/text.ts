@@ -10,7 +10,7 @@ export const oneInteger = /^\{"(\w+)":([1-9]\d*)\}$/;
 
 const quote = 0x22;
 
-/** Brackets differ from braces in one bit. */
+/** Whether the character is `[` or `{`. Their codes differ only in the bit 0x20. */
 const opens = (code: number): boolean => (code | 0x20) === 0x7b;
 const closes = (code: number): boolean => (code | 0x20) === 0x7d;
 const separates = (code: number): boolean => code <= 0x20 || code === 0x2c || code === 0x3a;
@@ -75,7 +75,7 @@ export function membersOf(json: string): [name: string, json: string][] {
   return reader.map(() => [reader.name(), reader.value()]);
 }
 
-/** Whether the JSON exceeds `depthMax` when other JSON contains it at the depth `levelsAbove`. This check is much faster than parsing. */
+/** Whether the JSON is nested deeper than `depthMax`, counting `levelsAbove` enclosing levels. This check is much faster than parsing. */
 export function nestsTooDeep(json: string, levelsAbove = 0): boolean {
   return valueEnd(json, Math.max(0, json.search(/\S/)), depthMax - levelsAbove) < 0;
 }

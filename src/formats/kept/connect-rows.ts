@@ -19,13 +19,13 @@ const flat = objectOf(scalar);
 const row = objectOf(`${scalar}|${flat}|${arrayOf(`${scalar}|${flat}`)}`);
 const ending = String.raw`(?:,"ts_[mun]s":(?:[1-9]\d*|null)|,"transaction":(?:null|${flat}))*`;
 /**
- * Matches a change event as Debezium writes it for an SQL database. Every match is valid JSON, and `rowOf` takes it for an event. One pass of a
- * compiled regular expression is several times faster than a walk through the members.
+ * Matches a change event as Debezium writes it for an SQL database. Every match is valid JSON that `rowOf` would also treat as an event. One pass of
+ * a compiled regular expression is several times faster than a walk through the members.
  */
 const usualEvent = new RegExp(
   String.raw`^\{"before":(?:null|${row}),"after":(null|${row}),"source":${flat}${ending},"op":"([a-z])"${ending}\}$`,
 );
-/** `usualEvent` is not tried on larger payloads, because it needs memory for each member that it passes. */
+/** The size limit for payloads that are matched against `usualEvent`. The regular expression needs memory for each member that it passes. */
 const usualBytesMax = 64 * 1024;
 /** Matches a time that begins with a four-digit year or a two-digit hour. */
 const usualTime = /^"(?:\d{4}-|\d\d:)/;
@@ -63,8 +63,8 @@ export class ConnectRows {
   }
 
   /**
-   * Returns the record's row or kind, or undefined if the record is unusual and the table's format must decode it. The bytes must name no registry
-   * schema.
+   * Returns the row to store for a record, or the record's kind if it is not a row. Returns undefined if the record is unusual, so that the table's
+   * format must decode it. Do not pass bytes that name a schema of the registry.
    */
   read(bytes: Buffer): KeptRow | Exclude<RecordKind, 'row'> | undefined {
     if (bytes.length > decodedBytesMax) return undefined;
@@ -114,7 +114,10 @@ export class ConnectRows {
     return at === json.length ? { value: `${result}}`, note: writer.note } : undefined;
   }
 
-  /** Returns a column's JSON to store at position `at`, and adds to the note how queries compare it. Returns undefined if nothing of it is kept. */
+  /**
+   * Converts one column's value to the JSON that is stored at position `at` of the row. It also tells `writer` how queries must convert that JSON.
+   * Returns undefined if `keepFields` keeps nothing of the value.
+   */
   #valueOf({ label, type, isJson, kept }: Column, given: string, writer: NoteWriter, at: number): string | undefined {
     const shown = isJson ? openedColumn(given) : type.show(given, 'shown');
     if (kept === 'part') {
@@ -164,7 +167,10 @@ function fieldsOf(schema: unknown): Map<string, Readonly<Record<string, unknown>
   return new Map(schema.fields.filter(isObject).map((field) => [String(field.field), field]));
 }
 
-/** Returns the note's rule for a value without making the JSON that queries compare. Returns undefined if that JSON is needed to find the rule. */
+/**
+ * Chooses the rule that converts a shown value for queries, from the value's type alone. Returns `none` if no conversion is needed. Returns undefined
+ * if the caller must compute the JSON for queries and compare it.
+ */
 function ruleOf({ shownAs }: ConnectType, given: string, shown: string): Rule | 'none' | undefined {
   if (given === 'null' || shownAs === 'given') return 'none';
   const isText = shown.startsWith('"');

@@ -8,12 +8,12 @@ import { itemsOf, membersOf, withoutSpace } from '../json/text.ts';
 type Schema = Readonly<Record<string, unknown>>;
 
 const jsonName = 'io.debezium.data.Json';
-/** A column's JSON lies at most this deep: within the row, and within an array of JSON values. */
+/** The most levels that enclose a column's JSON: the row, and an array of JSON values. */
 const levelsAbove = 2;
 
 /**
- * Returns the names of the columns that hold JSON, or an array of JSON. `others` are the referenced schemas. With `hasEvents`, a change event
- * yields its row's columns.
+ * Returns the names of the columns that hold JSON, or an array of JSON. `others` are the schemas that `schema` refers to. If `hasEvents` is set and
+ * `schema` describes a change event, the columns are those of the event's row.
  */
 export function jsonColumnsOf(schema: unknown, others: readonly unknown[], hasEvents: boolean): ReadonlySet<string> {
   const columns = [...columnSchemas(schema, others, hasEvents)];
@@ -41,7 +41,7 @@ function present(type: unknown): unknown {
   return others.length === 1 ? others[0] : undefined;
 }
 
-/** Returns the definition of a type that may be optional, or only named. */
+/** Resolves a type to its definition: unwraps a union with null, and looks up a type's name in `others`. Returns undefined if the name is not there. */
 export function defined(given: unknown, others: readonly unknown[]): unknown {
   const type = present(given);
   if (typeof type !== 'string') return type;
@@ -65,7 +65,7 @@ export function holdsJson(given: unknown, mayBeArray = true): boolean {
   return [type.name, type['connect.name'], type.title].includes(jsonName);
 }
 
-/** Returns the JSON that the text of a JSON column holds. Text that is not JSON, or is nested too deeply, stays text. */
+/** Unwraps a JSON column: returns the JSON that its string holds. A string that is not JSON, or is nested too deeply, stays a string. */
 export function openedColumn(json: string): string {
   if (json.startsWith('[')) return `[${itemsOf(json).map(openedText)}]`;
   return openedText(json);
@@ -73,7 +73,7 @@ export function openedColumn(json: string): string {
 
 function openedText(json: string): string {
   const text = json.startsWith('"') ? attempt(() => JSON.parse(json) as string) : undefined;
-  // UTF-8 has no bytes for half of a surrogate pair.
+  // Text with a lone surrogate stays a string, because UTF-8 cannot encode that character without an escape.
   if (text === undefined || (json.includes('\\u') && /\p{Surrogate}/u.test(text))) return json;
   return isValid(documentOf(text), levelsAbove) ? withoutSpace(text) : json;
 }

@@ -23,7 +23,7 @@ export function keptSettings(valueFormat: string, { fields }: Keep): string {
   return `${keepsRows} (of ${valueFormat}, rules ${rulesVersion})${some}`;
 }
 
-/** Returns the settings that a snapshot notes. */
+/** Returns the settings text to save in a snapshot. It includes `pathsVersion` if `keepFields` has a nested path. */
 export function snapshotSettings({ settings, fields }: Keep & { readonly settings: string }): string {
   return fields?.some((field) => field.includes('.')) ? `${settings} (paths ${pathsVersion})` : settings;
 }
@@ -33,7 +33,7 @@ export function hasOnlyRows(settings: string | undefined): boolean {
   return settings?.includes(keepsRows) ?? false;
 }
 
-/** Cuts rows down to `keepFields`. */
+/** Removes from rows all fields that are not in the setting `keepFields`. */
 export class KeptFields {
   readonly #projection: Projection | undefined;
 
@@ -41,7 +41,7 @@ export class KeptFields {
     this.#projection = fields && new Projection(fields, { isQueried: true });
   }
 
-  /** Returns whether all or a part of a row's member is kept, or undefined if nothing of it is. */
+  /** Says how much of the row's member of this name is kept: `all`, `part`, or undefined for nothing. For example, `a.b` keeps a part of `a`. */
   of(name: string): 'all' | 'part' | undefined {
     const fields = this.#projection?.names;
     if (fields === undefined || fields.includes(name)) return 'all';

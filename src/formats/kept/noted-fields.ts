@@ -6,8 +6,8 @@ import { quote, skipString } from '../json/bytes.ts';
 import { isFailure, noteMark, queriedRow } from './row-note.ts';
 
 /**
- * Returns a reader for kept rows that have a note. It applies only those steps of the note that change a wanted value. It declines a row if a step
- * lies inside a wanted value, or does anything other than convert a string.
+ * Returns a field reader for kept rows that have a note (see row-note.ts). The reader applies only those steps of the note that change a wanted
+ * value. It declines a row if a step lies inside a wanted value, or does anything other than convert a string.
  */
 export function notedReader(root: Field): FieldReader {
   const readStored = jsonReader(root);

@@ -20,7 +20,7 @@ import { type Keep, KeptFields, keptSettings } from './kept-fields.ts';
 import { notedReader } from './noted-fields.ts';
 import { failureIn, failureNote, isFailure, NoteWriter, noteMark, queriedRow } from './row-note.ts';
 
-/** Returns the format of a table with `keep: rows`, whose records `format` decodes. */
+/** Wraps a table's format for `keep: rows`. The given format decodes the records, and the result reads the stored rows. */
 export function keepingRows(format: TableFormat, keep: Keep, misfit: Misfit): TableFormat {
   const keeper = new RowKeeper(format, keep);
   return { ...format, value: storedRows(keeper.source, misfit), keep: keeper, isPlain: false };
@@ -47,9 +47,9 @@ export class RowKeeper implements Keeper {
   }
 
   rowOf(bytes: Buffer, contentType: string | undefined): KeptRow | Exclude<RecordKind, 'row'> {
-    // Errors of the fast path are ignored, because one would keep the node from reading any later record.
+    // An error in the fast path falls back to the slow path. If it were thrown, the node could not read any later record.
     const usual = isFramed(bytes[0], contentType) ? undefined : attempt(() => this.#fastPath?.read(bytes));
-    // Only the table's format hides Debezium's placeholders from queries.
+    // A row that may have one of Debezium's placeholders takes the slow path, because only that path hides placeholders from queries.
     const isUnusual = this.#deletions && typeof usual === 'object' && mayHavePlaceholder(usual.value.toString());
     return usual === undefined || isUnusual ? this.decode(bytes, contentType) : usual;
   }
@@ -82,7 +82,7 @@ export class RowKeeper implements Keeper {
     const shown = attempt(() => JSON.parse(`{${members}}`) as { decodeError?: string });
     const reason = shown?.decodeError ?? 'it is not JSON';
     if (this.fields === undefined) return { value: bytes, note: failureNote(reason, { contentType }) };
-    // The details of an error may quote the value.
+    // The error's details are removed, because they may quote fields that `keepFields` excludes.
     return { value: '', note: failureNote(reason.replace(/\s*[:"'].*/s, '.'), undefined) };
   }
 }

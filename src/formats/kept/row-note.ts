@@ -49,7 +49,10 @@ export function ruleOfTime(form: TimeForm): Rule {
   return timeRules[timeForms.indexOf(form)] as Rule;
 }
 
-/** Converts a time to the form that queries compare, without parsing it. The time must be in ISO 8601 and UTC, with a year of four digits. */
+/**
+ * Converts a time's JSON to the form that queries compare: adds the byte that marks its form, and pads the fraction to nine digits. The time is not
+ * parsed, so it must be in ISO 8601 and UTC, with a year of four digits.
+ */
 function markedTime(json: string, form: TimeForm): string {
   const mark = String.fromCharCode(timeForms.indexOf(form) + 1);
   if (form === 'date') return `"${mark}${json.slice(1)}`;
@@ -64,7 +67,7 @@ export class NoteWriter {
   #passed = 0;
   #hasTexts = false;
 
-  /** The note, with one character for each of its UTF-8 bytes. */
+  /** The finished note, encoded as UTF-8 and returned with one character for each byte. */
   get note(): string {
     return noteMark + (this.#hasTexts ? Buffer.from(this.#steps).toString('latin1') : this.#steps);
   }
@@ -85,7 +88,7 @@ export class NoteWriter {
     else if (!this.#compareParts(at, shown, queried)) this.#text(at, shown.length, queried);
   }
 
-  /** Compares two arrays or objects part by part. Returns false, and writes nothing, unless both have the same shape. */
+  /** Adds the steps for two arrays or objects, item by item or member by member. Returns false, and adds nothing, if their shapes differ. */
   #compareParts(at: number, shown: string, queried: string): boolean {
     if (shown[0] !== queried[0]) return false;
     if (shown[0] === '[') return this.#compareItems(at, shown, queried);
@@ -103,7 +106,7 @@ export class NoteWriter {
     return true;
   }
 
-  /** Compares two objects. `queried` may have more members, because queries also see the fields that Protobuf leaves out. */
+  /** Adds the steps for two objects, or returns false if their members do not match. `queried` may have extra members: the fields that Protobuf leaves out. */
   #compareMembers(start: number, shown: string, queried: string): boolean {
     const [members, others] = [labelled(shown), labelled(queried)];
     let found = 0;
@@ -131,7 +134,7 @@ export class NoteWriter {
   }
 }
 
-/** Splits an object without space into its members. Each label is the member's name and colon, exactly as written. */
+/** Splits an object into its members. The JSON must have no white space. Each label is the member's name and colon, exactly as written. */
 function labelled(json: string): [label: string, json: string][] {
   const values = membersOf(json);
   return itemsOf(json).map((member, i) => [member.slice(0, -values[i]![1].length), values[i]![1]]);
@@ -170,7 +173,7 @@ export function isFailure(note: string | undefined): note is Note {
   return note !== undefined && (note[1] === '!' || note[1] === '?');
 }
 
-/** Parses a note for which `isFailure` is true. */
+/** Parses the note of a record that cannot be decoded. Returns the reason, and whether the record's bytes were kept. */
 export function failureIn(note: string): { readonly reason: string; readonly hasBytes: boolean } {
   const reason = Buffer.from(note.slice(2).split(noteMark, 1)[0]!, 'latin1').toString();
   return { reason, hasBytes: note[1] === '!' };

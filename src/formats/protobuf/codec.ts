@@ -46,7 +46,7 @@ export interface ProtobufCodec extends Codec {
   only(name: string): Codec;
 }
 
-/** Names are limited because the JSON of a value of a few bytes may repeat them a million times. */
+/** The length limit for names. A value of a few bytes may repeat a name a million times in its JSON. */
 const nameLengthMax = 255;
 const messageDepthMax = 64;
 const floatMax = 3.4028234663852886e38;
@@ -155,7 +155,7 @@ function withoutIndexes(codec: Codec, type: Protobuf.Type, indexes: Uint8Array):
   const defaults = attempt(() => codec.queried!(Buffer.from(indexes)));
   const read = (bytes: Buffer): string => {
     const json = codec.read(indexed(bytes));
-    // Protobuf skips unknown fields, so many other bytes would pass for an empty message.
+    // Protobuf skips unknown fields, so unrelated bytes could decode as an empty message. They are refused here.
     if (json === '{}' && hasUnknownFields(type, indexed(bytes)))
       throw new MalformedError(`its fields are not those of ${name}`);
     return json;
@@ -167,13 +167,13 @@ function withoutIndexes(codec: Codec, type: Protobuf.Type, indexes: Uint8Array):
     fieldReader: (root) => codec.fieldReader!(root, Buffer.from(indexes)),
     read,
     comparable: (bytes) => {
-      // Two keys that differ only in unknown fields would become one row.
+      // A key with unknown fields is refused. Otherwise two keys that differ only in those fields would become one row.
       if (hasUnknownFields(type, indexed(bytes))) throw new MalformedError(`it has fields that ${name} lacks`);
       return codec.comparable!(indexed(bytes));
     },
     queried: (bytes) => {
       const json = codec.queried!(indexed(bytes));
-      // Queries must not see the defaults of a value that `read` refuses.
+      // If the JSON has only defaults, `read` may refuse the value. Calling it throws then, so that queries do not see the value either.
       if (json === defaults) read(bytes);
       return json;
     },
@@ -188,7 +188,7 @@ function onlyFieldOf({ fieldsArray }: Protobuf.Type): string | undefined {
 
 function indexBytes(indexes: readonly number[]): Uint8Array {
   const writer = protobuf().Writer.create();
-  // The index of the first message has the short form 0.
+  // The first message of a file is written as a single 0, instead of a count and an index.
   for (const number of String(indexes) === '0' ? [0] : [indexes.length, ...indexes]) writer.sint32(number);
   return writer.finish();
 }
@@ -223,7 +223,7 @@ function placesOf(messages: readonly Message[], namespace: string, outer: readon
 /** Rewrites the JSON of a request into the form that `parseJson` and ProtoJSON need. Throws a `MismatchError`. */
 function prepared(type: Protobuf.Type, json: string, isConnect: boolean, key: KeyManner | undefined): string {
   if (!isConnect && !(key && /\d-\d/.test(json)) && !/\d{16}|34028|3\.4028/.test(json)) return json;
-  // `rewritten` needs valid JSON of a limited depth, and `parseJson` says what is wrong with any other.
+  // `rewritten` needs valid JSON of a limited depth. Invalid JSON is passed on unchanged, so that `parseJson` reports the error.
   if (attempt(() => jsonText(Buffer.from(json))) === undefined) return json;
   const rewrite: Rewrite = (name, text) => {
     if (structName.test(name)) return withDoubles(text);
@@ -381,7 +381,7 @@ function addDescriptor(root: Protobuf.Root, bytes: Buffer): File {
   const edition = syntax || 'proto2';
   for (const message of messageType) place.add(protobuf().Type.fromDescriptor(message, edition));
   for (const each of enumType) place.add(protobuf().Enum.fromDescriptor(each, edition));
-  // Extensions of Google's messages are options, which no value has.
+  // Extensions of Google's messages are skipped. They define options, which never occur in values.
   for (const each of extension)
     if (!each.extendee.startsWith('.google.protobuf.')) place.add(protobuf().Field.fromDescriptor(each, edition));
   return { package: name, messages: messageType as readonly Message[], imports: dependency };
@@ -393,7 +393,7 @@ function messagesOf(objects: readonly Protobuf.ReflectionObject[]): Message[] {
     .map(({ name, nestedArray }) => ({ name, nestedType: messagesOf(nestedArray) }));
 }
 
-/** Whether a field has a name such as `constructor`, which the library's encoder finds in every object. */
+/** Whether any field has a name such as `constructor`. Every object inherits such a property, which the library's encoder would take for the field's value. */
 function hasInheritedName(object: Protobuf.ReflectionObject): boolean {
   if (object instanceof protobuf().Type && object.fieldsArray.some(({ name }) => name in {})) return true;
   return object instanceof protobuf().Namespace && object.nestedArray.some(hasInheritedName);

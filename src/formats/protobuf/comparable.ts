@@ -8,7 +8,7 @@ const longType = /^(\.google\.protobuf\.U?Int64Value|(u?int|sint|s?fixed)64)$/;
 
 export interface Manner {
   readonly view: Exclude<View, 'shown'>;
-  /** Called first for each message. If it returns JSON, that JSON is used. */
+  /** A hook that is called first for each message. If it returns JSON, that JSON replaces the message. */
   readonly rewrite: Rewrite | undefined;
 }
 

@@ -5,7 +5,7 @@ import { timeTextJson } from '../times/time.ts';
 import { type Protobuf, protobuf } from './library.ts';
 import type { Rewrite } from './messages-in-json.ts';
 
-// The messages in which Confluent's `ProtobufConverter` writes the logical types of Kafka Connect.
+// Converts the messages in which Confluent's `ProtobufConverter` writes the logical types of Kafka Connect, such as decimals and dates.
 
 /** The fields of a message in ProtoJSON, which leaves out those that are 0. */
 interface Fields {
@@ -26,7 +26,7 @@ const decimal: TextType = {
   label: 'a decimal number',
   textOf: ({ value = '', scale = 0 }) => {
     const digits = decimalText(Buffer.from(String(value), 'base64'), Math.max(0, Number(scale)));
-    // The exponent keeps a negative scale when the text is written again.
+    // A negative scale is shown as an exponent, so that writing the text back gives the same scale.
     return digits !== undefined && Number(scale) < 0 ? `${digits}e${-scale}` : digits;
   },
   parse: (text) => {

@@ -17,7 +17,10 @@ type Form = 'members' | 'wrapper' | 'time' | 'decimal' | 'plain' | 'unknown';
 
 export const wires = { varint: 0, fixed64: 1, delimited: 2, fixed32: 5 } as const;
 
-/** Limits the values of some fields, by full name. Outside these ranges, the plain decoder may refuse a value, or make a long text of it. */
+/**
+ * The ranges that the field reader accepts in some well-known fields, by full name. It declines other values, because the plain decoder may refuse
+ * them or turn them into a long text.
+ */
 const ranges: readonly (readonly [name: RegExp, min: number, max: number])[] = [
   [/^\.google\.protobuf\.Timestamp\.seconds$/, -62_135_596_800, 253_402_300_799],
   [/^\.google\.protobuf\.Duration\.seconds$/, 0, 315_576_000_000],
@@ -27,7 +30,7 @@ const ranges: readonly (readonly [name: RegExp, min: number, max: number])[] = [
 ];
 const booleans: ReadonlyMap<number, Buffer> = new Map(['false', 'true'].map((json, i) => [i, Buffer.from(json)]));
 
-/** Tells how to read one field of a message. Without `field`, the value is only checked. */
+/** One step of the field reader: it says how to read one field of a message. If `field` is undefined, the value is only validated. */
 export class Step {
   kind: 'string' | 'bytes' | 'unscaled' | 'integer' | 'real' | 'symbol' | 'message' | 'unknown';
   readonly wire: number;
@@ -42,8 +45,8 @@ export class Step {
   isRepeated = false;
   isMap = false;
   /**
-   * The bit that marks this field, or its `oneof`, as seen. A message with such a field twice is declined, since the second value would replace or
-   * extend the first.
+   * The bit that marks this field, or its `oneof`, as seen in a message. It is 0 if the field is not tracked. A message that has a tracked field
+   * twice is declined, since the second value would replace or extend the first.
    */
   bit = 0;
   /** The field's tag if it is an unwanted text or varint without a limited range, and otherwise -1. `readMessage` skips such fields inline. */
@@ -75,7 +78,7 @@ export class Step {
   }
 }
 
-/** Tells how to read a message. */
+/** Tells the field reader how to read one type of message, with a step for each field. */
 export class Plan {
   form: Form;
   readonly type: Protobuf.Type;
@@ -176,7 +179,7 @@ function stepOf(declared: Protobuf.Field, field: Field | undefined, { form, type
   if (resolvedType instanceof protobuf().Enum) {
     const { symbols, longest, hasOwnJson } = getOrAdd(knownEnums, resolvedType, () => enumOf(resolvedType));
     const isNull = field !== undefined && resolvedType.fullName === '.google.protobuf.NullValue';
-    // The library takes the first symbol for the default, and the plain decoder the one with the number 0.
+    // If the enum's first symbol is not number 0, the library and the plain decoder disagree on the default. The field is then left to the plain decoder.
     const hasOddDefault = !declared.hasPresence && !repeated && !map && declared.typeDefault !== 0;
     step.symbols = symbols;
     step.jsonLength += longest;

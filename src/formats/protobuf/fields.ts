@@ -33,7 +33,7 @@ const jsonPerByteMax = 24;
 /** How much more JSON the current row may produce. A row over the limit is declined, because the plain decoder might refuse it. */
 const left = { jsonLength: 0 };
 
-/** Returns a reader for messages of a type, without the indexes that name it. */
+/** Returns a field reader for messages of this type, or undefined if the type needs the plain decoder. The bytes must not begin with message indexes. */
 export function protobufReader(type: Protobuf.Type, root: Field, options: PlanOptions): FieldReader | undefined {
   const plan = planOf(type, root, options);
   if (plan.form !== 'members') return undefined;
@@ -178,7 +178,7 @@ function fixedAt({ kind, wire, isUnsigned }: Step, view: DataView, at: number): 
   return view.getInt32(at + 4, true) * 4_294_967_296 + view.getUint32(at, true);
 }
 
-/** Reads a message within another. */
+/** Reads a nested message into `field`, or only validates it if there is no field. Returns false to decline the row. */
 function readInner(
   plan: Plan,
   field: Field | undefined,
@@ -208,14 +208,14 @@ function plainJson({ type, options }: Plan, bytes: Buffer, start: number, end: n
   return scratch.hasOverflowed ? undefined : attempt(() => options.jsonOf(type, bytes.subarray(start, end)));
 }
 
-/** Reads a tag or a length, and returns the position after it. `varintValue` then returns the number. No real one has more than four bytes. */
+/** Reads a tag or a length, and returns the position after it. `varintValue` then returns the number. Returns -1 if it takes more than four bytes. */
 function afterSize(bytes: Buffer, start: number, end: number): number {
   return afterVarint(bytes, start, Math.min(end, start + 4), false);
 }
 
 /**
- * Whether the bytes may encode a field's default. It is true for every default, and for few other values. An integer may be cut to 32 bits, so pass
- * only its first bytes.
+ * Whether the bytes may encode a field's default value. It is true for every default, and for few other values. For a varint, pass only its first
+ * four bytes, because the decoder may cut the number to 32 bits.
  */
 function isZero(bytes: Buffer, start: number, end: number): boolean {
   for (let at = start; at < end; at += 1) if ((bytes[at]! & 0x7f) !== 0) return false;

@@ -1,15 +1,18 @@
 import { itemsOf, membersOf } from '../json/text.ts';
 import { type Protobuf, protobuf } from './library.ts';
 
-/** Returns the JSON that replaces a value of the named type, such as `float` or `.google.type.Date`. Returns undefined to go on with the value's fields. */
+/**
+ * A callback that returns new JSON for a value of the named type, such as `float` or `.google.type.Date`. If it returns undefined, the value's fields
+ * are visited next.
+ */
 export type Rewrite = (typeName: string, json: string) => string | undefined;
 
-/** Returns the names by which ProtoJSON knows a field. */
+/** Returns the names that ProtoJSON accepts for a field. */
 export function namesOf(field: Protobuf.Field): (string | undefined)[] {
   return [field.name, field.jsonName, field.protoName];
 }
 
-/** Rewrites the values in the valid JSON of a message. It leaves what does not fit the type, for ProtoJSON to refuse. */
+/** Applies `rewrite` to each value in the valid JSON of a message. Values that do not fit the type stay unchanged, so that ProtoJSON refuses them later. */
 export function rewritten(type: Protobuf.Type, json: string, rewrite: Rewrite): string {
   const own = rewrite(type.fullName, json);
   if (own !== undefined || !json.startsWith('{')) return own ?? json;

@@ -51,7 +51,7 @@ import {
 
 type View = 'shown' | 'comparable';
 
-/** A key or value as JSON. It is `lacking` if its schema has not been fetched, and undefined if it is not JSON. */
+/** The result of decoding a key or value: its JSON, `lacking` if its schema has not been fetched, or undefined if it cannot be read as JSON. */
 type Decoded = Document | 'lacking' | undefined;
 
 const ownName = /^\$record(\.|$)/;
@@ -63,9 +63,9 @@ const readMembers: readonly string[] = ['time', 'partition', 'offset', 'key', 'h
 const levelsAbove = 2;
 const yearTenThousandMs = 253_402_300_800_000;
 
-/** Shows each record as a row: the fields of its value, and `$record`. See docs/EXPLORE.md. */
+/** Returns the format of a table of records. Each record becomes a row with the fields of its value, plus the member `$record`. See docs/EXPLORE.md. */
 export function recordsFormat(options: TableFormatOptions): TableFormat {
-  // Keys are read like values, so that a query reaches into their fields.
+  // The records' keys are decoded with a value format too, so that queries can access their fields.
   const [keys, values] = (['key', 'value'] as const).map((part) =>
     tableFormat({ ...options, key: 'bytes', value: options[part], valuesAre: part, types: undefined }),
   ) as [TableFormat, TableFormat];
@@ -147,7 +147,10 @@ class RecordFormat implements Format {
     return stored.subarray(partsAt(stored, 0).valueStart);
   }
 
-  /** Returns the key, the headers and the value. Partition, offset, time and type are omitted, or a search for `12` would find nearly every record. */
+  /**
+   * Returns the parts that a search reads: the key, the headers and the value. Partition, offset, time and type are omitted, or a search for `12`
+   * would find nearly every record.
+   */
   searchedParts(bytes: Buffer, start: number, end: number, contentType: string | undefined): ShownPart[] {
     const { hasKey, keyStart, headersStart, valueStart, isTombstone } = partsAt(bytes, start);
     const parts: ShownPart[] = [];
@@ -260,7 +263,7 @@ function recordReader(root: Field, keys: TableFormat, values: TableFormat): Fiel
   if (hasOthers || members.some(({ name }) => ownName.test(name))) return undefined;
   const [time, partition, offset, key, headers, headerValues] = readMembers.map((name) => own?.child(name));
   const readValue = members.length === 0 ? undefined : valueReader(root, members, values);
-  // A query on headers needs the key's schema too.
+  // The key is read for a query on headers too. `#keyAndHeaders` needs the key's schema for both, and this reader must decline the same rows.
   const readKey = (key ?? headers ?? headerValues) && keyReader(key ?? root.alias([]), keys);
   return (bytes, start, end, contentType) => {
     const { timeMs, hasKey, keyStart, headersStart, valueStart, isTombstone } = partsAt(bytes, start);
@@ -354,7 +357,10 @@ function decode(
   return mayBeJson && isValid(document, levelsAbove) && isText(bytes, start, end) ? document : undefined;
 }
 
-/** Returns a key or value for a search. A binary key is searched in base64, as it is shown. A binary value is not: short words would match by chance. */
+/**
+ * Wraps a key or value for a search. A binary key is searched as the base64 that responses show. A binary value is not searched, because short words
+ * would match its base64 by chance.
+ */
 function shownPart(
   format: TableFormat,
   bytes: Buffer,

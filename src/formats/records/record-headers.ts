@@ -17,8 +17,8 @@ const numberNames: ReadonlySet<string> = new Set([
 ]);
 
 /**
- * Returns the text that follows `"headers":` in a row: an object with the last value of each name, and then the member `headerValues`
- * if a name is repeated or has a binary number.
+ * Converts a record's headers to the text that follows `"headers":` in a row. That is an object with the last value of each header. If a header is
+ * repeated or holds a binary number, the member `headerValues` follows, which lists all values of those headers.
  */
 export function headerMembers(headers: Iterable<Header>): string {
   const byName = new Map<string, (Buffer | null)[]>();
@@ -38,7 +38,7 @@ function valueJson(value: Buffer | null): string {
   return isUtf8(value) ? JSON.stringify(value.toString()) : `{"base64":"${value.toString('base64')}"}`;
 }
 
-/** Returns undefined unless the header is a binary number. Other producers write text under the same names. */
+/** Returns the JSON of a header that Spring wrote as a binary integer, or undefined for any other header. Other producers write text under the same names. */
 function numberJson(name: string, value: Buffer | null): string | undefined {
   if (!numberNames.has(name) || value === null || value.length === 0 || value.length > 8) return undefined;
   // No text begins with a control character or with the byte 0xff.

@@ -12,7 +12,7 @@ const [timeAt, keyLengthAt, headersLengthAt, isTombstoneAt] = [11, 19, 23, 27];
 export const headBytes = 28;
 const word = 2 ** 32;
 
-/** Writes the key of a row, which is also how its value begins. */
+/** Writes a row's key, which is its partition and offset. A stored value begins with the same bytes. */
 export function writeRowKey(to: Buffer, partition: number, offset: number): void {
   to.writeUInt32BE(partition, 0);
   to.writeUIntBE(Math.floor(offset / word), 4, 3);
@@ -83,7 +83,7 @@ export function hasRecordKey(bytes: Buffer, start: number, prefixes: readonly Bu
   );
 }
 
-/** Returns the key of the row that the text `partition:offset` names, or undefined if the text has another form. */
+/** Parses a text such as `0:17` (partition and offset) into a row's key. Returns undefined if the text has another form. */
 export function rowKeyIn(text: Buffer): Buffer | undefined {
   const [, partition, offset] = /^(\d{1,9}):(\d{1,16})$/.exec(text.toString('latin1', 0, 32)) ?? [];
   if (partition === undefined || !Number.isSafeInteger(Number(offset))) return undefined;

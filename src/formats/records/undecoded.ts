@@ -21,8 +21,8 @@ export function isValueField(path: Path): boolean {
 }
 
 /**
- * Whether a row is a record whose value cannot be decoded and may have fields. It is false for tombstones, numbers and plain text.
- * `row` must have been read with `rowParts.fields`. Only a row without fields is read again.
+ * Whether the row is a record whose value cannot be decoded, and so may have fields that a query cannot see. It is false for tombstones, numbers and
+ * plain text. The document must have been read with `rowParts.fields`. Only a row without fields is decoded a second time.
  */
 export function isUndecoded(format: Format, { bytes, start }: Document, stored: { copy(): Bytes }): boolean {
   // Only the format of records stores more than the value.
@@ -35,14 +35,14 @@ export function isUndecoded(format: Format, { bytes, start }: Document, stored: 
   reader.parts = rowParts.fields | rowParts.place;
   const row = reader.of(stored.copy());
   if (typeof row === 'string') return false;
-  // A time from a schema begins with a control character, which `JSON.parse` would refuse.
+  // Control characters are replaced, because a time from a schema begins with one, which `JSON.parse` would refuse.
   const json = row.bytes.toString('latin1', row.start, row.end).replace(/[^ -\xff]/g, ' ');
   const { value, encoding, decodeError } = (JSON.parse(json) as { $record: OwnMembers }).$record;
   // The format `auto` shows damaged JSON as text.
   return (decodeError ?? encoding) !== undefined || (typeof value === 'string' && /^\s*\{/.test(value));
 }
 
-/** Whether the filter could return `verdict` for this record if the fields of its value were known. */
+/** Whether the filter could evaluate to `verdict` for a record whose value cannot be decoded. Each test on a field of the value may go either way. */
 export function mayBe(verdict: boolean, expr: Expr, row: Document, shownRow?: ShownRow): boolean {
   if (expr.op === 'search') return true;
   if (expr.op === 'test') return isValueField(expr.path) || holds(expr, row, shownRow) === verdict;

@@ -2,7 +2,7 @@ import { avroCodec } from '../avro/codec.ts';
 import { type Codec, MismatchError } from '../codec.ts';
 import { protobufCodec } from '../protobuf/codec.ts';
 
-/** A schema with all that it refers to. */
+/** A schema together with all the schemas that it refers to. */
 export interface Bundle {
   readonly id?: number;
   readonly type: string;
@@ -11,7 +11,7 @@ export interface Bundle {
   readonly references: readonly Reference[];
   /** The schema's context as a subject prefix, such as `:.staging:`. It is absent for the default context, or if the registry does not say. */
   readonly context?: string;
-  /** Set if a rule of the schema makes Confluent's serializers encrypt. */
+  /** Set if the schema has a rule that makes Confluent's serializers encrypt some fields, or the whole payload. */
   readonly encrypts?: 'fields' | 'payload';
 }
 

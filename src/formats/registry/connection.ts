@@ -26,7 +26,7 @@ export interface RegistryConnection {
   readonly cert?: string | undefined;
   /** The private key of `cert` in PEM. */
   readonly key?: string | undefined;
-  /** Decrypts `key`. */
+  /** The password that decrypts `key`. */
   readonly keyPassword?: string | undefined;
   /** The kind of 8-byte id that precedes a key or value. It must match the producers' `apicurio.registry.use-id`. The default is `globalId`. */
   readonly apicurioId?: 'globalId' | 'contentId' | undefined;
@@ -53,7 +53,7 @@ export function urlsOf({ url }: Pick<RegistryConnection, 'url'>): string[] {
     .map((each) => each.replace(/\/+$/, ''));
 }
 
-/** Returns a message if the settings do not go together, and otherwise undefined. `nameOf` gives a setting the name that the user knows. */
+/** Validates the connection settings. Returns an error message, or undefined if they are valid. `nameOf` returns a setting's name as the user knows it. */
 export function faultOf(connection: RegistryConnection, nameOf: (setting: Setting) => string): string | undefined {
   const has = (setting: Setting): boolean => connection[setting] !== undefined;
   if (urlsOf(connection).length === 0) return `${nameOf('url')} is empty: name a server`;
@@ -100,7 +100,7 @@ export function isTls(url: string): boolean {
   return /^https:/i.test(url);
 }
 
-/** Throws if the client certificate or its key cannot be used. */
+/** Creates the TLS context for the connection's certificates. Throws if the client certificate or its key cannot be used. */
 export function secureContextOf({ ca, cert, key, keyPassword }: Omit<RegistryConnection, 'url'>): SecureContext {
   return createSecureContext({ ...(ca && { ca }), ...(cert && { cert, key, passphrase: keyPassword }) });
 }

@@ -11,7 +11,7 @@ const referencesTimeoutMs = 15_000;
 export class NoSchemaError extends Error {}
 /** The registry has nothing at the path that the caller named. */
 export class AbsentError extends NoSchemaError {}
-/** The registry responds, but not with the schema. Other schemas may be available. */
+/** The registry responded, but with an error or an invalid body. This is not an outage: other schemas may still be available. */
 export class BadResponseError extends Error {}
 /** The login has no right to read the schema. */
 export class ForbiddenError extends BadResponseError {}
@@ -26,7 +26,7 @@ interface Found {
   readonly ruleSet?: { readonly domainRules?: unknown; readonly encodingRules?: unknown };
 }
 
-/** Fetches a schema and its references. Rejects with an error of this file, or with another one if the registry does not work at all. */
+/** Fetches a schema and its references. Rejects with a `NoSchemaError` or a `BadResponseError`. Any other error means that the registry is down. */
 export async function fetchBundle(servers: RegistryServers, path: string, clock: Clock): Promise<Bundle> {
   const response = await getSchema(servers, path);
   if (isNothing(response)) throw new AbsentError(nothingAt(path));
@@ -37,7 +37,7 @@ export async function fetchBundle(servers: RegistryServers, path: string, clock:
   const references: Reference[] = [];
   const addReferences = async (parent: Found, parentContext = ''): Promise<void> => {
     for (const { name, subject, version } of parent.references ?? []) {
-      // A reference that names no context is in that of the schema which has it.
+      // A reference without a context belongs to the context of the schema that contains it.
       const qualified = contextOf(subject) === undefined ? parentContext + subject : subject;
       const ownPath = versionOf(qualified, version);
       if (seen.has(`${ownPath} ${name}`)) continue;
@@ -75,7 +75,7 @@ async function getSchema(servers: RegistryServers, path: string): Promise<Respon
   const response = await servers.get(path);
   const barePath = withoutQuery(path);
   if (barePath === path) return response;
-  // A 403 does not tell whether the subject has the id, so the id alone might name the schema of another context.
+  // A 403 does not tell whether the subject has the id. The retry then requires a registry with one context, or it could return another context's schema.
   const isUnambiguous = isNothing(response) || (response.status === 403 && (await hasOneContext(servers)));
   return isUnambiguous ? servers.get(barePath) : response;
 }

@@ -8,10 +8,13 @@ import { withoutQuery } from './paths.ts';
 
 /** The version of the files' format. Files of version 1 have no version marker, and identify a schema by its id alone. */
 const version = 2;
-/** The path of a marker file. The file is written once the registry has shown that an id without its subject may name the wrong schema. */
+/**
+ * The path under which a marker file is saved. The marker records that ids are ambiguous in this registry: without its subject, an id may name the
+ * wrong schema.
+ */
 const ambiguityPath = 'contexts';
 
-/** Schemas on disk, one JSON file for each path, for when the registry does not return them. */
+/** A cache of schemas on disk, with one JSON file for each path. It is the fallback for when the registry does not return a schema. */
 export class SchemaFolder {
   readonly #folder: string;
   readonly #urls: readonly string[];
@@ -60,7 +63,7 @@ export class SchemaFolder {
     return isUsable ? (bundle as unknown as Bundle) : undefined;
   }
 
-  /** Reads the file for a path. It tries every URL, because another one may have been the first when the file was written. */
+  /** Reads the file for a path. A file's name depends on the first registry URL at the time of writing, so the name for every URL is tried. */
   async #readFile(path: string): Promise<Record<string, unknown> | undefined> {
     for (const url of this.#urls) {
       try {

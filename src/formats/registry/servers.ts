@@ -27,7 +27,7 @@ export const responseBytesMax = 1024 * 1024;
 const timeoutMs = 3_000;
 /** Allows 32 connections, because one page may need hundreds of schemas, and the timeout also runs while a request waits for a connection. */
 const agentOptions = { keepAlive: true, maxSockets: 32 };
-/** The longest `Retry-After` that a reader waits for. */
+/** If a `Retry-After` is at most this long, the request waits and is retried. With a longer one, the request fails. */
 const patienceMs = 2_000;
 const pauseMinMs = 100;
 const pauseMaxMs = 10 * 60_000;
@@ -35,7 +35,7 @@ const pauseMaxMs = 10 * 60_000;
 const downStatuses = [401, 407, 408, 429, 502, 503, 504];
 const accept = 'application/vnd.schemaregistry.v1+json, application/json';
 
-/** The servers of one registry. Requests go to the one that responded last, and to the next if that fails. */
+/** Sends requests to the servers of one registry, with failover. A request goes to the server that responded last, and to the next if that one fails. */
 export class RegistryServers {
   readonly #connection: RegistryConnection;
   readonly #clock: Clock;
@@ -45,7 +45,7 @@ export class RegistryServers {
   readonly #agent = new Agent(agentOptions);
   #current: Server;
   #tlsAgent: TlsAgent | undefined;
-  /** The certificates that were last read, as JSON. */
+  /** The TLS settings that were read last, as JSON. They are compared to detect a change of certificates. */
   #tlsSettings = '';
   #isStopped = false;
 
@@ -121,7 +121,7 @@ export class RegistryServers {
         errors.push(error);
       }
     }
-    // The cause may be one schema, so a 500 does not count as an outage.
+    // A 500 is returned instead of thrown, so that it does not count as an outage. Its cause may be just one schema.
     if (fault !== undefined) return fault;
     throw errors.find((error) => error instanceof LoginError) ?? errors[0];
   }

@@ -9,7 +9,7 @@ type Schema = Readonly<Record<string, unknown>>;
 /** Returns the schema that the given schema's `$ref` names. */
 export type Resolve = (schema: Schema) => unknown;
 
-/** Returns the JSON that replaces a string which is a time. `isZoned` says that the schema requires a date and a zone. */
+/** A callback that returns the new JSON for a string that holds a time. `isZoned` says that the schema requires a date and a zone. */
 export type ConvertTime = (json: string, isZoned: boolean) => string;
 
 /** Converts each string in valid JSON that one of the given JSON Schemas declares as a time. */
@@ -32,7 +32,7 @@ export function withTimes(json: string, given: readonly unknown[], resolve: Reso
   return `{${members}}`;
 }
 
-/** Returns the type that gives each time its text in a view, and leaves other values as they are. */
+/** Returns a `JsonType` that converts the strings which these JSON Schemas declare as times. It leaves all other values unchanged. */
 export function typeWithTimes(given: readonly unknown[], resolve: Resolve): JsonType {
   const schemas = expanded(given, resolve);
   const takesTime = schemas.some(isTime);

@@ -35,7 +35,7 @@ const daySeconds = 86_400;
 const usualSecondsMax = 253_402_300_800;
 const twoDigits = Array.from({ length: 60 }, (_, number) => String(number).padStart(2, '0'));
 
-/** The ISO 8601 pattern of each form. Values must match it; only keys may be written in other ways. */
+/** The ISO 8601 pattern of each form. A time in a written value must match it. A time in a key may have any spelling that `parseTime` accepts. */
 const isoTexts: Readonly<Record<TimeForm, RegExp>> = {
   date: /^(\d{4}|[+-]\d{6})-\d\d-\d\d$/,
   local: /^(\d{4}|[+-]\d{6})-\d\d-\d\dT\d\d:\d\d:[0-5]\d(\.\d+)?$/,
@@ -44,7 +44,7 @@ const isoTexts: Readonly<Record<TimeForm, RegExp>> = {
   zonedClock: /^\d\d:\d\d:[0-5]\d(\.\d+)?Z$/,
 };
 
-/** A type that stores a time as a number of days, or of parts of a second. */
+/** A logical type that stores a time as a number: of days, milliseconds, microseconds or nanoseconds. */
 export class NumberedTime {
   readonly form: TimeForm;
   readonly digits: number;
@@ -73,8 +73,8 @@ export class NumberedTime {
   }
 
   /**
-   * Returns the JSON that responses show for a time, without slow bigints. Returns undefined for a clock time, or a time before 1970 or too large;
-   * call `jsonOf` then.
+   * A fast path that returns the JSON that responses show for a time, without using bigints. Returns undefined for a time of day, a time before 1970,
+   * or one that is too large. Call `jsonOf` then.
    */
   usualJsonOf(value: number): string | undefined {
     if (!Number.isSafeInteger(value) || value < 0 || isClock(this.form)) return undefined;

@@ -1,9 +1,9 @@
 import type { Zone } from './zone.ts';
 
 const dayMs = 86_400_000;
-/** A month and a year count with their average lengths. */
+/** The length of each unit in ms. Months and years have their average lengths. */
 const unitsMs = { s: 1_000, m: 60_000, h: 3_600_000, d: dayMs, w: 7 * dayMs, mo: 2_629_746_000, y: 31_556_952_000 };
-/** The 5th of January 1970 was a Monday. */
+/** Weeks start on Monday. The first Monday since the epoch was 5 January 1970. */
 const firstMondayMs = 4 * dayMs;
 
 export const spanUnits = 's, m, h, d, w, mo or y';
@@ -19,7 +19,7 @@ export class Span {
   readonly #months: number;
   readonly #originMs: number;
 
-  /** Returns undefined unless the text is a whole count with a unit, and at most `spanYearsMax` long. */
+  /** Parses a text such as `15m`. Returns undefined unless it is a whole number with a unit, and the span is at most `spanYearsMax` years long. */
   static parse(text: string): Span | undefined {
     const [, count, unit] = /^(\d{1,11})(s|m|h|d|w|mo|y)$/.exec(text) ?? [];
     const span = unit === undefined ? undefined : new Span(Number(count), unit as keyof typeof unitsMs);
@@ -42,7 +42,7 @@ export class Span {
     return Math.min(startMs + withinMs, endMs - dayMs + (withinMs % dayMs));
   }
 
-  /** Returns the range of this length that contains the moment, by the clocks and the calendar of a zone. Ranges have no gaps and never overlap. */
+  /** Divides a zone's local time into ranges of this length, and returns the range that contains the moment `ms`. Ranges have no gaps and never overlap. */
   rangeAt(ms: number, zone: Zone): [startMs: number, endMs: number] {
     if (this.isOfClock) return [this.#clockStart(ms, zone), this.#clockEnd(ms, zone)];
     // Clocks that are set back just after midnight show the previous day again, so the moment may belong to an earlier range.
@@ -76,7 +76,7 @@ export class Span {
     return this.#beginsRange(changeMs, zone) ? changeMs : this.#clockEnd(changeMs, zone);
   }
 
-  /** Whether a change of the clocks sets them to the start of a range, or into another range. */
+  /** Whether a new range begins at a clock change, such as for daylight saving. It does if the new local time is a range's start, or lies in another range. */
   #beginsRange(changeMs: number, zone: Zone): boolean {
     const localMs = changeMs + zone.offsetAt(changeMs);
     const before = this.#numberOf(changeMs - 1 + zone.offsetAt(changeMs - 1));

@@ -3,8 +3,8 @@ import type { KeyManner, View } from '../codec.ts';
 // Parses times as people and programs write them, and converts them to the form that keys and queries compare. See docs/adr/0030-times.md.
 
 /**
- * The kinds of time. `local` is a date and time without a zone, and counts as UTC. A clock is a time of day, or MySQL's `TIME`, which may be
- * negative or longer than a day.
+ * The kinds of time. `local` is a date and time without a zone, and counts as UTC. `clock` is a time of day, or MySQL's `TIME`, which may be negative
+ * or longer than a day. `zoned` and `zonedClock` have a zone.
  */
 export type TimeForm = 'date' | 'local' | 'zoned' | 'clock' | 'zonedClock';
 
@@ -69,7 +69,7 @@ export function parseTime(text: string): Time | undefined {
 function daysOf(year: number, month: number, day: number): number | undefined {
   const cycles = Math.floor(year / 400) - 5;
   const date = new Date(Date.UTC(year - 400 * cycles, month - 1, day));
-  // JavaScript takes the 30th of February for the 1st or 2nd of March.
+  // The date is checked, because `Date` silently turns 30 February into 1 or 2 March.
   const exists = date.getUTCMonth() === month - 1 && date.getUTCDate() === day;
   return exists ? date.getTime() / dayMs + cycles * cycleDays : undefined;
 }
@@ -105,7 +105,7 @@ export function comparableText({ form, nanos }: Time): string {
   if (nanos >= (isOfDay ? clockMax : yearTenThousand)) return `:${String(nanos).padStart(30, '0')}`;
   if (isOfDay) return clockTextOf(nanos) + (form === 'zonedClock' ? 'Z' : '');
   const ofDay = remainder(nanos, dayNanos);
-  // `toISOString` takes several times as long.
+  // The date is formatted by hand, because `toISOString` takes several times as long.
   const date = new Date(Number((nanos - ofDay) / 1_000_000n));
   const day = `${padded(date.getUTCFullYear(), 4)}-${padded(date.getUTCMonth() + 1)}-${padded(date.getUTCDate())}`;
   return form === 'date' && ofDay === 0n ? day : `${day}T${clockTextOf(ofDay)}${form === 'zoned' ? 'Z' : ''}`;
@@ -144,14 +144,14 @@ export function withoutTimeMarks(json: string): string {
 export function timeTextJson(json: string, view: View): string {
   const time = view === 'shown' ? undefined : timeIn(json);
   if (time === undefined) return json;
-  // A look-up adds a zone to a time, while a stored key may lack one. So keys compare local times as zoned ones.
+  // In keys, local times are compared as zoned ones. A look-up adds a zone to its time, and must still match a stored key that has none.
   const form = view === 'comparable' && time.form === 'local' ? 'zoned' : time.form;
   return comparableTimeJson({ form, nanos: time.nanos }, view as Exclude<View, 'shown'>);
 }
 
 /**
- * Normalizes a time in a key, for a field that stores times as text with a zone. The result has Debezium's spelling. With `loose`, an RFC 3339 time
- * stays unchanged. Without `manner`, every value does.
+ * Normalizes a time in a key to Debezium's spelling, for a field that stores times as text with a zone. If `manner` is `loose`, a time that is
+ * already in RFC 3339 stays unchanged. If `manner` is undefined, the JSON is not a key, and always stays unchanged.
  */
 export function zonedKeyJson(json: string, manner: KeyManner | undefined): string {
   if (manner === undefined || (manner === 'loose' && /^"[\d-]+T[\d:]{8}(\.\d+)?(Z|[+-]\d\d:\d\d)"$/.test(json)))

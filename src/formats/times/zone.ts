@@ -1,6 +1,6 @@
 import { getOrAdd } from '../../runtime/maps.ts';
 
-/** A period of length `stretchMs`. The zone's offset is `before` until `changeMs`, and `after` from then on. */
+/** The cached offsets of a zone for one period of `stretchMs`. The offset is `before` until `changeMs`, and `after` from then on. */
 interface Stretch {
   readonly before: number;
   readonly changeMs: number;
@@ -8,16 +8,16 @@ interface Stretch {
 }
 
 const dayMs = 86_400_000;
-/** No zone changes its clocks twice within this time. */
+/** The length of a cached period. No zone changes its clocks twice within this time. */
 const stretchMs = 4 * dayMs;
 const stretchesMax = 10_000;
 const knownZones = new Map<string, Zone>();
 const knownZonesMax = 16;
 
-/** Counts the calls to `Intl` by all zones. They are slow, so a loop over many times must pause when the count has grown a lot. */
+/** Counts the calls to `Intl` by all zones. These calls are slow, so a loop over many times must pause when the count has grown a lot. */
 export const zoneWork = { asks: 0 };
 
-/** The offsets of a time zone from UTC. It caches them, because `Intl` takes microseconds for each. All times are in ms. */
+/** A time zone, which gives its offset from UTC at any moment. Offsets are cached, because `Intl` takes microseconds for each. All times are in ms. */
 export class Zone {
   static readonly utc = new Zone(undefined);
   readonly #format: Intl.DateTimeFormat | undefined;
@@ -58,8 +58,8 @@ export class Zone {
   }
 
   /**
-   * Converts a local time to a moment in UTC. If a clock change skips or repeats that time, the result is the moment from which the clocks never
-   * again show an earlier time.
+   * Converts a local time to a moment in UTC. If a clock change skips that time, the result is the moment of the change. If a change repeats it, the
+   * result is the moment from which the clocks never again show an earlier time.
    */
   momentOf(localMs: number): number {
     const [changeMs] = this.changesIn(localMs - dayMs, localMs + dayMs);
