@@ -21,14 +21,14 @@ import { Topics } from './topics/topics.ts';
 import { TransactionCoordinator, type TransactionTargets } from './txn/coordinator.ts';
 import { ProducerIds } from './txn/producer-ids.ts';
 
-/** The request size limit is at least the largest allowed message plus this many bytes. */
+/** The default size limit of a request leaves this many bytes of room beyond the largest message that a topic allows. */
 const requestOverheadBytes = 64 * 1024;
 
 export interface BrokerParts {
   readonly clock: Clock;
   readonly logger: Logger;
   readonly metrics: Metrics;
-  /** The lock token of an earlier broker that the caller has seen end. The new broker may take over that broker's lock. */
+  /** The token for the folder lock. Pass an earlier broker's token only if that broker has ended, because the new broker then takes over its lock. */
   readonly lockToken?: string;
   /** Reports a damaged file to the caller, because Kafka's protocol cannot tell a reader which file is damaged. */
   readonly onDamage?: (damage: DamagedSegmentError) => void;
@@ -49,8 +49,8 @@ export class Broker {
   }
 
   /**
-   * Recovers the files, then listens. Rejects with a `FolderInUseError`, a `PortUnavailableError`, or another
-   * `FatalError` when the files are unusable.
+   * Starts a broker: locks its folder, recovers its files and listens for clients. Rejects with a `FolderInUseError` or a `PortUnavailableError`
+   * if the folder or a port is unavailable, and with another `FatalError` if the files are unusable.
    */
   static async start(
     options: BrokerOptions,

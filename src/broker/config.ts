@@ -12,7 +12,7 @@ const flushIntervalMs = 1_000;
 
 type Values = ValuesOf<typeof brokerOptions>;
 
-/** Returns the options of the broker that a node starts. That broker serves only this machine, and uses defaults for all other options. */
+/** Returns the options for a broker that a node starts. The broker listens only on localhost. Options that a node does not have get their defaults. */
 export function embeddedBroker({
   brokerPort,
   dataDir,

@@ -12,36 +12,35 @@ import { ageMsOf, startTicksOf } from './process-start.ts';
 export class FolderInUseError extends FatalError {}
 
 const touchEveryMs = 5_000;
-/**
- * A lock whose owner cannot be checked, such as one on another machine, expires when it is not touched for this long.
- */
+/** A lock from another machine expires if its file is not touched for this long, because the owner's process cannot be checked from here. */
 const untouchedStaleMs = 30_000;
-/** Removing a dead owner's lock takes less than this, unless the remover was killed. */
+/** The longest time that removing a dead owner's lock may take. After that, the broker that began the removal is assumed to have been killed. */
 const lockRemovalMaxMs = 5_000;
 /** The tolerance for comparing a process's age with a file's time. Systems report the age in whole seconds, and FAT rounds times to two seconds. */
 const ageErrorMs = 5_000;
 const retryMs = 50;
-/** All attempts together must take longer than `lockRemovalMaxMs`. */
+/** The most attempts to take the lock. `attemptsMax * retryMs` must exceed `lockRemovalMaxMs`, so that a broker outwaits an abandoned removal. */
 const attemptsMax = 200;
 
 interface Owner {
   readonly pid: number;
-  /** Start time of the process, because process ids are reused. Empty if the system does not tell. */
+  /** The start time of the process, which tells it from a later process with the same id. Empty if the system does not report the time. */
   readonly started: string;
   readonly host: string;
   readonly token: string;
 }
 
 /**
- * Keeps two brokers off one folder, with a file that names its owner. Node.js has no system file locks, so a killed owner is recognized
- * by its process id and start time.
+ * A lock file that prevents two brokers from using the same folder. Node.js has no system file locks, so the file names its owner, and a killed
+ * owner is recognized by its process id and start time.
  *
- * If several brokers start at once on a folder that is free, or whose owner is dead, exactly one gets it. The lock file is written under
- * another name and then linked, which fails if a lock exists. To remove a dead owner's lock, a broker first links it to a name made of
- * that owner's token, then checks that it still is that owner's lock. So nobody removes the lock of the next owner.
+ * If several brokers start at once on a folder that is free, or whose owner is dead, exactly one gets the lock. A broker writes the file under
+ * another name and then hard-links it to `.lock`, which fails if a lock exists. To remove a dead owner's lock, a broker first links the lock to
+ * a name that contains that owner's token. It then checks that the lock still names the dead owner. This way, no broker removes the lock of the
+ * next owner.
  *
- * An owner in this process counts as alive, because threads cannot be checked. Only a caller that has seen the owner end may take its
- * lock, by passing the same token.
+ * An owner in this process always counts as alive, because threads cannot be checked. A caller that has seen such an owner end can take over the
+ * lock by passing the same token.
  */
 export class FolderLock {
   readonly #path: string;
@@ -91,7 +90,7 @@ export class FolderLock {
   }
 
   async #touch(clock: Clock): Promise<void> {
-    // If the clock is set back, the lock must not seem older than this process.
+    // Never set a time before the lock was taken. If the clock was set back, the lock would otherwise look older than this process, and thus stale.
     const now = new Date(Math.max(clock.nowMs(), this.#takenAtMs));
     if (await this.#isOurs()) await utimes(this.#path, now, now);
   }
@@ -138,7 +137,7 @@ async function isAlive(
   try {
     process.kill(owner.pid, 0);
   } catch (error) {
-    // EPERM: the process exists and belongs to another user.
+    // Only ESRCH means that the process is gone. EPERM means that it exists and belongs to another user.
     if (hasCode(error, 'ESRCH')) return false;
   }
   const started = await startTicksOf(owner.pid);

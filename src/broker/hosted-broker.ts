@@ -27,11 +27,11 @@ export type ToWorker =
   | { readonly kind: 'metrics'; readonly id: number };
 
 export type FromWorker =
-  /** The main thread writes all log lines, so that they do not mix. */
+  /** A log line for the main thread to write. Only that thread writes the log, so that lines of different threads do not mix. */
   | { readonly kind: 'log'; readonly json: string }
   | { readonly kind: 'damage'; readonly path: string; readonly message: string }
   | { readonly kind: 'started'; readonly addresses: readonly string[] }
-  /** `isTaken` is true if another broker has the folder or the port. */
+  /** The broker could not start. `isTaken` is true if its folder or its port is already in use. */
   | { readonly kind: 'failed'; readonly isTaken: boolean; readonly message: string }
   | { readonly kind: 'metrics'; readonly id: number; readonly text: string };
 
@@ -41,7 +41,7 @@ export interface HostedBrokerOptions {
   readonly logger: Logger;
 }
 
-/** Another broker has the folder or the port. The caller may be able to use that broker. */
+/** The broker's folder or port is already in use. If another broker uses it, the caller may be able to connect to that broker instead. */
 export class BrokerTakenError extends FatalError {}
 
 const restartFirstMs = 500;
@@ -52,7 +52,7 @@ const stopTimeoutMs = 15_000;
 /** A thread that was started ahead of time and has no broker yet. */
 let spare: Worker | undefined;
 
-/** Starts a thread that loads the broker's modules, for the next broker to run in. */
+/** Starts a spare thread that preloads the broker's modules. The next broker runs in that thread, and so starts sooner. */
 export function prepareThread(): void {
   const worker = newThread();
   spare = worker;
@@ -121,7 +121,7 @@ export class HostedBroker implements Service {
     this.#stopped.abort();
     const worker = this.#worker;
     if (worker === undefined) return;
-    // A worker that is still starting reads the message afterwards.
+    // A broker that is still starting handles the stop message once its start has finished.
     const ended = new Promise<void>((resolve) => worker.once('exit', () => resolve()));
     this.#send({ kind: 'stop' });
     const cancel = this.#options.clock.after(stopTimeoutMs, () => void worker.terminate());

@@ -21,7 +21,7 @@ const otherStartsWithinMs = 15_000;
 const lookAgainEveryMs = 200;
 
 /**
- * One broker for all nodes of a machine. A node that finds no broker on the port starts one. Nodes that come later, or lose the race for
+ * Lets all nodes of a machine share one broker. A node that finds no broker on the port starts one. Nodes that start later, or lose the race for
  * the folder or port, use the first node's broker.
  */
 export class LocalBroker implements Service {
@@ -48,7 +48,7 @@ export class LocalBroker implements Service {
     }
   }
 
-  /** Uses the broker that already runs, and logs that, because a user who is trying out a node may not expect another program's data. */
+  /** Uses the broker that already runs. Logs this fact, because a user who is trying out a node may not expect to see another program's data. */
   #join(): void {
     discardThread();
     const { port, logger } = this.#options;

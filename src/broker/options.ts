@@ -32,7 +32,7 @@ export interface BrokerOptions {
   /** The number of partitions of a topic that is created without a partition count. */
   readonly defaultPartitions: number;
   readonly autoCreateTopics: boolean;
-  /** How long the first member of a new group waits for others, to save a second rebalance. */
+  /** How long a new group waits for more members before it assigns partitions. Waiting avoids a second rebalance when members start together. */
   readonly groupInitialRebalanceDelayMs: number;
   readonly compactionIntervalMs: number;
   readonly retentionIntervalMs: number;
@@ -43,10 +43,10 @@ export interface BrokerOptions {
   readonly diskUsedPercentMax: number | undefined;
 }
 
-/** The largest request by default. It has room for several messages, because clients may write to many partitions at once. */
+/** The default size limit of a request. It has room for several messages, because a client may write to many partitions at once. */
 export const requestBytesPreset = 16 * 1024 * 1024;
 
-/** Options of a node that also concern the broker that it starts. */
+/** The options that a node passes on to the embedded broker that it starts. */
 export const embeddedBrokerOptions = {
   brokerPort: {
     env: 'BROKER_PORT',
@@ -83,7 +83,7 @@ export const embeddedBrokerOptions = {
 export const brokerOptions = {
   ...embeddedBrokerOptions,
   brokerFlush: { ...embeddedBrokerOptions.brokerFlush, flag: 'flush' },
-  // A program that starts the broker with port 0 reads the port from its first line of output.
+  // Port 0 is allowed here. A program that starts the broker this way finds the chosen port in the broker's first line of output.
   brokerPort: {
     ...embeddedBrokerOptions.brokerPort,
     flag: 'port',

@@ -12,7 +12,7 @@ const askTimeoutMs = 10_000;
 export async function startTicksOf(pid: number): Promise<string> {
   try {
     const text = await readFile(`/proc/${pid}/stat`, 'utf8');
-    // Field 2 is a name in parentheses, which may contain anything.
+    // Field 2 is the program's name in parentheses. It may contain spaces and parentheses, so count the fields from the last ")".
     return text.slice(text.lastIndexOf(')') + 2).split(' ')[19] ?? '';
   } catch {
     return '';

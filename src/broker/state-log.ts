@@ -6,7 +6,7 @@ import { DamagedSegmentError } from './storage/damage.ts';
 import type { ProducerIdentity } from './storage/log-types.ts';
 import type { PartitionLog } from './storage/partition-log.ts';
 
-/** Where a coordinator keeps its state: an internal topic with one partition. */
+/** The log in which a coordinator stores its state. It is an internal topic with one partition. */
 export interface StateLog {
   /**
    * Appends the records synchronously as one batch. Resolves when they are as durable as the flush policy demands. If `producer` is given, the
@@ -86,7 +86,7 @@ async function visitBatch(buffer: Buffer, at: number, visit: (entry: StateEntry)
   });
 }
 
-/** Encodes the key or value of a record. Kafka's coordinators put an int16 before it: the version, or the kind of a key. */
+/** Encodes the key or value of a coordinator's record. As in Kafka, the result starts with the int16 `prefix`: the version, or the kind of a key. */
 export function encodeState<M extends Message>(schema: M, value: MessageInput<M>, version: number, prefix = version) {
   const writer = new WireWriter();
   writer.int16(prefix);
@@ -94,7 +94,7 @@ export function encodeState<M extends Message>(schema: M, value: MessageInput<M>
   return writer.finish();
 }
 
-/** Decodes a value that starts with its version. Throws a `WireError`. */
+/** Decodes a record's value, which starts with its version as an int16. Throws a `WireError` if the value is damaged. */
 export function decodeState<M extends Message>(schema: M, value: Buffer): MessageValue<M> {
   return schema.decode(value.subarray(2), new WireReader(value).int16()) as MessageValue<M>;
 }

@@ -1,6 +1,9 @@
 import type { KafkaErrorName } from '../../kafka/protocol/errors.ts';
 
-/** Translates an error of the log like Kafka does, so that clients look for the coordinator again or retry. */
+/**
+ * Converts an error from writing the coordinator's log into the error for the client, as Kafka does. Most results make the client retry or look
+ * for the coordinator again.
+ */
 export function coordinatorError(error: KafkaErrorName): KafkaErrorName {
   switch (error) {
     case 'UNKNOWN_TOPIC_OR_PARTITION':

@@ -85,13 +85,13 @@ interface Entry {
   cancelTimer: () => void;
 }
 
-/** The longest delay that Node.js supports: it fires longer timers at once. A timer that fires too early is set again. */
+/** The longest timer delay that Node.js supports; longer timers fire at once. For a later deadline, the timer is set again when it fires. */
 const timerMaxMs = 2 ** 31 - 1;
 const noTimer = (): void => {};
 
 /**
- * Drives the groups: passes them requests and the time, holds the clients that wait, and logs what a restart must
- * restore. Before `load` is done and after `stop`, calls fail with a retriable `KafkaError`.
+ * Manages all consumer groups. It passes requests and the current time to each `Group`, keeps requests waiting until their group replies, and
+ * logs the state that a restart must restore. Before `load` is done and after `stop`, calls fail with a retriable `KafkaError`.
  */
 export class GroupCoordinator {
   readonly #log: GroupLog;
@@ -113,8 +113,8 @@ export class GroupCoordinator {
   }
 
   /**
-   * Reads the log. The sessions of all members start over, since they could not send heartbeats. Offsets of deleted
-   * partitions are removed, because the broker may have stopped before it logged that.
+   * Restores the groups and their offsets from the log. Every member's session starts over, since members could not send heartbeats while the
+   * broker was down. Also removes the offsets of deleted partitions, because the broker may have stopped before it logged their removal.
    */
   async load(): Promise<void> {
     const logged = await this.#log.replay(this.#offsets);
@@ -132,7 +132,7 @@ export class GroupCoordinator {
     await this.#removeWhere(({ topic, partition }) => !this.#hasPartition(topic, partition));
   }
 
-  /** Tells all waiting clients to look for another coordinator. */
+  /** Stops the coordinator. Waiting requests fail with NOT_COORDINATOR, which makes their clients look for the coordinator again. */
   async stop(): Promise<void> {
     this.#phase = 'stopped';
     this.#cancelExpiry();
@@ -179,7 +179,7 @@ export class GroupCoordinator {
   }
 
   heartbeat(groupId: string, member: MemberIdentity, generationId: number): KafkaErrorName {
-    // The coordinator does not know the groups yet, so it lets their members continue.
+    // The groups are not loaded yet, so accept every heartbeat. The members can then continue without a rebalance.
     if (this.#phase === 'loading') return 'NONE';
     this.#assertActive();
     if (groupId === '') return 'INVALID_GROUP_ID';
@@ -201,7 +201,7 @@ export class GroupCoordinator {
     return outcomes;
   }
 
-  /** Commits offsets, and resolves with the outcome of each one when they are in the log. */
+  /** Commits offsets. Resolves with an error code or NONE for each offset, once the accepted ones are in the log. */
   async commitOffsets(request: CommitRequest): Promise<KafkaErrorName[]> {
     this.#assertActive();
     const outcomes = request.offsets.map((offset) => this.#checkOffset(offset));
@@ -238,7 +238,7 @@ export class GroupCoordinator {
     return [...this.#groups.values()].map(listingOf);
   }
 
-  /** Returns undefined if the group does not exist. */
+  /** Returns the group's state and members, or undefined if the group does not exist. */
   describe(groupId: string): GroupDescription | undefined {
     this.#assertActive();
     const entry = this.#groups.get(groupId);
@@ -279,7 +279,7 @@ export class GroupCoordinator {
     const entry = this.#groups.get(groupId);
     if (entry === undefined) throw new KafkaError('GROUP_ID_NOT_FOUND', `Group ${groupId} not found.`);
     const { group } = entry;
-    // Only groups of consumers say which topics they still need.
+    // The broker can read subscriptions only in groups of consumers. In any other group, the members may still need every offset.
     if (group.state !== 'Empty' && !group.isOfConsumers) {
       throw new KafkaError('NON_EMPTY_GROUP', `Group ${groupId} has members.`);
     }
@@ -294,7 +294,7 @@ export class GroupCoordinator {
     return outcomes;
   }
 
-  /** Call this when a transaction's marker is in the log: its offsets become visible or are dropped. */
+  /** Makes a transaction's offsets visible if it has committed, or drops them if it has aborted. Call this once its marker is in the log. */
   completeTransaction(producerId: number, producerEpoch: number, commit: boolean): void {
     this.#offsets.complete({ producerId, producerEpoch }, commit);
   }
@@ -327,7 +327,7 @@ export class GroupCoordinator {
     return entry.group.generationId > 0 ? [groupRecord(entry.id, undefined)] : [];
   }
 
-  /** Removes a group that was created for a request that then failed. */
+  /** Removes the group if it has no members, offsets or logged state. This cleans up a group that was created for a request that then failed. */
   #discardIfVoid(entry: Entry): void {
     if (entry.group.isVoid && !this.#offsets.has(entry.id)) this.#remove(entry);
   }
@@ -342,7 +342,7 @@ export class GroupCoordinator {
     this.#guarded(entry, () => written(error, this.#clock.monotonicMs()));
   }
 
-  /** Sets the group's only timer for its next deadline. A timer that fires too early does nothing and is set again. */
+  /** Sets the group's timer for its next deadline, unless the timer already fires by then. A timer that fires too early is just set again. */
   #setTimer(entry: Entry): void {
     const dueMs = this.#phase === 'stopped' ? undefined : entry.group.nextDeadlineMs;
     if (dueMs !== undefined && dueMs >= entry.timerAtMs) return;
@@ -448,7 +448,7 @@ export class GroupCoordinator {
     }
   }
 
-  /** Removes expired offsets of a group, and the group if nothing else is left. */
+  /** Removes a group's expired offsets, and the group itself if it then has no members or offsets. Returns the tombstones to append to the log. */
   #expire(entry: Entry): KeyAndValue[] {
     const { id, group, emptySinceMs } = entry;
     const nowMs = this.#clock.nowMs();

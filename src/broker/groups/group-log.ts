@@ -8,7 +8,7 @@ import { coordinatorError } from './coordinator-error.ts';
 import { groupRecord, type KeyAndValue, type LoggedGroup, readRecord } from './group-records.ts';
 import type { OffsetTable } from './offset-table.ts';
 
-/** The most removal records in one batch. */
+/** The maximum number of tombstones in one batch. */
 const removalBatchRecords = 1_000;
 
 /** Reads and writes the records of `__consumer_offsets`. */
@@ -25,14 +25,14 @@ export class GroupLog {
     this.#logger = logger;
   }
 
-  /** Puts the committed offsets into `offsets`, and returns the last state of each group. */
+  /** Reads the whole log. Stores the committed offsets in `offsets`, and returns the last logged state of each group. */
   async replay(offsets: OffsetTable): Promise<ReadonlyMap<string, LoggedGroup>> {
     const logged = new Map<string, LoggedGroup>();
     await this.#log.replay((entry) => this.#replay(entry, offsets, logged));
     return logged;
   }
 
-  /** Returns NONE when the records are in the log, or else an error that group members understand. */
+  /** Appends the records as one batch. Resolves with NONE once they are in the log, or with an error code to send to the group's members. */
   async append(records: readonly KeyAndValue[], producer?: ProducerIdentity): Promise<KafkaErrorName> {
     const appending = this.#tryAppend(records, producer);
     this.#appending.add(appending);
@@ -51,7 +51,7 @@ export class GroupLog {
     }
   }
 
-  /** Logs the removal of offsets or groups. If this fails, a restart may restore them. */
+  /** Appends tombstones for offsets or groups, and returns the first error or NONE. After an error, a restart may bring the offsets or groups back. */
   async appendRemovals(records: readonly KeyAndValue[]): Promise<KafkaErrorName> {
     const appended: Promise<KafkaErrorName>[] = [];
     // Start all appends before the first `await`. Otherwise a later commit could precede its offset's tombstone in the log, and be lost.

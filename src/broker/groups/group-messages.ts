@@ -1,6 +1,6 @@
 import type { KafkaErrorName } from '../../kafka/protocol/errors.ts';
 
-/** A way of assigning partitions that a member supports, with its metadata for the leader. */
+/** A partition assignment strategy that a member supports, such as `range`. The metadata is passed on to the group's leader. */
 export interface Protocol {
   readonly name: string;
   readonly metadata: Buffer;
@@ -19,11 +19,11 @@ export interface MemberSnapshot {
   readonly assignment: Buffer;
 }
 
-/** The states of a group, under Kafka's names, which clients display. Kafka calls a missing group Dead. */
+/** The state of a group. The names are Kafka's, because clients display them. Kafka's fifth state, Dead, stands for a group that does not exist. */
 export type GroupState = 'Empty' | 'PreparingRebalance' | 'CompletingRebalance' | 'Stable';
 
 export interface JoinRequest {
-  /** Empty for a new member. */
+  /** The member's id, or an empty string if the member is new. */
   readonly memberId: string;
   readonly groupInstanceId: string | null;
   readonly clientId: string;
@@ -32,7 +32,7 @@ export interface JoinRequest {
   readonly rebalanceTimeoutMs: number;
   readonly protocolType: string;
   readonly protocols: readonly Protocol[];
-  /** Whether the client can join again with a member id that the broker gives it (KIP-394). */
+  /** Whether the client understands MEMBER_ID_REQUIRED, which gives it a member id and asks it to join again with that id (KIP-394). */
   readonly knowsMemberIds: boolean;
   /** Whether the client can be the leader without assigning partitions again (KIP-814). */
   readonly canSkipAssignment: boolean;
@@ -89,7 +89,7 @@ export interface GroupSnapshot {
   readonly members: readonly MemberSnapshot[];
 }
 
-/** Writes a group's state to the log, and then calls `written`, never synchronously. */
+/** Writes a group's state to the log, and then calls `written` with the result. The callback is never called synchronously. */
 export type LogState = (snapshot: GroupSnapshot, written: (error: KafkaErrorName, nowMs: number) => void) => void;
 
 export const noAssignment: Buffer = Buffer.alloc(0);

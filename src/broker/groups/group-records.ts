@@ -5,12 +5,12 @@ import type { GroupSnapshot } from './group-messages.ts';
 import type { CommittedOffset } from './offset-table.ts';
 
 /*
- * Records of Kafka's `__consumer_offsets`, which Kafka's own tools can read. A key is an int16 for its kind and its
- * fields; a value is an int16 version and its fields. A record without a value is a removal.
+ * Encodes and decodes the records of `__consumer_offsets` in Kafka's format, so that Kafka's own tools can read them. A key starts with an int16
+ * for its kind, and a value starts with an int16 for its version. The fields follow. A record without a value removes its key.
  */
 
 const keyKinds = { offset: 1, group: 2 } as const;
-/** The kind of key that offsets had before they could expire. It has the same fields as the current kind. */
+/** The key kind that old Kafka versions used for offsets. Such a key has the same fields as one of `keyKinds.offset`. */
 const oldOffsetKind = 0;
 
 const offsetKey = message(
@@ -80,7 +80,7 @@ export interface KeyAndValue {
   readonly value: Buffer | null;
 }
 
-/** The size limit of a name in a record. It is below the int16 limit of lengths, because a member id is the client's name plus a suffix. */
+/** The size limit of a name in a record. The format allows 32,767 bytes, but a member id is the client id plus a suffix, which needs room too. */
 const nameBytesMax = 32_000;
 
 export function fitsRecords(...names: ReadonlyArray<string | null>): boolean {
@@ -180,10 +180,10 @@ function readGroup(value: Buffer): LoggedGroup {
       leaderId: leader ?? undefined,
       members: members.map(({ rebalanceTimeout, sessionTimeout, subscription, assignment, ...member }) => ({
         ...member,
-        // The first version has only the session timeout.
+        // Version 0 of the record has no rebalance timeout, so use the session timeout.
         rebalanceTimeoutMs: rebalanceTimeout === -1 ? sessionTimeout : rebalanceTimeout,
         sessionTimeoutMs: sessionTimeout,
-        // The bytes are copied, because groups live longer than the buffer of the log.
+        // Copy the bytes, so that the group does not keep the whole buffer that was read from the log in memory.
         subscription: Buffer.from(subscription),
         assignment: Buffer.from(assignment),
       })),

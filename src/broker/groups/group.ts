@@ -27,11 +27,9 @@ import {
 import { consumerProtocolType, subscribedTopics } from './subscription.ts';
 
 export interface GroupTimes {
-  /** How long an empty group waits for more members before its first generation. Each new member prolongs it. */
+  /** How long an empty group waits for more members after the first one joins. If more members join meanwhile, the wait is extended. */
   readonly initialRebalanceDelayMs: number;
-  /**
-   * How long to keep a member that is waiting for its first response: it has no id yet, so it cannot send heartbeats.
-   */
+  /** The session timeout of a new member until its join is answered. Before that response, the member cannot send heartbeats. */
   readonly newMemberJoinTimeoutMs: number;
 }
 
@@ -47,11 +45,11 @@ interface JoinTimer {
 }
 
 /**
- * A group of Kafka's classic protocol, without clock, sockets or disk. Requests and ticks pass in the time (`nowMs`, monotonic). Call
- * `tick` at `nextDeadlineMs`, which every request and tick may change.
+ * The state machine of one group in Kafka's classic protocol. It does no I/O and has no clock: callers pass the monotonic time as `nowMs`. Call
+ * `tick` at `nextDeadlineMs`, which may change with every request and tick.
  *
- * States: Empty; PreparingRebalance, while it waits for all members to join; CompletingRebalance, while it waits for the leader's
- * assignment; Stable, when the assignment is in the log.
+ * A group without members is Empty. In PreparingRebalance, it waits for all members to join. In CompletingRebalance, it waits for the leader's
+ * assignment. It becomes Stable once the assignment is in the log.
  */
 export class Group {
   readonly #times: GroupTimes;
@@ -172,7 +170,7 @@ export class Group {
       if (old === undefined) this.#admit(asked, newMemberId, nowMs, reply);
       else this.#replaceStatic(old, asked, newMemberId, nowMs, reply);
     } else if (request.knowsMemberIds) {
-      // The client first gets an id. Without one, each retry of its join would create another member.
+      // Give the client an id, and let it join again with that id. Otherwise each retry of a join would create another member.
       this.#pendingMembers.set(newMemberId, nowMs + request.sessionTimeoutMs);
       reply(joinFailure('MEMBER_ID_REQUIRED', newMemberId));
     } else {
@@ -249,7 +247,7 @@ export class Group {
     if (member !== undefined) this.#extendSession(member, nowMs);
   }
 
-  /** Handles the deadlines that have passed: those of pending members, sessions, syncs and joins. */
+  /** Handles all deadlines that have passed. Drops unused member ids, removes members that have timed out, and ends the wait for joins if it is due. */
   tick(nowMs: number): void {
     for (const [memberId, atMs] of [...this.#pendingMembers]) {
       if (atMs > nowMs) continue;
@@ -262,7 +260,7 @@ export class Group {
     this.#tickJoin(nowMs);
   }
 
-  /** Ends all waiting requests with this error. */
+  /** Fails all waiting join and sync requests with this error. */
   dismiss(error: KafkaErrorName): void {
     for (const member of this.#members) failWaits(member, error);
   }
@@ -282,8 +280,8 @@ export class Group {
     const member = this.#members.get(memberId)!;
     const isLeader = this.#members.leaderId === memberId;
     const hasChanged = !sameProtocols(member.protocols, request.protocols);
-    // The member repeats a request whose response was lost, or nothing has changed for a follower. A leader that joins
-    // a stable group wants to assign again, for example because a topic has more partitions.
+    // An unchanged join needs no rebalance, since the member has probably just lost a response. The exception is the leader of a stable group:
+    // it joins in order to assign partitions again, for example because a topic has grown.
     const isUnchanged =
       !hasChanged && (this.#state === 'CompletingRebalance' || (this.#state === 'Stable' && !isLeader));
     if (isUnchanged) {
@@ -324,13 +322,13 @@ export class Group {
     if (this.#state === 'Stable' && this.#members.selectProtocol() === this.#protocolName) {
       // The assignment does not change, so the other members need not rejoin.
       this.#log(this.#snapshot(), (outcome, writtenAtMs) => {
-        // If a rebalance has begun meanwhile, it replies to the join.
+        // If a rebalance has begun meanwhile, that rebalance will reply to the join request.
         if (this.#state !== 'Stable' || this.#members.get(next.id) !== next || next.join === undefined) return;
         this.#completeReplacement(old, next, request, outcome, writtenAtMs);
       });
       return;
     }
-    // The leader only knows the old id, so a new generation is needed.
+    // Rebalance, because the protocol has changed, or because the leader may be assigning partitions to the member's old id.
     this.#rebalance(nowMs);
   }
 
@@ -498,7 +496,7 @@ export class Group {
   }
 
   #leaveOne({ memberId, groupInstanceId }: MemberIdentity): KafkaErrorName {
-    // Administrators send only the instance id.
+    // An administrator who removes a static member sends only its instance id.
     const isByInstance = memberId === '' && groupInstanceId !== null;
     const id = isByInstance ? (this.#members.idOfInstance(groupInstanceId) ?? '') : memberId;
     if (groupInstanceId === null && this.#pendingMembers.delete(id)) return 'NONE';

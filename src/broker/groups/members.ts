@@ -61,7 +61,10 @@ export class Members {
     return this.#idByInstance.get(groupInstanceId);
   }
 
-  /** Checks the identity of a member. An instance has one member id at a time; others are fenced (KIP-345). */
+  /**
+   * Returns NONE if the member belongs to the group, or else an error code. Only a static member's latest id is valid; its older ids get
+   * FENCED_INSTANCE_ID (KIP-345).
+   */
   check(memberId: string, groupInstanceId: string | null): KafkaErrorName {
     if (groupInstanceId !== null) {
       const known = this.#idByInstance.get(groupInstanceId);
@@ -191,7 +194,7 @@ export function sameProtocols(ours: readonly Protocol[], theirs: readonly Protoc
 
 const noMetadata: Buffer = Buffer.alloc(0);
 
-/** Returns the member's metadata for the protocol. The result is empty before the first generation. */
+/** Returns the member's metadata for the protocol. The result is empty if the member lacks that protocol, or if the group has not chosen one yet. */
 export function metadataFor({ protocols }: Pick<Member, 'protocols'>, protocolName: string | undefined): Buffer {
   return protocols.find(({ name }) => name === protocolName)?.metadata ?? noMetadata;
 }

@@ -13,7 +13,7 @@ export interface CommittedOffset {
   readonly expiresAtMs: number | undefined;
 }
 
-/** A commit and its sequence number in the log. The commit with the higher number wins, even if the other one's transaction ends later. */
+/** A committed offset with its `position` in the order of the log. Of two commits, the later position wins, whichever transaction ends last. */
 interface Entry {
   readonly committed: CommittedOffset;
   readonly position: number;
@@ -23,7 +23,7 @@ export interface PartitionOffset extends TopicPartition {
   readonly committed: CommittedOffset;
 }
 
-/** Commits of a producer's open transaction, by group. */
+/** The offsets that a producer has committed in its open transaction, by group id. */
 interface Pending {
   readonly producerEpoch: number;
   readonly byGroup: Map<string, PartitionMap<Entry>>;
@@ -75,8 +75,8 @@ export class OffsetTable {
   }
 
   /**
-   * Ends a transaction. Markers of an older epoch are ignored. If a plain commit follows the transactional one in the log, the plain commit
-   * wins, since compaction would keep only the later record.
+   * Ends a producer's transaction: its offsets become visible on commit and are dropped on abort. A marker of an older epoch is ignored. An
+   * offset never replaces one that comes later in the log, since compaction would keep only the later record.
    */
   complete({ producerId, producerEpoch }: ProducerIdentity, isCommit: boolean): void {
     const pending = this.#pending.get(producerId);
@@ -116,7 +116,7 @@ export class OffsetTable {
     return new Set([...this.#byGroup.keys(), ...this.#producersOf.keys()]);
   }
 
-  /** All partitions with an offset, including those of open transactions. */
+  /** Returns the partitions for which the group has an offset, including offsets in open transactions. */
   partitionsOf(groupId: string): TopicPartition[] {
     const all = new PartitionMap<true>();
     for (const offsets of [this.#byGroup.get(groupId) ?? [], ...this.#pendingMaps(groupId)]) {
@@ -215,7 +215,7 @@ class PartitionMap<T> {
     partitions.set(partition, value);
   }
 
-  /** Returns whether there was a value. */
+  /** Deletes the partition's value, and returns whether there was one. */
   delete(topic: string, partition: number): boolean {
     const partitions = this.#byTopic.get(topic);
     if (!partitions?.delete(partition)) return false;

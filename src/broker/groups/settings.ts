@@ -1,7 +1,7 @@
 import type { GroupTimes } from './group.ts';
 
 export interface GroupSettings extends GroupTimes {
-  /** Limits for members' session timeouts. */
+  /** The shortest and the longest session timeout that a member may ask for. */
   readonly sessionTimeoutMinMs: number;
   readonly sessionTimeoutMaxMs: number;
   /** How long unused offsets are kept (KIP-211). */

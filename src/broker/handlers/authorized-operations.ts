@@ -1,6 +1,6 @@
 import type { ClientAccess } from '../security/client-access.ts';
 
-/** The value in a response if the client did not ask for its authorized operations. */
+/** The value that a response has in place of a mask if the client did not ask for its authorized operations. */
 export const notAsked = -2147483648;
 
 /** The bit of each operation in a mask (KIP-430). */
@@ -10,7 +10,7 @@ const bits = {
 } as const;
 type Operation = keyof typeof bits;
 
-/** Bit masks of what the client may do, for responses. */
+/** Functions that return the operations that a client may perform on a topic, a group or the cluster, as a bit mask for a response. */
 export const authorizedOperations = {
   topic: (access: ClientAccess, name: string): number =>
     maskOf(

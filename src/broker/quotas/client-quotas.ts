@@ -12,12 +12,12 @@ import { burstOf, RateWindow, throttleTimeMs, windowLifetimeMs } from './rate-wi
 
 export interface QuotaStore {
   readonly quotas: readonly EntityQuotas[];
-  /** Resolves when the change would survive a crash. */
+  /** Replaces the quotas with the result of `change`. Resolves once the new quotas would survive a crash. */
   changeQuotas(change: (quotas: readonly EntityQuotas[]) => readonly EntityQuotas[]): Promise<void>;
 }
 
 /**
- * The longest delay for a client over its quota. Without this limit, as in Kafka, a wrong quota could block clients for days after it is
+ * The longest delay for a client that exceeds its quota. Kafka has no such limit, so a wrong quota there can block clients for days after it is
  * corrected. The delay must be shorter than the timeout of idle connections.
  */
 const throttleMaxMs = 5 * 60_000;
@@ -53,8 +53,8 @@ export class ClientQuotas {
   }
 
   /**
-   * Makes all changes or none. Earlier traffic counts for the new quotas too. Rejects with a `KafkaError`
-   * POLICY_VIOLATION.
+   * Applies the changes atomically. Traffic that was already measured counts toward the new quotas. Rejects with a `KafkaError` POLICY_VIOLATION
+   * if too many users and clients would have quotas.
    */
   async alter(changes: readonly QuotaChange[]): Promise<void> {
     await this.#store.changeQuotas((quotas) => withChanges(quotas, changes));
@@ -68,7 +68,7 @@ export class ClientQuotas {
     return applied === undefined ? undefined : burstOf(applied.perSecond);
   }
 
-  /** Counts bytes that a client has read or written. Returns how long it must wait. */
+  /** Counts bytes toward the client's quota. Returns how many milliseconds the client must wait, or 0 if it is within its quota. */
   charge(key: QuotaKey, client: QuotaClient, bytes: number): number {
     const applied = this.#table.appliedTo(client, key);
     if (applied === undefined) return 0;
@@ -84,7 +84,7 @@ export class ClientQuotas {
     return Math.min(throttleTimeMs(window, applied.perSecond, nowMs), throttleMaxMs);
   }
 
-  /** Takes back a charge for bytes that are not sent after all. */
+  /** Undoes a `charge` for bytes that the broker did not send after all. */
   refund(key: QuotaKey, client: QuotaClient, bytes: number): void {
     const applied = this.#table.appliedTo(client, key);
     if (applied !== undefined) this.#windows[key].get(applied.sharedBy)?.add(-bytes, this.#clock.monotonicMs());

@@ -7,8 +7,8 @@ export type EntityType = (typeof entityTypes)[number];
 export type QuotaEntity = Readonly<Partial<Record<EntityType, string | null>>>;
 
 /**
- * Quotas in bytes a second. Kafka's other quotas are refused (`request_percentage`, `controller_mutation_rate`,
- * `connection_creation_rate`, and all for IP addresses), because accepting a quota without enforcing it would be worse.
+ * The supported quotas, both in bytes per second. The broker refuses Kafka's other quotas, so that nobody relies on a quota that is not
+ * enforced. Those are `request_percentage`, `controller_mutation_rate`, `connection_creation_rate`, and all quotas for IP addresses.
  */
 export const quotaKeys = ['producer_byte_rate', 'consumer_byte_rate'] as const;
 export type QuotaKey = (typeof quotaKeys)[number];
@@ -30,7 +30,7 @@ export interface QuotaClient {
   readonly clientId: string;
 }
 
-/** The limit for a client. Clients with the same `sharedBy` share it. */
+/** The quota that applies to a client. The traffic of all clients with the same `sharedBy` counts toward one limit. */
 export interface AppliedQuota {
   readonly perSecond: number;
   readonly sharedBy: string;
@@ -39,7 +39,7 @@ export interface AppliedQuota {
 /** The most users and clients with quotas. This limits the size of the metadata file, which stores all quotas. */
 export const entitiesMax = 10_000;
 
-/** Returns the changed quotas. Throws a `KafkaError` POLICY_VIOLATION if there are too many. */
+/** Returns all quotas with the changes applied. Throws a `KafkaError` POLICY_VIOLATION if more than `entitiesMax` entities would have quotas. */
 export function withChanges(quotas: readonly EntityQuotas[], changes: readonly QuotaChange[]): readonly EntityQuotas[] {
   const byKey = new Map(quotas.map((each) => [entityKey(each.entity), each]));
   for (const { entity, values } of changes) {
@@ -96,7 +96,7 @@ export class QuotaTable {
   }
 }
 
-/** Returns a key that is equal for equal entities. 0 stands for a missing type, since names are strings or null. */
+/** Returns a map key for the entity. A missing entity type is encoded as 0, which differs from every name and from null. */
 export function entityKey(entity: QuotaEntity): string {
   return JSON.stringify(entityTypes.map((type) => (entity[type] === undefined ? 0 : entity[type])));
 }

@@ -1,4 +1,4 @@
-/** Kafka's defaults for `quota.window.num` and `quota.window.size.seconds`. */
+/** A window has 11 samples of one second each. These are Kafka's defaults for `quota.window.num` and `quota.window.size.seconds`. */
 const samplesMax = 11;
 const sampleMs = 1_000;
 
@@ -9,9 +9,9 @@ interface Sample {
 }
 
 /**
- * Measures a rate like Kafka's quotas (KIP-13). A sample starts with the first amount and lasts a second; it is dropped
- * when it has not changed for the length of the whole window. Time before the first sample counts as idle, so a new
- * client does not look fast.
+ * Measures a rate over a sliding window, as Kafka's quotas do (KIP-13). Each sample sums up the amounts of one second, starting at its first
+ * amount. A sample is dropped when it has not changed for the length of the whole window. Time before the first sample counts as idle, so that a
+ * new client's first request does not look like a high rate.
  */
 export class RateWindow {
   /** The samples, oldest first. */
@@ -59,11 +59,11 @@ export function burstOf(perSecondMax: number): number {
   return perSecondMax * (samplesMax - 1);
 }
 
-/** How long to wait so that the rate is back at the limit. */
+/** Returns how many milliseconds a client must wait until its average rate has dropped to the limit. */
 export function throttleTimeMs(window: RateWindow, perSecondMax: number, nowMs: number): number {
   const excess = window.perSecond(nowMs) - perSecondMax;
   return excess <= 0 ? 0 : Math.round((excess / perSecondMax) * window.spanMs(nowMs));
 }
 
-/** An unused window is empty after this time. */
+/** A window has no samples left when nothing was added for this long. */
 export const windowLifetimeMs = samplesMax * sampleMs;

@@ -11,7 +11,7 @@ import { needsByApi } from './rights.ts';
 export interface BrokerAccessOptions extends Omit<LoginsOptions, 'list'> {
   /** The path in ACCESS_FILE. If undefined, every client may do everything. */
   readonly path: string | undefined;
-  /** The folder in which nodes of this machine find their token. */
+  /** The folder to which the broker writes the token that nodes on this machine log in with. */
   readonly folder: string;
   readonly topicsInUse: TopicsInUse;
 }
@@ -53,7 +53,7 @@ export class BrokerAccess implements Service {
 
   async run(): Promise<void> {
     const path = tokenPath(this.#options.folder);
-    // A broker that was killed may have left its token.
+    // Remove the token file that a killed broker may have left behind.
     rmSync(path, { force: true });
     if (this.logins === undefined) return;
     await this.logins.run();

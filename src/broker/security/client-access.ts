@@ -62,17 +62,17 @@ export class ClientAccess {
     return errors[kind];
   }
 
-  /** Throws a `KafkaError` if the client may not do this. */
+  /** Throws a `KafkaError` with the authorization error if the client may not use the resource. */
   check(kind: ResourceKind, name = ''): void {
     const error = this.refusal(kind, name);
     if (error === 'NONE') return;
     throw new KafkaError(error, `"${this.#entry.name}" ${this.#lack(kind, name)}.`);
   }
 
-  /** Whether the client has the right to the topic. The broker does not look at keys, so this takes a right to all keys of the table. */
+  /** Whether the client has the right to the topic. A right that is limited to a key prefix does not count, because the broker does not check keys. */
   mayUseTopic(topic: string, right: Right | 'any'): boolean {
     if (right === 'any') return rights.some((each) => this.mayUseTopic(topic, each));
-    // A right to every table excludes internal topics, which reveal all groups, and the side topics through which nodes find each other.
+    // A right to read or write all tables does not cover internal topics, which reveal all groups, or the side topics by which nodes find each other.
     const isSpecial = isInternalTopic(topic) || topic.endsWith(membersSuffix);
     const grants = this.#entry.grants.filter(({ table }) => table !== undefined || !isSpecial);
     return this.#isAdmin || prefixesOf({ grants }, right, topic).includes('');

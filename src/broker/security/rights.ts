@@ -1,10 +1,9 @@
 /**
  * The rights that a request needs. Handlers check each topic, group and transactional id that the request names.
  *
- * - `topic`: this right to the table of the same name; `any`: any right to it.
- * - `group`: `read` for every topic that the group uses.
- * - `transaction`: `write` for every topic of the open transaction.
- * - `cluster`: `admin` for all tables.
+ * `topic` is the right that the client needs for the table with the topic's name, and `any` accepts every right. `group` requires `read` for
+ * every topic that the group uses. `transaction` requires `write` for every topic of the open transaction. `cluster` requires `admin` for all
+ * tables.
  */
 export interface Needs {
   readonly transaction?: true;

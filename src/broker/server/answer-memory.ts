@@ -11,9 +11,9 @@ export interface AnswerRoom {
 }
 
 /**
- * Limits the memory of all answers together. Without it, clients that request much on many connections, and never read
- * it, would use up the machine. When the memory is taken, a request still gets `leastBytes`, so that slow clients do
- * not block the others.
+ * Limits the total memory of all responses. Otherwise clients could exhaust the machine's memory by requesting large responses on many
+ * connections and never reading them. When the limit is reached, a request still gets `leastBytes`, so that slow clients do not block the
+ * others.
  */
 export class AnswerMemory {
   readonly #bytesMax: number;

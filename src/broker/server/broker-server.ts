@@ -7,7 +7,7 @@ import { Connection, type ServerParts, type ServerStats } from './connection.ts'
 import type { Listener } from './handler.ts';
 import { RequestMemory } from './request-memory.ts';
 
-/** A certificate, its key and the authorities for clients, in PEM format. */
+/** The broker's certificate, its private key, and the certificate authorities that sign client certificates. All are in PEM format. */
 export interface TlsMaterial {
   readonly cert: string;
   readonly key: string;
@@ -43,7 +43,7 @@ export class BrokerServer {
   readonly #options: BrokerServerOptions;
   readonly #servers: Server[] = [];
   readonly #memory: RequestMemory;
-  /** All clients, including those in their TLS handshake. */
+  /** The sockets of all clients, including those that are still in their TLS handshake. */
   readonly #sockets = new Set<Socket>();
   #complainedAtMs = Number.NEGATIVE_INFINITY;
 
@@ -56,7 +56,7 @@ export class BrokerServer {
     return this.#sockets.size;
   }
 
-  /** Rejects with a `FatalError` when the port is taken. */
+  /** Listens on the port at each host, and returns the advertised address. Rejects with a `FatalError` if the port or all hosts are unavailable. */
   async listen(options: ListenerOptions): Promise<Listener> {
     const servers: Server[] = [];
     let { port } = options;
@@ -90,7 +90,7 @@ export class BrokerServer {
     return listener;
   }
 
-  /** Disconnects all clients. They see requests in flight fail, and retry. */
+  /** Stops listening and disconnects all clients. Their unanswered requests fail, and the clients retry them. */
   async close(): Promise<void> {
     const closed = this.#servers.map((server) => new Promise<void>((resolve) => server.close(() => resolve())));
     for (const socket of this.#sockets) socket.destroy();
@@ -157,7 +157,7 @@ export class BrokerServer {
   }
 }
 
-/** The address is in use or not allowed. The caller finds out whether another broker is there. */
+/** The broker cannot listen on an address, because it is in use or not allowed. It is up to the caller to check whether another broker listens there. */
 export class PortUnavailableError extends FatalError {
   readonly isInUse: boolean;
 

@@ -34,17 +34,17 @@ export interface ConnectionOptions extends ServerParts {
 
 export interface ServerStats {
   requests: number;
-  /** Clients rejected, or disconnected because of what they sent. */
+  /** The number of clients that were rejected, or that the broker disconnected, for example for an invalid request or for being idle. */
   refused: number;
 }
 
 /** The size limit of all requests but Produce. A request of many small parts takes long to decode, which delays other clients. */
 const smallRequestBytesMax = 2 * 1024 * 1024;
-/** The size limit of requests before the login, which needs no large requests. */
+/** The size limit of a request from a client that has not logged in yet. Logging in needs no large requests. */
 const anonymousRequestBytesMax = 64 * 1024;
-/** The connection is paused while more requests than this wait for an earlier one. */
+/** The connection stops reading from its socket while more than this many requests are queued. */
 const waitingMax = 64;
-/** The connection is paused while waiting requests have more bytes than this, including one that is still incomplete. */
+/** While it handles a request, the connection stops reading if the queued requests, including an incomplete one, exceed this many bytes. */
 const waitingBytesMax = 1024 * 1024;
 
 interface Response {
@@ -56,7 +56,7 @@ interface Response {
 /** The default size of a response's buffer. Most responses fit into it. */
 const smallAnswerBytes = 1_024;
 
-/** Slows down password guessing. Same as Kafka's `connection.failed.authentication.delay.ms`. */
+/** The delay before the response to a failed login, which slows down password guessing. Kafka calls it `connection.failed.authentication.delay.ms`. */
 const failedLoginDelayMs = 100;
 
 /** The size limit for decoding a request and encoding its response in one turn of the event loop. Larger requests may take several turns. */
@@ -118,7 +118,7 @@ export class Connection implements RequestHolder {
       clearTimeout(loginTimer);
       this.#ended.abort();
       memory.release(this);
-      // The socket no longer holds the answers.
+      // The socket has dropped its unsent responses, so free their memory.
       for (const release of this.#releases) release();
       this.#releases.clear();
     });
@@ -143,7 +143,7 @@ export class Connection implements RequestHolder {
     const heldBytes = this.#frames.heldBytes + this.#waitingBytes;
     const { missingBytes } = this.#frames;
     const hasMemory = memory.hold(this, { heldBytes, missingBytes, arrivedBytes: this.#arrivedBytes });
-    // Resume only at half the limit, or the connection would pause all the time.
+    // A paused socket resumes only at half the limits. Otherwise it would pause and resume with every request.
     const part = socket.isPaused() ? 1 / 2 : 1;
     const isCrowded = this.#waiting.length > waitingMax * part || heldBytes > waitingBytesMax * part;
     if (!hasMemory || (this.#isBusy && isCrowded)) socket.pause();

@@ -38,13 +38,13 @@ export interface Handler extends Api {
   /** The versions that ApiVersions lists, which may be more than those supported. */
   readonly advertised: Versions;
   handle(context: RequestContext, body: unknown): Promise<unknown> | unknown;
-  /** Returns the response for an error, or undefined if the message has no field for one. The connection is then closed. */
+  /** Returns the response for an error. Returns undefined if the response has no field for an error; the broker then closes the connection. */
   failure(errorCode: number, errorMessage: string, body: unknown): unknown;
 }
 
-/** Extra fields that a handler may add to a response for the connection. They are not sent to the client. */
+/** Extra fields of a response that tell the `Connection` how to manage its memory. They are not sent to the client. */
 export interface ResponseHints {
-  /** Size of the answer without records. */
+  /** The estimated size of the response without its records, used to size the buffer for encoding it. */
   readonly expectedBytes?: number;
   /** Called once, when the answer is sent or dropped and its records are no longer needed. */
   readonly release?: () => void;

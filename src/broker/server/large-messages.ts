@@ -1,5 +1,5 @@
-// A request may have tens of thousands of parts. These functions do what `Message.decode` and `Message.encode` do, and give other clients
-// turns in between.
+// Decodes and encodes messages over several turns of the event loop. A request may have tens of thousands of parts, and handling it in one turn,
+// as `Message.decode` and `Message.encode` do, would block other clients.
 import { type Field, type Fields, includesVersion, type Message, struct } from '../../kafka/protocol/schema.ts';
 import { WireReader, WireWriter } from '../../kafka/protocol/wire.ts';
 import { paced } from '../../runtime/turns.ts';
@@ -7,7 +7,7 @@ import { paced } from '../../runtime/turns.ts';
 type Codec = ReturnType<Field<unknown>['codec']>;
 type Value = Record<string, unknown>;
 
-/** A structure in one version of its message. */
+/** The wire layout of a structure in one version of its message. */
 interface Layout {
   readonly isFlexible: boolean;
   /** The untagged fields of this version, in wire order. For an array of structures, `element` is the layout of one structure. */

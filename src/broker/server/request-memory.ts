@@ -29,9 +29,9 @@ const checkEveryMs = 1_000;
 const bytesPerCheckMin = 64 * 1024;
 
 /**
- * Limits the memory that incomplete requests of all connections take together. Otherwise a few clients could use up the memory by sending most of a
- * large request and never the rest. When memory is full, only the connection whose request lacks the fewest bytes reads on. It is closed if it is
- * slow while others wait.
+ * Limits the total memory of incomplete and queued requests on all connections. Otherwise a few clients could exhaust the memory by sending most
+ * of a large request and never the rest. When the memory is full, connections that buffer bytes are paused, except the one whose request lacks
+ * the fewest bytes. That connection is closed if it sends too slowly while others wait.
  */
 export class RequestMemory {
   readonly #clock: Clock;

@@ -1,12 +1,12 @@
 import { writeInt64 } from '../../kafka/protocol/wire.ts';
 
-/** An entry of Kafka's transaction index. Entries are in the order of their markers. */
+/** An aborted transaction, as a segment's transaction index stores it. The entries of an index are in the order of their abort markers. */
 export interface AbortedTransaction {
   readonly producerId: number;
   readonly firstOffset: number;
   /** The offset of the marker. */
   readonly lastOffset: number;
-  /** The last stable offset after the marker. No later entry starts before it. */
+  /** The log's last stable offset just after the marker was written. No later entry's transaction starts before this offset, so a search can stop here. */
   readonly lastStableOffset: number;
 }
 

@@ -37,10 +37,7 @@ export interface ScanEnd {
   readonly fault: string | undefined;
 }
 
-/**
- * Calls `visit` for each batch in a range of a file until it returns false. The scan ends before the first batch that
- * is damaged.
- */
+/** Calls `visit` for each batch in a range of a file. Stops when `visit` returns false, or before the first damaged batch. */
 export async function scanBatches(
   fd: number,
   { fromPosition, toPosition, checksCrc }: ScanRange,
@@ -76,7 +73,7 @@ export async function scanBatches(
   return end();
 }
 
-/** Returns a buffer with room for `needed` bytes that starts with the content of `buffer` from `at` on. */
+/** Moves the bytes from `at` to `filled` to the start of a buffer with room for `needed` bytes. Returns `buffer` itself if it is large enough. */
 function moved(buffer: Buffer, at: number, filled: number, needed: number): Buffer {
   if (needed <= buffer.length) {
     buffer.copy(buffer, 0, at, filled);

@@ -12,7 +12,7 @@ import {
 import { WireError } from '../../kafka/protocol/wire.ts';
 import type { LogConfig } from './log-types.ts';
 
-/** The most bytes of a batch after decompression. Larger batches are refused, so that no client can exhaust the memory. */
+/** The size limit of a batch after decompression. A batch that is decompressed for validation is refused if it is larger, to protect the memory. */
 const unpackedBytesMax = 64 * 1024 * 1024;
 /** The most records in a batch, because a batch is checked or compacted in a single turn of the event loop. */
 const batchRecordsMax = 500_000;
@@ -22,7 +22,7 @@ const noTimestamp = -1;
 const recordErrorsMax = 100;
 
 export interface RecordError {
-  /** The record's place in the batch. */
+  /** The record's index in the batch. */
   readonly index: number;
   readonly message: string;
 }
@@ -38,9 +38,9 @@ export class RejectedRecords extends KafkaError {
 }
 
 /**
- * Checks a client's batch like Kafka does, except for compressed records: see `checkCompressedRecords`. Throws
- * a `KafkaError` CORRUPT_MESSAGE, UNSUPPORTED_FOR_MESSAGE_FORMAT, INVALID_RECORD, INVALID_TIMESTAMP, MESSAGE_TOO_LARGE
- * or RECORD_LIST_TOO_LARGE.
+ * Validates a client's batch as Kafka does, and returns its header. The records of a compressed batch are left to `checkCompressedRecords`.
+ * Throws a `KafkaError` CORRUPT_MESSAGE, UNSUPPORTED_FOR_MESSAGE_FORMAT, INVALID_RECORD, INVALID_TIMESTAMP, MESSAGE_TOO_LARGE or
+ * RECORD_LIST_TOO_LARGE.
  */
 export function checkBatch(batch: Buffer, config: LogConfig, nowMs: number): BatchHeader {
   const header = soundHeader(batch);
@@ -54,7 +54,7 @@ export function checkBatch(batch: Buffer, config: LogConfig, nowMs: number): Bat
   return header;
 }
 
-/** Checks a batch of the broker itself. Throws a `KafkaError`. */
+/** Checks the format, CRC and size of a batch that the broker has built, and returns its header. Throws a `KafkaError` if a check fails. */
 export function checkOwnBatch(batch: Buffer, config: LogConfig): BatchHeader {
   const header = soundHeader(batch);
   checkSize(header.bytes, config);
@@ -69,7 +69,7 @@ export function checkOwnBatch(batch: Buffer, config: LogConfig): BatchHeader {
 export function checkCompressedRecords(batch: Buffer, config: LogConfig, nowMs: number): Promise<void> | undefined {
   const limitsPast = timestampLimits(config, nowMs).earliestMs > -Infinity;
   if (!config.cleanupPolicy.compact && !limitsPast) return undefined;
-  // `checkBatch` reports other faults.
+  // Skip a batch that is uncompressed, damaged or has too many records. `checkBatch` handles those.
   const header = headerOrNone(batch);
   if (header?.codec === undefined || header.count > batchRecordsMax || !hasSoundCrc(batch, 0, header.bytes))
     return undefined;
@@ -92,7 +92,7 @@ function headerOrNone(batch: Buffer): BatchHeader | undefined {
 }
 
 function soundHeader(batch: Buffer): BatchHeader {
-  // All formats have their version at the same byte.
+  // Detect the old record formats 0 and 1. All formats store their version at the same byte.
   if (batch.length > magicAt && (batch[magicAt] === 0 || batch[magicAt] === 1)) {
     throw new KafkaError('UNSUPPORTED_FOR_MESSAGE_FORMAT', `Record format ${batch[magicAt]} is not supported.`);
   }

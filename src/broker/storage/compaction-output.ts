@@ -6,7 +6,7 @@ import { Segment } from './segment.ts';
 
 const writeBytes = 256 * 1024;
 
-/** The segments that compaction writes. There is only one, unless batches grow when they are rewritten. */
+/** Writes the segments that replace a group of compacted segments. One segment is enough, unless batches grow when they are rewritten. */
 export class CompactionOutput {
   readonly #folder: string;
   readonly #segmentBytesMax: number;
@@ -32,18 +32,18 @@ export class CompactionOutput {
     return this.#isUnchanged;
   }
 
-  /** Keeps the batch. */
+  /** Copies a batch to the output unchanged. */
   keep({ header, buffer, at }: ScannedBatch): void {
     this.#add(Buffer.from(buffer.subarray(at, at + header.bytes)), header);
   }
 
-  /** Replaces the batch. */
+  /** Adds a rewritten batch to the output in place of the original. */
   rewrite(bytes: Buffer): void {
     this.#isUnchanged = false;
     this.#add(bytes, readHeader(bytes));
   }
 
-  /** Removes the batch. */
+  /** Records that a batch was left out, so that the output counts as changed. */
   drop(): void {
     this.#isUnchanged = false;
   }
@@ -57,7 +57,7 @@ export class CompactionOutput {
     return this.#segments;
   }
 
-  /** Forces everything to the disk. The files do not belong to the log yet. */
+  /** Writes the remaining batches and forces all output files to the disk. The files become part of the log only with the swap. */
   async finish(times: { readonly firstAppendMs: number; readonly lastAppendMs: number }): Promise<void> {
     this.#write();
     for (const segment of this.#segments) {

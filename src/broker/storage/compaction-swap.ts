@@ -7,9 +7,10 @@ import { readHandles } from './read-handles.ts';
 import type { Segment } from './segment.ts';
 
 /**
- * Replaces segments with the output of their compaction, atomically for readers. Returns the files to delete. After a crash, the log has
- * either the old segments or the new ones. The output counts as complete once none of its files ends in `.cleaned`, so its first file is
- * renamed last. From then on, `finishSwap` can complete the swap.
+ * Replaces segments with the output of their compaction, atomically for readers. Returns the paths of the files to delete.
+ *
+ * After a crash, the log has either the old segments or the new ones. The output files are first renamed from `.cleaned` to `.swap`, in reverse
+ * order. Once no `.cleaned` file is left, the output counts as complete, and `finishSwap` can finish the swap after a crash.
  */
 export function swapSegments(cleaned: readonly Segment[], old: readonly Segment[]): string[] {
   for (const segment of cleaned.toReversed()) segment.rename(swapSuffix);
@@ -18,7 +19,7 @@ export function swapSegments(cleaned: readonly Segment[], old: readonly Segment[
   return left;
 }
 
-/** Completes a swap after a crash, or removes its output if that was incomplete. */
+/** Finishes a `swapSegments` that a crash interrupted. If the compaction's output was incomplete, removes the output and keeps the old segments. */
 export async function finishSwap(folder: string): Promise<void> {
   const names = await readdir(folder);
   const swaps = offsetsInNames(names, `${logSuffix}${swapSuffix}`);

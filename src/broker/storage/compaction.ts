@@ -16,12 +16,12 @@ import { lateness } from './retention.ts';
 import type { Segment } from './segment.ts';
 import { TransactionFilter } from './transaction-filter.ts';
 
-/** The log to compact. */
+/** The parts of a log that compaction reads, and the callbacks by which it changes the log. */
 export interface CompactionJob {
   readonly folder: string;
-  /** The closed segments, as they are now. */
+  /** Returns the log's current closed segments. */
   readonly segments: () => readonly Segment[];
-  /** All aborted transactions of the log: the active segment may have markers for records in older ones. */
+  /** Returns all aborted transactions of the log. This includes the active segment, whose markers may abort records in older segments. */
   readonly aborted: () => readonly AbortedTransaction[];
   readonly limits: DirtyLimits;
   readonly config: LogConfig;
@@ -54,14 +54,14 @@ export interface DirtyLimits {
   readonly lagMs: number;
 }
 
-/** Memory for the map of keys. With more keys, the log is compacted in several passes. */
+/** The memory limit of the map from keys to their last offsets. If the keys do not fit, the log is compacted in several passes. */
 const mapBytesMax = 32 * 1024 * 1024;
 /** Compaction keeps a batch unchanged if it has more bytes than this after decompression. */
 const unpackedBytesMax = 64 * 1024 * 1024;
 /** The largest size of an output segment. Positions in the index have 31 bits, and batches may grow because they are rewritten uncompressed. */
 const positionMax = 0x7fff_ffff;
 
-/** The closed segments that have something to compact. */
+/** Returns the segments that have uncompacted records. Stops at the first segment that is too young or reaches beyond the last stable offset. */
 function dirtySegments(segments: readonly Segment[], limits: DirtyLimits): readonly Segment[] {
   const end = segments.findIndex((segment) => {
     const isTooYoung = limits.lagMs > 0 && limits.nowMs - lateness(segment) < limits.lagMs;
@@ -88,12 +88,15 @@ export function isDirtyEnough(
 }
 
 /**
- * Compacts like Kafka (https://kafka.apache.org/documentation/#design_compactionbasics): finds the last offset of each key in the new
- * part of the log, then rewrites all segments up to there without older records. Offsets do not change.
+ * Compacts a log as Kafka does (https://kafka.apache.org/documentation/#design_compactionbasics). It first finds the last offset of each key in
+ * the uncompacted part of the log. It then rewrites all segments up to the end of that part, without the older records of those keys. Offsets do
+ * not change. Compaction yields to other work every few hundred KB.
  *
- * Tombstones, and markers of transactions without records, get a time at which they may be removed when compaction first meets them
- * (KIP-534). Records of aborted transactions are removed at once. The last batch of each producer is kept, if need be without records,
- * because a restart finds its sequences there. The last batch of the range is kept too. Other work gets its turn every few hundred KB.
+ * Records of aborted transactions are removed at once. Tombstones, and markers whose transaction has no records left, are removed later: the
+ * first compaction that sees them sets their delete horizon, the time from which they may be removed (KIP-534).
+ *
+ * Some batches are kept even if all their records are removed. One is the last batch of each producer, from which a restart reads the producer's
+ * sequence numbers. The other is the last batch of the compacted range.
  */
 export async function compactSegments(job: CompactionJob): Promise<CompactionResult> {
   let bytesBefore = 0;

@@ -13,7 +13,7 @@ export interface DeletableLog {
 }
 
 export interface DiskRetentionOptions {
-  /** A folder on the file system to free. */
+  /** Any folder on the file system whose space is to be freed. */
   readonly folder: string;
   readonly logs: readonly DeletableLog[];
   readonly usedPercentMax: number;
@@ -27,7 +27,7 @@ export interface DiskRetentionOptions {
 export async function freeDisk({ folder, logs, usedPercentMax, logger }: DiskRetentionOptions): Promise<void> {
   const { bsize, blocks, bfree, bavail } = await statfs(folder);
   const usedBytes = (blocks - bfree) * bsize;
-  // Space that only the administrator can use does not count, like in `df`.
+  // As in `df`, blocks that are reserved for the administrator do not count toward the size of the disk.
   const excessBytes = usedBytes - ((usedBytes + bavail * bsize) * usedPercentMax) / 100;
   const oldest = oldestSegments(logs, excessBytes);
   let freedBytes = 0;
@@ -47,7 +47,10 @@ export async function freeDisk({ folder, logs, usedPercentMax, logger }: DiskRet
   logger.warn({ segments, freedBytes, usedPercentMax }, 'The disk is too full; deleted the oldest segments');
 }
 
-/** Returns the logs that should drop their first segment, oldest first, to free `excessBytes` if possible. A log may occur several times. */
+/**
+ * Chooses the oldest segments that together free `excessBytes`, as far as possible. Returns the log of each chosen segment, so a log may occur
+ * several times.
+ */
 export function oldestSegments<Log extends Omit<DeletableLog, 'dropOldestSegment'>>(
   logs: readonly Log[],
   excessBytes: number,

@@ -1,4 +1,4 @@
-/** Files in the folder of a partition, named like Kafka's: the first offset in 20 digits, then a suffix. */
+/** The suffixes of a partition's files. As in Kafka, a file's name is an offset in 20 digits, followed by the suffix. */
 export const logSuffix = '.log';
 export const offsetIndexSuffix = '.index';
 export const timeIndexSuffix = '.timeindex';
@@ -26,7 +26,7 @@ export function offsetInName(name: string, suffix: string): number | undefined {
   return /^\d{20}$/.test(digits) && Number.isSafeInteger(offset) ? offset : undefined;
 }
 
-/** The offsets of all files with this suffix, in order. */
+/** Returns the offsets in the file names that have this suffix, in ascending order. */
 export function offsetsInNames(names: readonly string[], suffix: string): number[] {
   return names
     .map((name) => offsetInName(name, suffix))

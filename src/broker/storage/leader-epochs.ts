@@ -25,12 +25,12 @@ export class LeaderEpochs {
     return `0\n${lines.length}\n${lines.join('')}`;
   }
 
-  /** Notes that a batch of this epoch is at this offset. Returns whether the epoch is new. */
+  /** Records that the epoch starts at this offset, unless the epoch or the offset is out of order or already known. Returns whether it was added. */
   assign(epoch: number, startOffset: number): boolean {
     const latest = this.#starts.at(-1);
     if (epoch < 0 || (latest !== undefined && (epoch <= latest.epoch || startOffset < latest.startOffset)))
       return false;
-    // Replaces an epoch without records.
+    // If the latest epoch starts at the same offset, it has no records, so the new epoch replaces it.
     if (latest?.startOffset === startOffset) this.#starts.pop();
     this.#starts.push({ epoch, startOffset });
     return true;

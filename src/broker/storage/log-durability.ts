@@ -10,7 +10,7 @@ import { syncTurns } from './read-handles.ts';
 import type { Segment } from './segment.ts';
 import { replaceFile } from './whole-file.ts';
 
-/** The current state of the log. */
+/** The live state of a log, which `LogDurability` reads whenever it flushes or saves. */
 export interface ChangingLog {
   readonly segments: readonly Segment[];
   readonly logStartOffset: number;
@@ -20,8 +20,8 @@ export interface ChangingLog {
 }
 
 /**
- * Forces a log to the disk, together with the files that shorten the next start: snapshots of the producers at the
- * start of each segment, and the manifest of the segments that no longer change.
+ * Forces a log to the disk, and writes two kinds of files that speed up the next start. A snapshot has the producers' state at the start of a
+ * segment. The manifest lists the segments that recovery need not scan.
  */
 export class LogDurability {
   readonly #folder: string;
@@ -52,7 +52,7 @@ export class LogDurability {
     );
   }
 
-  /** Whether a flush has failed for good. */
+  /** Whether a flush has failed permanently. No later flush can succeed then. */
   get hasFailed(): boolean {
     return this.#flush.hasFailed;
   }
@@ -62,12 +62,12 @@ export class LogDurability {
     return this.#flush.upTo(offset);
   }
 
-  /** Call this after creating, renaming or removing files. */
+  /** Makes the next flush force the folder to the disk too. Call this after creating, renaming or removing files. */
   noteNames(): void {
     this.#nameChanges += 1;
   }
 
-  /** Saves the current state of the producers. */
+  /** Writes the producers' current state to a snapshot file, which is named after the log's end offset. */
   writeSnapshot(): void {
     const { endOffset, producers } = this.#log;
     replaceFile(join(this.#folder, offsetFileName(endOffset, snapshotSuffix)), producers.snapshot());
@@ -104,8 +104,8 @@ export class LogDurability {
   }
 
   /**
-   * Saves everything, so that the next start does not need to scan the log. Rejects with a `KafkaError` or a system
-   * error.
+   * Flushes the log and writes its snapshot, indexes and manifest, so that the next start need not scan the log. Rejects with a `KafkaError` or
+   * a system error.
    */
   async settle(): Promise<void> {
     await this.#flush.upTo(this.#log.endOffset);
@@ -147,7 +147,7 @@ export class LogDurability {
     return manifestText({ logStartOffset, cleanOffset, segments });
   }
 
-  /** Removes snapshots that are older than every segment that a start may have to scan. */
+  /** Removes the snapshots that recovery no longer needs: those before the first segment that the next start may have to scan. */
   async #removeSnapshots(): Promise<void> {
     const { segments } = this.#log;
     const isKnown = ({ isSynced, checksums }: Segment): boolean => isSynced && checksums !== undefined;

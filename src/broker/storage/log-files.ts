@@ -30,7 +30,7 @@ export class LogFiles implements ReadableLog, ChangingLog {
   cleanOffset: number;
   endOffset: number;
   appendedBytes = 0;
-  /** Whether closing the log must write anything. */
+  /** Whether the log has changed since it was opened, or was recovered by a scan. If so, closing the log must save its state. */
   isChanged: boolean;
   /** Whether a write has left the files in a state that only the next start can repair. */
   hasFailed = false;
@@ -72,7 +72,7 @@ export class LogFiles implements ReadableLog, ChangingLog {
     return this.segments.at(-1)!;
   }
 
-  /** Writes a batch at the end. Throws a `KafkaError` KAFKA_STORAGE_ERROR; in that case nothing has changed. */
+  /** Gives a batch its offsets, appends it to the log, and returns its updated header. Throws a `KafkaError` KAFKA_STORAGE_ERROR if nothing was appended. */
   place(batch: Buffer, header: BatchHeader, leaderEpoch: number, nowMs: number): BatchHeader {
     const baseOffset = this.endOffset;
     const lastOffset = baseOffset + (header.lastOffset - header.baseOffset);
@@ -97,7 +97,7 @@ export class LogFiles implements ReadableLog, ChangingLog {
     return placed;
   }
 
-  /** Turns any error of `work` into a `KafkaError` KAFKA_STORAGE_ERROR. */
+  /** Runs `work`. If it throws, logs the error and throws a `KafkaError` KAFKA_STORAGE_ERROR instead. */
   storing(work: () => void): void {
     try {
       work();
@@ -202,7 +202,7 @@ export class LogFiles implements ReadableLog, ChangingLog {
     try {
       segment.writeIndexes();
     } catch (error) {
-      // The index is rebuilt when it is needed.
+      // A warning is enough, because a missing index is rebuilt when it is needed.
       const { baseOffset } = segment;
       this.#options.logger.warn({ err: error, baseOffset }, 'Cannot write the index of a segment');
     }

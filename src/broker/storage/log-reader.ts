@@ -16,14 +16,14 @@ export interface ReadOptions {
   /** Whether to return the first batch even if it is larger than `maxBytes`. */
   readonly minOneBatch: boolean;
   readonly isolation: 'read_uncommitted' | 'read_committed';
-  /** Allocates memory for records that are read from files; the caller may reuse it. */
+  /** Allocates the buffer for records that are read from a file. This lets the caller supply buffers from a pool. */
   readonly allocate?: (bytes: number) => Buffer;
 }
 
 export interface ReadResult {
-  /** Whole batches. The first one contains the offset, or starts after it if compaction left a gap. */
+  /** Whole record batches. The first one contains the requested offset, or starts after that offset if compaction left a gap. */
   readonly records: Buffer;
-  /** Aborted transactions in `records`; empty for read_uncommitted. */
+  /** The aborted transactions that overlap `records`. The list is empty for `read_uncommitted`. */
   readonly abortedTransactions: readonly { readonly producerId: number; readonly firstOffset: number }[];
 }
 
@@ -33,7 +33,7 @@ export interface TimestampedOffset {
   readonly leaderEpoch: number;
 }
 
-/** The current state of the log. */
+/** The live state of a log, which `LogReader` consults for each read. */
 export interface ReadableLog {
   readonly segments: readonly Segment[];
   readonly logStartOffset: number;
@@ -73,7 +73,7 @@ interface Batches {
 
 interface OpenSegment {
   readonly segment: Segment;
-  /** The segments at the time of opening. */
+  /** All segments of the log at the time when `segment` was opened. */
   readonly segments: readonly Segment[];
   readonly index: SegmentIndex;
   readonly handle: { readonly fd: number; release: () => void };
@@ -89,7 +89,7 @@ interface Place {
 /** Finds and reads batches by offset or time. */
 export class LogReader {
   readonly #log: ReadableLog;
-  /** The file positions at which recent reads ended, by offset. Most reads continue an earlier one. */
+  /** Caches the file positions at which recent reads ended, by offset. Most reads continue an earlier one, and so need no index look-up. */
   readonly #hints = new Map<number, Place>();
   readonly #indexed = new Set<Segment>();
 
@@ -183,12 +183,12 @@ export class LogReader {
         if (position + at >= endPosition) return endOffset;
         if (at + batchHeaderBytes <= records.length) return baseOffsetAt(records, at);
         const bytesRead = readSync(handle.fd, stepBuffer, 0, batchHeaderBytes, position + at);
-        // If the file has lost its end, the next read reports that.
+        // If the file is shorter than expected, ignore that here. The next read reports it.
         return bytesRead < batchHeaderBytes ? endOffset : baseOffsetAt(stepBuffer, 0);
       };
       const whole = soundBatches(records, { firstOffset: segment.baseOffset, endOffset, limit, maxBytes, offsetAt });
       if (whole === undefined) throw damaged(segment, position);
-      // Compaction may have left a gap that ends beyond `limit`.
+      // There is nothing to return if compaction left a gap, and the first batch after the gap reaches `limit`.
       if (whole.bytes === 0) return { records: nothing.records, nextOffset: offset, segments };
       this.#addHint(whole.nextOffset, { segment, position: position + whole.bytes, isInMemory });
       return { records: records.subarray(0, whole.bytes), nextOffset: whole.nextOffset, segments };
@@ -197,7 +197,7 @@ export class LogReader {
     }
   }
 
-  /** Opens the segment with this offset. It stays readable even if it is replaced or deleted. */
+  /** Opens the segment that has this offset, or the next one after a gap. The open file stays readable even if the segment is replaced or deleted. */
   async #openAt(offset: number): Promise<OpenSegment> {
     for (;;) {
       // Compaction may leave segments without batches.
@@ -211,7 +211,7 @@ export class LogReader {
     }
   }
 
-  /** Opens the segment that `choose` returns, and asks again if it was removed meanwhile. */
+  /** Opens the segment that `choose` returns. Calls `choose` again if that segment is removed before it is open. */
   async #openOne(choose: (log: ReadableLog) => Segment | undefined): Promise<OpenSegment | undefined> {
     for (;;) {
       const segment = choose(this.#log);
@@ -322,10 +322,10 @@ function damaged(segment: Segment, position: number): KafkaError {
 }
 
 interface BatchBounds {
-  /** The offsets of the segment. */
+  /** The segment's base offset, and the offset after its last batch. */
   readonly firstOffset: number;
   readonly endOffset: number;
-  /** The reader gets no record from this offset on. */
+  /** The first offset that the reader must not get. */
   readonly limit: number;
   /** The most bytes to return. Only the first batch may exceed this limit. */
   readonly maxBytes: number;
@@ -342,7 +342,7 @@ function soundBatches(records: Buffer, bounds: BatchBounds): { bytes: number; ne
     const end = bytes + (announcedBytes(records, bytes) ?? Number.POSITIVE_INFINITY);
     if (bytes > 0 && end > Math.min(records.length, maxBytes)) break;
     const lastOffset = soundLastOffset(records, bytes);
-    // With an offset that is too high, the reader would skip the batches after this one.
+    // Check the offsets too, since the CRC does not cover the base offset. If it were too high, the reader would skip the following batches.
     const isSound =
       lastOffset !== undefined &&
       baseOffsetAt(records, bytes) >= nextOffset &&
@@ -403,7 +403,7 @@ async function firstRecordAtOrAfter(
       },
     );
   } catch (error) {
-    // Compressed records are not always validated on append, so this batch may be unreadable.
+    // Compressed records are not always validated on append, so they may be unreadable. Fall back to the start of the batch.
     if (error instanceof CodecError || error instanceof WireError) return first;
     throw error;
   }

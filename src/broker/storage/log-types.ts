@@ -13,7 +13,7 @@ export interface LogConfig {
   readonly maxCompactionLagMs: number;
   readonly minCleanableDirtyRatio: number;
   readonly messageTimestampType: 'CreateTime' | 'LogAppendTime';
-  /** How far a record's own timestamp may be from the broker's clock. */
+  /** How far a record's timestamp may lie before and after the broker's clock. */
   readonly timestampBeforeMaxMs: number;
   readonly timestampAfterMaxMs: number;
   readonly indexIntervalBytes: number;
@@ -43,7 +43,7 @@ export interface ProducerIdentity {
   readonly producerEpoch: number;
 }
 
-/** Ends a producer's transaction in a partition. */
+/** A transaction marker, which commits or aborts a producer's transaction in one partition. */
 export interface Marker extends ProducerIdentity {
   readonly coordinatorEpoch: number;
   readonly commit: boolean;

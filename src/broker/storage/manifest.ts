@@ -24,7 +24,7 @@ export function manifestText(manifest: Manifest): string {
   return `${crc32c(body)}\n${body}\n`;
 }
 
-/** Returns undefined if the manifest is missing, damaged, or of an unknown version. */
+/** Reads the manifest file. Returns undefined if it is missing, damaged, or of an unknown version. */
 export async function readManifest(path: string): Promise<Manifest | undefined> {
   let text: string;
   try {
@@ -39,7 +39,7 @@ export async function readManifest(path: string): Promise<Manifest | undefined> 
   return parsed.formatVersion === formatVersion ? parsed : undefined;
 }
 
-/** Writes a new manifest, forces it to the disk, and renames it over the old one. Starts over if `textOf` returns a different text by then. */
+/** Writes a new manifest, forces it to the disk, and renames it over the old one. Starts over if the result of `textOf` has changed during the write. */
 export async function replaceManifest(path: string, textOf: () => string): Promise<void> {
   for (;;) {
     const text = textOf();

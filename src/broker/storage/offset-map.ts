@@ -16,7 +16,7 @@ export class OffsetMap {
   #offsets = new Float64Array(firstSlots / 2);
   /** The end of each key in the arena, where the next one starts. */
   #ends = new Uint32Array(firstSlots / 2);
-  /** The hash of each key. It avoids most key comparisons in a look-up, and rehashing when the table grows. */
+  /** The hash of each key. Storing it saves most key comparisons in a look-up, and saves hashing the keys again when the table grows. */
   #hashes = new Int32Array(firstSlots / 2);
   #arena = Buffer.allocUnsafe(firstArenaBytes);
 
@@ -63,7 +63,7 @@ export class OffsetMap {
     return this.#count === 0 ? 0 : this.#ends[this.#count - 1]!;
   }
 
-  /** The slot of the key, or the free slot for it. */
+  /** Returns the slot that holds the key, or else the free slot in which to insert the key. */
   #slotOf(hash: number, buffer: Buffer, start: number, length: number): number {
     const mask = this.#slots.length - 1;
     for (let slot = hash & mask; ; slot = (slot + 1) & mask) {
@@ -79,7 +79,7 @@ export class OffsetMap {
     return end - from === length && this.#arena.compare(buffer, start, start + length, from, end) === 0;
   }
 
-  /** FNV-1a with the final mix of MurmurHash3. */
+  /** Hashes a key with FNV-1a, followed by the final mixing step of MurmurHash3. */
   #hash(buffer: Buffer, start: number, length: number): number {
     let hash = this.#seed;
     for (let at = start; at < start + length; at += 1) hash = Math.imul(hash ^ buffer[at]!, fnvPrime);

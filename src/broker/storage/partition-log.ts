@@ -29,13 +29,13 @@ export interface PartitionLogOptions {
   readonly clock: Clock;
   readonly logger: Logger;
   readonly flush: FlushPolicy;
-  /** The epoch of new batches. */
+  /** The current leader epoch. It starts at the end of the log when the log is opened. */
   readonly leaderEpoch: number;
   /** Whether to open the log even if records that were on the disk are now lost. */
   readonly acceptsDataLoss?: boolean;
 }
 
-/** Kafka's `producer.id.expiration.ms`. */
+/** The log forgets a producer that has not written for this long, like Kafka's `producer.id.expiration.ms`. */
 const producerExpirationMs = 24 * 60 * 60 * 1000;
 const noTimestamp = -1;
 
@@ -59,7 +59,7 @@ export class PartitionLog {
     this.#producers = recovered.producers;
   }
 
-  /** Opens the log, also after a crash. */
+  /** Opens or creates the log, and recovers it if the broker crashed. */
   static async open(options: PartitionLogOptions): Promise<PartitionLog> {
     const { folder, clock, logger, acceptsDataLoss = false } = options;
     await mkdir(folder, { recursive: true });
@@ -108,7 +108,7 @@ export class PartitionLog {
     return this.#isClosed;
   }
 
-  /** False if the log is closed or has failed for good. */
+  /** Whether the log accepts appends. It does not if it is closed, or if a write or flush has failed permanently. */
   get isWritable(): boolean {
     return !this.#isClosed && !this.#files.hasFailed && !this.#files.durability.hasFailed;
   }
@@ -146,16 +146,16 @@ export class PartitionLog {
   }
 
   /**
-   * Checks compressed records where the topic has rules for them. If the result is not undefined, await it before
-   * `append`. Rejects with a `KafkaError` INVALID_RECORD, INVALID_TIMESTAMP or CORRUPT_MESSAGE.
+   * Validates the records of a compressed batch if the topic is compacted or limits how old timestamps may be. If this returns a promise, await
+   * it before calling `append`. Rejects with a `KafkaError` INVALID_RECORD, INVALID_TIMESTAMP or CORRUPT_MESSAGE.
    */
   checkCompressedRecords(batch: Buffer): Promise<void> | undefined {
     return checkCompressedRecords(batch, this.#files.config, this.#options.clock.nowMs());
   }
 
   /**
-   * Ends a producer's open transaction, if it has one in this partition. Throws a `KafkaError` INVALID_PRODUCER_EPOCH,
-   * TRANSACTION_COORDINATOR_FENCED or KAFKA_STORAGE_ERROR.
+   * Appends a transaction marker and returns its offset. The marker ends the producer's open transaction in this partition, if there is one.
+   * Throws a `KafkaError` INVALID_PRODUCER_EPOCH, TRANSACTION_COORDINATOR_FENCED or KAFKA_STORAGE_ERROR.
    */
   appendMarker({ leaderEpoch, ...marker }: Marker & { readonly leaderEpoch: number }): { offset: number } {
     this.#requireWritable();
@@ -308,8 +308,8 @@ export class PartitionLog {
   }
 
   /**
-   * Finishes running work and deletes the folder. With `aside` the folder is renamed first, so that a crash halfway
-   * does not leave what looks like a log.
+   * Waits for running work and deletes the log's folder. If `aside` is given, the folder is first renamed to that path, so that a crash cannot
+   * leave a half-deleted log under the partition's name.
    */
   async remove({ aside }: { readonly aside?: string } = {}): Promise<void> {
     await this.#stop();

@@ -4,7 +4,7 @@ import { writeInt64 } from '../../kafka/protocol/wire.ts';
 import { crc32c } from '../../runtime/crc32c.ts';
 import type { ActiveProducer, Marker } from './log-types.ts';
 
-/** A batch of an idempotent producer, which may send it again. */
+/** A recently appended batch of an idempotent producer. It is remembered in order to detect a duplicate if the producer retries. */
 interface SeenBatch {
   readonly firstSequence: number;
   readonly lastSequence: number;
@@ -27,7 +27,7 @@ export interface ProducerEntry {
   currentTxnFirstOffset: number | undefined;
 }
 
-/** A transaction that has ended, for the index of aborted ones. */
+/** The offsets of a transaction that has ended. If it was aborted, they go into the segment's transaction index. */
 export interface CompletedTransaction {
   readonly producerId: number;
   readonly firstOffset: number;
@@ -51,8 +51,8 @@ const snapshotHeaderBytes = 10;
 const entryBytes = 46;
 
 /**
- * Idempotence and transactions in one partition (KIP-98): the last sequences of each producer, and the open
- * transactions. An unknown producer may start with any sequence, since its earlier records may have been deleted.
+ * Tracks the producers of one partition: their last sequence numbers and their open transactions (KIP-98). An unknown producer may start with
+ * any sequence number, since its earlier records may have been deleted.
  */
 export class ProducerStates {
   readonly #entries = new Map<number, ProducerEntry>();
@@ -83,9 +83,9 @@ export class ProducerStates {
   }
 
   /**
-   * Returns the earlier append if the batch is a duplicate. Throws a `KafkaError` INVALID_PRODUCER_EPOCH,
-   * OUT_OF_ORDER_SEQUENCE_NUMBER or INVALID_TXN_STATE if it must not be appended. The broker's own batches have no
-   * sequences to check.
+   * Checks a batch against its producer's state. Returns the earlier batch if this one is a duplicate, or undefined if it may be appended.
+   * Otherwise throws a `KafkaError` INVALID_PRODUCER_EPOCH, OUT_OF_ORDER_SEQUENCE_NUMBER or INVALID_TXN_STATE. `checksSequence` is false for the
+   * broker's own batches, which have no sequence numbers.
    */
   check(header: BatchHeader, checksSequence: boolean): SeenBatch | undefined {
     const entry = this.#entries.get(header.producerId);
@@ -127,7 +127,7 @@ export class ProducerStates {
     if (header.isTransactional && entry.currentTxnFirstOffset === undefined) this.#begin(entry, header.baseOffset);
   }
 
-  /** Throws a `KafkaError` INVALID_PRODUCER_EPOCH or TRANSACTION_COORDINATOR_FENCED if the marker is too old. */
+  /** Throws a `KafkaError` INVALID_PRODUCER_EPOCH or TRANSACTION_COORDINATOR_FENCED if the marker's producer or coordinator epoch is outdated. */
   checkMarker({ producerId, producerEpoch, coordinatorEpoch }: PlacedMarker): void {
     const entry = this.#entries.get(producerId);
     if (entry === undefined) return;
@@ -140,7 +140,7 @@ export class ProducerStates {
     }
   }
 
-  /** Call this after appending the marker. Returns the transaction that the marker ends, or undefined if none was open. */
+  /** Updates the producer's state for an appended marker. Returns the transaction that the marker ends, or undefined if none was open. */
   addMarker(
     marker: PlacedMarker & { readonly timestampMs: number },
     offset: number,
@@ -156,7 +156,7 @@ export class ProducerStates {
     return firstOffset === undefined ? undefined : { producerId: entry.producerId, firstOffset, lastOffset: offset };
   }
 
-  /** Whether compaction must keep the batch, because a restart reads the producer's state from it. */
+  /** Whether this is the producer's last batch. Compaction must keep that batch, because a restart reads the producer's state from it. */
   isLastOf(header: BatchHeader): boolean {
     const entry = this.#entries.get(header.producerId);
     if (entry === undefined) return false;

@@ -25,11 +25,11 @@ export class ReadHandles {
     return this.#handles.size;
   }
 
-  /** Opens the file. It stays readable even if it is renamed or deleted. */
+  /** Returns a descriptor for the file, from the cache if possible. It stays readable until `release`, even if the file is renamed or deleted. */
   acquire(file: ReadableFile): { readonly fd: number; release: () => void } {
     const handle = this.#handles.get(file) ?? { fd: openSync(file.logPath, 'r'), users: 0, isDropped: false };
     handle.users += 1;
-    // Keeps the map in the order of use.
+    // Insert the entry again, so that the least recently used file stays first in the map.
     this.#handles.delete(file);
     this.#handles.set(file, handle);
     if (this.#handles.size > this.#idleMax) this.#closeIdle();
@@ -66,7 +66,7 @@ interface WritableFile {
   closeWriting(): void;
 }
 
-/** Files that are open for writing. Over the limit, the least recently written one is closed; its next write opens it again. */
+/** Limits how many files are open for writing. Above the limit, the least recently written file is closed, and its next write opens it again. */
 export class WriteHandles {
   readonly #openMax: number;
   readonly #files = new Set<WritableFile>();

@@ -53,10 +53,11 @@ export function lostRecords(what: string): FatalError {
 }
 
 /**
- * Opens the files of a log. Segments that match the manifest are trusted. The rest was being written when the process ended, so it is
- * read batch by batch, and the log is cut before the first batch with a wrong length, CRC or offset. Rejects with a `FatalError` if the
- * cut would lose records that the manifest lists, since these were on the disk. With `acceptsDataLoss`, it first reads all listed
- * segments and drops their damaged batches.
+ * Opens the files of a log, and repairs them after a crash. Segments that match the manifest are trusted. The other segments may have been
+ * incomplete when the process ended, so they are scanned. The log is truncated before the first batch with a wrong length, CRC or offset.
+ *
+ * Rejects with a `FatalError` if truncating would lose records that the manifest lists, since those had reached the disk. With
+ * `acceptsDataLoss`, it instead reads all listed segments first and drops their damaged batches.
  */
 export async function recover(options: RecoveryOptions): Promise<RecoveredLog> {
   return new Recovery(options).run();
@@ -88,7 +89,7 @@ class Recovery {
     await this.#scan(bases, manifest);
     const last = this.#segments.at(-1);
     const logStartOffset = Math.max(manifest?.logStartOffset ?? 0, this.#segments[0]?.baseOffset ?? 0);
-    // Deleted records must not come back, even if those after them are lost.
+    // If the log now ends before its start offset, begin an empty log at that offset. Otherwise deleted records would come back.
     if (last === undefined || last.nextOffset < logStartOffset) await this.#startOver(logStartOffset);
     else await last.loadIndex();
     if (this.#options.acceptsDataLoss) await this.#closeLastGap();
@@ -223,7 +224,7 @@ class Recovery {
       if (producers === undefined) continue;
       this.#producers = producers;
       this.#epochs = epochs;
-      // The scan finds later epochs again.
+      // Drop the epochs after the snapshot. The scan adds them again from the batches.
       this.#epochs.cutFrom(Math.max(endOffset, manifest?.logStartOffset ?? 0));
       this.#segments.push(...trusted.slice(0, count));
       return;

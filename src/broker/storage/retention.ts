@@ -15,7 +15,7 @@ export function lateness({
   return maxTimestampMs >= 0 ? maxTimestampMs : lastAppendMs;
 }
 
-/** How many of the oldest segments may be deleted. */
+/** Returns how many of the oldest segments may be deleted, because they exceed the retention or lie before the start of the log. */
 export function expiredCount(
   segments: readonly SegmentFacts[],
   { config, logStartOffset, nowMs }: RetentionLimits,

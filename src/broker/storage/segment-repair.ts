@@ -7,7 +7,7 @@ import { baseOffsetAt, soundLastOffset } from './damage.ts';
 import type { SegmentFacts } from './segment.ts';
 import { writeSynced } from './whole-file.ts';
 
-/** The suffix after `.log` under which a repair keeps the original, damaged file. */
+/** A repair keeps the original, damaged file under its name plus this suffix. */
 export const damagedSuffix = '.damaged';
 
 interface SoundBatch {
@@ -17,7 +17,7 @@ interface SoundBatch {
   readonly nextOffset: number;
 }
 
-/** Whether the file begins with the batches that `facts` describes. */
+/** Whether the first `facts.bytes` bytes of the file are undamaged batches, in order, that end at `facts.nextOffset`. */
 export async function isSound(path: string, facts: SegmentFacts): Promise<boolean> {
   const handle = await open(path, 'r');
   try {
@@ -62,7 +62,7 @@ function soundBatches(bytes: Buffer, facts: SegmentFacts): SoundBatch[] {
     }
     const end = at + announcedBytes(bytes, at)!;
     const batch = { at, end, baseOffset: baseOffsetAt(bytes, at), nextOffset: lastOffset + 1 };
-    // Batches after `facts.bytes` were appended after the manifest was written.
+    // A batch's offsets must fit the manifest, unless the batch lies after `facts.bytes` and so was appended after the manifest was written.
     if (at >= facts.bytes || batch.nextOffset <= facts.nextOffset) keepInOrder(kept, batch, facts.baseOffset);
     at = end;
   }

@@ -82,7 +82,7 @@ export class Segment implements SegmentFacts {
   #isGone = false;
   #suffix: string;
 
-  /** An empty segment. `suffix` follows `.log` while compaction writes the file. */
+  /** Creates an empty segment in memory. `suffix` is appended to the file's name after `.log`, and marks the output of a compaction. */
   constructor(folder: string, baseOffset: number, indexIntervalBytes: () => number, suffix = '') {
     this.#folder = folder;
     this.baseOffset = baseOffset;
@@ -93,7 +93,10 @@ export class Segment implements SegmentFacts {
     this.#suffix = suffix;
   }
 
-  /** Returns a segment from the facts in the manifest, or undefined if its transaction index is damaged, which only a scan can rebuild. */
+  /**
+   * Creates a segment from the facts in the manifest, without a scan. Returns undefined if its transaction index is damaged, since only a scan
+   * can rebuild that.
+   */
   static trusted(
     folder: string,
     facts: SegmentFacts,
@@ -122,7 +125,7 @@ export class Segment implements SegmentFacts {
     return this.#aborted;
   }
 
-  /** Whether the segment's files were removed or replaced. */
+  /** Whether the segment was deleted, replaced, or closed with its log. */
   get isGone(): boolean {
     return this.#isGone;
   }
@@ -152,7 +155,7 @@ export class Segment implements SegmentFacts {
     writeHandles.use(this);
   }
 
-  /** Writes after the last batch. If it throws, call `undo`. */
+  /** Writes bytes after the last noted batch. Call `note` afterwards, or `undo` if this throws. */
   write(batch: Buffer): void {
     const fd = this.#openWriting();
     let written = 0;
@@ -161,12 +164,12 @@ export class Segment implements SegmentFacts {
     }
   }
 
-  /** Cuts off what a failed write has left. */
+  /** Truncates the file to remove the bytes that a failed `write` has left. */
   undo(): void {
     if (this.#writeFd !== undefined) ftruncateSync(this.#writeFd, this.bytes);
   }
 
-  /** Updates facts and indexes for a batch at the end. The index must be in memory. */
+  /** Updates the segment's size, offsets, times and index for a batch that follows the last noted one. The index must be in memory. */
   note(header: BatchHeader, nowMs: number): void {
     const index = this.#index!;
     const position = this.bytes;
@@ -264,7 +267,7 @@ export class Segment implements SegmentFacts {
     this.#suffix = suffix;
   }
 
-  /** Renames the log for deletion; current readers can go on. Returns the paths to delete. */
+  /** Prepares the segment for deletion: renames its file and removes its indexes. Running reads can finish. Returns the paths to delete. */
   retire(): string[] {
     this.rename(deletedSuffix);
     for (const suffix of indexSuffixes) rmSync(this.#path(suffix), { force: true });
@@ -272,7 +275,7 @@ export class Segment implements SegmentFacts {
     return [this.logPath];
   }
 
-  /** Closes the files. */
+  /** Closes the segment's files and marks the segment as gone. */
   release(): void {
     this.#isGone = true;
     this.#index = undefined;

@@ -12,7 +12,7 @@ interface Chunk {
   readonly ends: number[];
 }
 
-/** The memory of all tail caches together. Beyond the limit, the least recently read ones are cleared. */
+/** Limits the total memory of all tail caches. Above the limit, the least recently read caches are cleared. */
 export class TailMemory {
   readonly #bytesMax: number;
   /** The size of each cache, least recently read first. */
@@ -54,8 +54,8 @@ export class TailMemory {
 export const tailMemory = new TailMemory(32 * 1024 * 1024);
 
 /**
- * Keeps the last batches in memory, about a megabyte, while somebody reads at the end of the log. Returned buffers
- * never change: chunks are filled once and then left to the garbage collector.
+ * Caches the last batches of a log, about a megabyte, while a client reads at the end of the log. The buffers that `read` returns never change,
+ * because a chunk is filled only once and never reused.
  */
 export class TailCache {
   readonly #memory: TailMemory;
@@ -75,7 +75,7 @@ export class TailCache {
     this.#noteRead();
   }
 
-  /** Copies a batch that was appended. */
+  /** Copies an appended batch into the cache, if a client is reading at the end of the log. */
   append(batch: Buffer, baseOffset: number, lastOffset: number): void {
     if (!this.#isWanted) return;
     this.#unreadBytes += batch.length;

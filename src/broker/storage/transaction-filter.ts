@@ -14,11 +14,11 @@ export interface MarkerFate {
 }
 
 /**
- * Tells compaction which batches belong to aborted transactions, and which markers are no longer needed. It must see
- * all batches in order.
+ * Tells compaction which batches belong to aborted transactions, and which markers are no longer needed. The caller must pass all batches to the
+ * filter, in the order of the log.
  */
 export class TransactionFilter {
-  /** The aborted transactions that have not begun yet, sorted by descending first offset, so that the next one is last. */
+  /** The aborted transactions whose first batch the filter has not reached yet. They are sorted by descending first offset, so the next one is last. */
   readonly #coming: AbortedTransaction[];
   readonly #openAborted = new Map<number, OpenAborted>();
   readonly #committing = new Set<number>();

@@ -13,7 +13,7 @@ export interface MaintenanceOptions {
   readonly logger: Logger;
 }
 
-/** Deletes old segments and compacts logs, one at a time. */
+/** Periodically deletes old segments, compacts logs and frees disk space. Retention and compaction each work on one log at a time. */
 export class Maintenance {
   readonly #options: MaintenanceOptions;
   readonly #stopped = new AbortController();

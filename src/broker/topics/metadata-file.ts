@@ -7,13 +7,13 @@ import { type EntityQuotas, entityTypes, quotaKeys } from '../quotas/quota-table
 import { writeSynced } from '../storage/whole-file.ts';
 import { isTopicName } from './topic-name.ts';
 
-/** Everything the broker stores besides records. */
+/** The content of `metadata.json`: the broker's state that is not in the logs of its partitions. */
 export interface Metadata {
   /** The cluster id: 22 characters of base64url, as in Kafka. */
   readonly clusterId: string;
   /**
-   * How often a broker has started with these files. It is the leader epoch of every partition until the next start
-   * (KIP-101), so that clients notice if a restart has cut off unflushed records.
+   * The number of times that a broker has started with these files. This number is the leader epoch of every partition until the next start
+   * (KIP-101). A new epoch lets clients notice if a restart has lost unflushed records.
    */
   readonly epoch: number;
   /** The first producer id that is not reserved. Lower ids may be in use. */
@@ -44,7 +44,7 @@ export function newMetadata(): Metadata {
 
 export const newTopicId = (): string => randomUUID();
 
-/** Returns undefined if the file does not exist. Throws a `FatalError` if it is damaged. */
+/** Reads the folder's metadata file. Returns undefined if the file does not exist. Throws a `FatalError` if it is unreadable or damaged. */
 export async function readMetadata(folder: string): Promise<Metadata | undefined> {
   const path = join(folder, fileName);
   let text: string;
@@ -64,7 +64,7 @@ export async function readMetadata(folder: string): Promise<Metadata | undefined
   }
 }
 
-/** Replaces the file. A crash leaves the old one or the new one. */
+/** Replaces the metadata file atomically and forces it to the disk. A crash leaves either the old file or the new one. */
 export async function writeMetadata(folder: string, metadata: Metadata): Promise<void> {
   const path = join(folder, fileName);
   const next = `${path}.new`;

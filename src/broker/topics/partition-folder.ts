@@ -11,13 +11,16 @@ const topicCharactersMax = 200;
 
 export const partitionFolder = (topic: string, partition: number): string => `${topic}-${partition}`;
 
-/** A unique name for a folder that is moved aside. Kafka also uses `-delete`. */
+/**
+ * Returns a unique name for a partition's folder that is moved out of the way, because its topic is deleted or it belongs to another topic.
+ * Kafka also uses the suffix `-delete`.
+ */
 export function asideFolder(topic: string, partition: number, why: 'delete' | 'stray'): string {
   const unique = randomBytes(16).toString('hex');
   return `${partitionFolder(topic.slice(0, topicCharactersMax), partition)}.${unique}-${why}`;
 }
 
-/** Folders that are named like partitions. */
+/** Returns the names of the subfolders that are named like a partition, such as `orders-0`. */
 export async function partitionFolders(folder: string): Promise<string[]> {
   const entries = await readdir(folder, { withFileTypes: true });
   return entries.filter((entry) => entry.isDirectory() && /^.+-\d+$/.test(entry.name)).map(({ name }) => name);

@@ -7,7 +7,7 @@ export interface TopicPartition {
   readonly partition: number;
 }
 
-/** The offsets of all groups. A transaction that commits offsets includes this partition. */
+/** The partition that stores the committed offsets of all groups. A transaction that commits offsets includes this partition. */
 export const offsetsPartition: TopicPartition = { topic: offsetsTopic, partition: 0 };
 
 export function isInternalTopic(name: string): boolean {

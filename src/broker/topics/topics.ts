@@ -66,9 +66,8 @@ const internalOverrides: TopicOverrides = { 'cleanup.policy': 'compact', 'segmen
 const openingMax = 16;
 
 /**
- * The topics and the logs of their partitions. A topic exists if the metadata file lists it. That file is written last
- * when a topic is created and first when it is deleted, so a crash leaves no half-made topic. Changes run one after the
- * other.
+ * Manages the topics and the logs of their partitions. A topic exists if the metadata file lists it. Creating a topic writes that file last, and
+ * deleting a topic writes it first, so a crash never leaves an incomplete topic. Changes are queued and run one at a time.
  */
 export class Topics {
   readonly #options: TopicsOptions;
@@ -120,7 +119,7 @@ export class Topics {
     return this.#metadata.clusterId;
   }
 
-  /** The epoch of all partitions until the next start. */
+  /** The leader epoch of all partitions. It rises by one each time the broker starts. */
   get leaderEpoch(): number {
     return this.#metadata.epoch;
   }
@@ -160,7 +159,7 @@ export class Topics {
     return this.#byName.get(name)?.logs[partition];
   }
 
-  /** `listener` is called when a topic has been deleted, before `remove` resolves. */
+  /** Adds a listener that is called whenever a topic has been deleted, before `remove` resolves. */
   onRemoval(listener: (topic: Topic) => void): void {
     this.#removalListeners.add(listener);
   }

@@ -14,9 +14,9 @@ import { listPartitions, type TransactionState } from './transaction-state.ts';
 /** The partitions that transactions write to. */
 export interface TransactionTargets {
   /**
-   * Resolves when the marker is as durable as the flush policy demands, or when the partition no longer exists. Rejects with a
-   * `KafkaError` INVALID_PRODUCER_EPOCH when the partition knows a later epoch of the producer, and with any other error when the
-   * marker must be written again.
+   * Appends a marker to a partition. Resolves when the marker is as durable as the flush policy demands, or at once if the partition no longer
+   * exists. Rejects with a `KafkaError` INVALID_PRODUCER_EPOCH if the partition knows a later epoch of the producer. After any other error, the
+   * caller must retry.
    */
   writeMarker(topic: string, partition: number, marker: Marker): Promise<void>;
   hasPartition(topic: string, partition: number): boolean;
@@ -31,22 +31,22 @@ export interface TransactionCoordinatorOptions {
   readonly logger: Logger;
 }
 
-/** Kafka's `transaction.max.timeout.ms`. */
+/** The longest transaction timeout that a producer may ask for, like Kafka's `transaction.max.timeout.ms`. */
 export const transactionTimeoutMaxMs = 15 * 60_000;
-/** Kafka's `transactional.id.expiration.ms`. */
+/** A transactional id is forgotten when it has been unused for this long, like Kafka's `transactional.id.expiration.ms`. */
 export const transactionalIdExpirationMs = 7 * 24 * 3_600_000;
 /** How often the coordinator looks for transactions that have timed out. Kafka checks every ten seconds. */
 const checkIntervalMs = 1_000;
 const expiredPerBatch = 500;
-/** Delays between attempts to write markers. */
+/** The first and the longest delay between attempts to write markers. */
 const retryFirstMs = 100;
 const retryCapMs = 10_000;
 /** The coordinator's epoch never changes, because there is only one coordinator. */
 export const coordinatorEpoch = 0;
 
 /**
- * Drives the transactions of all transactional ids: logs their decisions, writes their markers, and checks their timeouts. While a
- * decision is being logged it is pending, and other requests for the same id are refused, so that changes never overlap.
+ * Manages the transactions of all transactional ids: logs their states, writes their markers, and checks their timeouts. While a change of an id
+ * is being logged, other changes of that id are refused, so that changes never overlap.
  */
 export class TransactionCoordinator implements Service {
   readonly name = 'transactions';
@@ -70,7 +70,7 @@ export class TransactionCoordinator implements Service {
     this.#scheduleCheck();
   }
 
-  /** Refuses requests from now on. The next start writes markers that are still missing. */
+  /** Stops the coordinator, which then refuses all requests. Markers that are still missing are written at the next start. */
   async stop(): Promise<void> {
     this.#stopped.abort();
     this.#cancelCheck();
@@ -126,9 +126,9 @@ export class TransactionCoordinator implements Service {
   }
 
   /**
-   * Whether the producer may write to a partition: NONE, or the error for Produce and TxnOffsetCommit (KIP-890). Call it in the same turn
-   * as the append, so that no marker comes between. `knowsAbortable` says whether the client knows TRANSACTION_ABORTABLE (KIP-1050; Produce
-   * 11, TxnOffsetCommit 4).
+   * Returns NONE if the producer may write to the partition, or else the error code for Produce and TxnOffsetCommit (KIP-890). Call this in the
+   * same turn as the append, so that no marker can end the transaction in between. `knowsAbortable` says whether the client understands
+   * TRANSACTION_ABORTABLE, which it does from Produce version 11 and TxnOffsetCommit version 4 on (KIP-1050).
    */
   verify(id: string, producer: ProducerIdentity, target: TopicPartition, knowsAbortable: boolean): KafkaErrorName {
     this.#assertActive();

@@ -1,7 +1,7 @@
 import { createContext, Script } from 'node:vm';
 import { KafkaError } from '../../kafka/protocol/errors.ts';
 
-/** How long one search may block the event loop, and how many ids it covers. */
+/** Each search covers up to `idsPerSearch` ids, and may block the event loop for up to `searchTimeoutMs`. */
 const searchTimeoutMs = 40;
 const idsPerSearch = 1_000;
 
@@ -19,7 +19,7 @@ const search = new Script(`(() => {
  */
 export async function matchingIds(pattern: string, ids: readonly string[]): Promise<ReadonlySet<string>> {
   const matching = new Set<string>();
-  // Searches at least once, to refuse invalid patterns.
+  // Search at least once, even without ids, so that an invalid pattern is always refused.
   for (let from = 0; from === 0 || from < ids.length; from += idsPerSearch) {
     if (from > 0) await new Promise((resolve) => setImmediate(resolve));
     const some = ids.slice(from, from + idsPerSearch);

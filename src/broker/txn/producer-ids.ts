@@ -1,12 +1,12 @@
 import { KafkaError } from '../../kafka/protocol/errors.ts';
 
-/** How many ids are reserved at a time. A Kafka controller reserves as many (KIP-730). */
+/** How many ids are reserved at a time. Kafka uses the same block size (KIP-730). */
 const blockSize = 1000;
 
 export interface ProducerIdsOptions {
   /** The last value that `reserve` saved, or 0. */
   readonly firstUnreservedId: number;
-  /** Resolves when the value would survive a crash. */
+  /** Saves that all ids below `firstUnreservedId` are reserved. Resolves once the reservation would survive a crash. */
   reserve(firstUnreservedId: number): Promise<void>;
 }
 

@@ -11,7 +11,7 @@ import {
 /** A placeholder for the API key that `message` requires. These schemas describe records, which belong to no API. */
 const noApiKey = -1;
 
-/** TransactionLogKey in Kafka. */
+/** The schema of a record's key in `__transaction_state`, as Kafka defines it. */
 const logKey = message(
   'TransactionLogKey',
   noApiKey,
@@ -22,8 +22,8 @@ const logKey = message(
 );
 
 /**
- * TransactionLogValue in Kafka. Version 1 belongs to `transaction.version` 1; tagged fields of `transaction.version` 2
- * are ignored.
+ * The schema of a record's value in `__transaction_state`, as Kafka defines it. The broker writes version 1, like Kafka with
+ * `transaction.version` 1. It ignores the tagged fields that `transaction.version` 2 adds.
  */
 const logValue = message(
   'TransactionLogValue',
@@ -80,7 +80,7 @@ export function readTransactionKey(key: Buffer): string | undefined {
   return version === keyVersion ? logKey.decode(key.subarray(2), version).transactionalId : undefined;
 }
 
-/** Throws a `WireError` if the record is damaged. */
+/** Decodes the state of a transactional id from a record's value. Throws a `WireError` if the value is damaged. */
 export function readTransactionValue(value: Buffer): TransactionState {
   const record = decodeState(logValue, value);
   const status = statusNames.get(record.transactionStatus);

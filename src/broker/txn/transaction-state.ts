@@ -19,7 +19,7 @@ export type TransactionStatus = keyof typeof transactionStatuses;
 /** Partition numbers by topic, in the order in which they were added. */
 export type PartitionSet = ReadonlyMap<string, ReadonlySet<number>>;
 
-/** The state of a transactional id. It is replaced as a whole. */
+/** The state of a transactional id. It is immutable: each change creates a new object. */
 export interface TransactionState extends ProducerIdentity {
   readonly status: TransactionStatus;
   /**

@@ -53,12 +53,12 @@ const epochHandedOutMax = epochMax - 1;
 const endedStatuses: readonly TransactionStatus[] = ['Empty', 'CompleteCommit', 'CompleteAbort'];
 
 /**
- * One transactional id, like in Kafka's coordinator for clients of `transaction.version` 1 (KIP-98, KIP-360). This class makes the
- * decisions and holds the state, and the coordinator does the I/O.
+ * The state machine of one transactional id, as in Kafka's coordinator with `transaction.version` 1 (KIP-98, KIP-360). This class holds the
+ * state and makes the decisions, and the coordinator does the I/O.
  *
- * A state counts only when it is in the log. Until `persisted` it is pending, and other changes get CONCURRENT_TRANSACTIONS, which
- * clients retry. Fencing is the exception: the old producer is fenced at once, even if the log refuses the record, because an epoch may
- * be too high but never too low.
+ * A new state takes effect only when it is in the log and the coordinator calls `persisted`. Until then, other changes get
+ * CONCURRENT_TRANSACTIONS, which clients retry. Fencing is the exception: the old producer is fenced at once, even if logging fails. An epoch
+ * that is too high does no harm, but one that is too low would let the old producer continue.
  */
 export class Transaction {
   #state: TransactionState;
@@ -102,8 +102,8 @@ export class Transaction {
   }
 
   /**
-   * Handles a producer that starts, or that continues after an error. An open transaction is aborted first, which fences its producer; the
-   * new producer must retry meanwhile.
+   * Handles InitProducerId from a producer that starts, or that continues after an error. If a transaction is open, it is aborted first, which
+   * fences its producer. The request then gets CONCURRENT_TRANSACTIONS, and the client must retry.
    */
   initProducerId(request: InitRequest, nowMs: number): Outcome {
     const { expected } = request;
@@ -119,7 +119,7 @@ export class Transaction {
     return this.#handOut(request, nowMs);
   }
 
-  /** Whether the producer has the current id, or the previous one after using up its epochs (KIP-360). */
+  /** Whether the producer has the current producer id, or has the previous id and has used up all epochs of that id (KIP-360). */
   #isKnownProducer({ producerId, producerEpoch }: ProducerIdentity): boolean {
     const state = this.#state;
     if (this.isNew || producerId === state.producerId) return true;
@@ -153,7 +153,7 @@ export class Transaction {
     return this.#persist(next, { error: 'NONE', producer });
   }
 
-  /** Adds partitions. The first ones begin the transaction. */
+  /** Adds partitions to the open transaction, and begins a transaction if none is open. */
   addPartitions(producer: ProducerIdentity, added: readonly TopicPartition[], nowMs: number): Outcome {
     const error = this.#producerError(producer);
     if (error !== undefined) return answer(error);
@@ -171,7 +171,7 @@ export class Transaction {
     return this.#persist(next, { error: 'NONE' });
   }
 
-  /** Commits or aborts. A repeated request succeeds if it asks for the same outcome. */
+  /** Commits or aborts the open transaction. A retry of the request succeeds once the transaction has ended with the same outcome. */
   end(producer: ProducerIdentity, commit: boolean, nowMs: number): Outcome {
     const error = this.#producerError(producer);
     if (error !== undefined) return answer(error);
@@ -196,14 +196,14 @@ export class Transaction {
     return updatedMs > nowMs - expirationMs ? undefined : this.#persist(undefined, { error: 'NONE' });
   }
 
-  /** Call this when all partitions have their marker. */
+  /** Marks the decided transaction as complete. Call this when all its partitions have their marker. */
   markersWritten(nowMs: number): Outcome {
     const { commit } = this.decided!;
     const status = commit ? 'CompleteCommit' : 'CompleteAbort';
     return this.#persist({ ...this.#state, status, partitions: noPartitions, updatedMs: nowMs }, { error: 'NONE' });
   }
 
-  /** Call this when the state is in the log. Returns the reply to the request that caused it. */
+  /** Applies the pending state, and returns the reply to the request that caused it. Call this when the state is in the log. */
   persisted(): Reply {
     const { next, reply } = this.#pending!;
     this.#pending = undefined;
@@ -212,7 +212,7 @@ export class Transaction {
     return reply;
   }
 
-  /** Call this when the log has refused the state. Nothing has changed, except that a fenced producer stays fenced. */
+  /** Discards the pending state, because it could not be logged. A producer that was fenced stays fenced. */
   notPersisted(): void {
     this.#pending = undefined;
   }
@@ -233,7 +233,7 @@ export class Transaction {
     return producerEpoch === this.#state.producerEpoch ? undefined : 'PRODUCER_FENCED';
   }
 
-  /** Aborts the open transaction under an epoch that no producer gets, so that its producer can do nothing more. */
+  /** Aborts the open transaction and raises the epoch, so that all further requests of its producer are refused. */
   #fence(reply: Reply, nowMs: number): Outcome {
     const { producerEpoch } = this.#state;
     // The epoch stops at `epochMax`. No producer is given that epoch, so a client that uses it has guessed it. Its transaction is still aborted.

@@ -7,7 +7,7 @@ import { type Handler, handler } from '../../server/handler.ts';
 const softwarePattern = /^[a-zA-Z0-9](?:[a-zA-Z0-9\-.]*[a-zA-Z0-9])?$/;
 const softwareFrom = 3;
 
-/** ApiVersions (key 18). */
+/** Handles ApiVersions (key 18), which lists the broker's APIs and their versions. */
 export function apiVersions(handlers: () => Iterable<Handler>) {
   return handler(apiVersionsApi, {
     handle({ version }, { clientSoftwareName, clientSoftwareVersion }) {

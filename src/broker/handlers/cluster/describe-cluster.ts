@@ -6,7 +6,7 @@ import { authorizedOperations, notAsked } from '../authorized-operations.ts';
 
 const brokers = 1;
 
-/** DescribeCluster (key 60). */
+/** Handles DescribeCluster (key 60). The response names this broker as the only broker and as the controller. */
 export function describeCluster({ clusterId }: { clusterId: string }) {
   return handler(describeClusterApi, {
     handle({ connection, access }, { endpointType, includeClusterAuthorizedOperations }) {

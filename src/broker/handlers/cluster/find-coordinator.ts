@@ -8,7 +8,7 @@ const group = 0;
 const transaction = 1;
 const batchedFrom = 4;
 
-/** FindCoordinator (key 10). This broker coordinates everything. */
+/** Handles FindCoordinator (key 10). This broker is the coordinator of all groups and transactions. */
 export function findCoordinator({ faults }: { faults: Faults }) {
   return handler(findCoordinatorApi, {
     async handle({ version, connection, access }, { key, keyType, coordinatorKeys }) {
@@ -18,7 +18,7 @@ export function findCoordinator({ faults }: { faults: Faults }) {
           if (keyType !== group && keyType !== transaction) {
             throw new KafkaError('INVALID_REQUEST', `Unknown coordinator type ${keyType}.`);
           }
-          // Only transactions need a key: in old versions, a consumer without a group sends an empty group id.
+          // An empty key is invalid only for transactions. In old versions, a consumer without a group sends an empty group id.
           if (wanted === '' && keyType === transaction) {
             throw new KafkaError('INVALID_REQUEST', 'The transactional id must not be empty.');
           }

@@ -8,7 +8,7 @@ interface Mark {
   readonly isHeldBack: boolean;
 }
 
-/** The logs that a fetch waits for. */
+/** Lets a fetch without a session wait for new records in the logs that it has read. */
 export class AppendWait {
   readonly #marks = new Map<PartitionLog, Mark>();
 
@@ -20,8 +20,8 @@ export class AppendWait {
   }
 
   /**
-   * Resolves when about `missingBytes` were appended, a transaction has ended, a log was closed, `timeoutMs` have
-   * passed, or the signal is aborted. It may resolve too early: read again to be sure.
+   * Resolves when about `missingBytes` have been appended to the logs, a transaction has ended, a log is closed, `timeoutMs` have passed, or the
+   * signal is aborted. There may still be too few records to read, so the caller must check again.
    */
   until(
     missingBytes: number,

@@ -34,15 +34,15 @@ interface Entry {
   told: Pick<AnsweredPartition, 'highWatermark' | 'lastStableOffset' | 'logStartOffset'> | undefined;
 }
 
-/** The most partitions in a session, which limits the memory of a connection. A client that reads more gets no session. */
+/** The maximum number of partitions in a session, which limits a connection's memory. A client that reads more partitions gets no session. */
 const partitionsMax = 20_000;
 const int32Max = 0x7fff_ffff;
 
-/** The fetch sessions of a broker (KIP-227). A connection has at most one, which ends with it. */
+/** The fetch sessions of a broker (KIP-227). Each connection has at most one session, which ends when the connection closes. */
 export class FetchSessions {
   readonly #sessions = new WeakMap<AbortSignal, FetchSession | undefined>();
 
-  /** Returns the session that the request opens or continues, if any. Throws a `KafkaError` if the client must open a new one. */
+  /** Returns the session that the request opens or continues, or undefined if it uses none. Throws a `KafkaError` if the client must open a new session. */
   of({ signal, version }: RequestContext, request: FetchRequest): FetchSession | undefined {
     const { sessionId, sessionEpoch } = request;
     let session = this.#sessions.get(signal);
@@ -109,7 +109,7 @@ export class FetchSession {
     for (const name of forgottenTopicsData) for (const partition of name.partitions) this.#forget(name, partition);
   }
 
-  /** Returns the partitions to read now. */
+  /** Returns the partitions that the fetch must read because they may have changed, and resets the count of appended bytes. */
   due(): WantedTopic[] {
     this.#appendedBytes = 0;
     const topics: (TopicName & { partitions: Wanted[] })[] = [];
@@ -155,7 +155,7 @@ export class FetchSession {
     });
   }
 
-  /** Returns the responses without the partitions that have not changed, and remembers which offsets the client is sent. */
+  /** Removes the partitions that have not changed for the client from the responses. Remembers each partition's offsets for the next comparison. */
   news(responses: readonly AnsweredTopic[]): AnsweredTopic[] {
     return responses
       .map((topic) => {
@@ -178,7 +178,7 @@ export class FetchSession {
     const { told } = entry;
     const isSound = errorCode === 0 && answered.divergingEpoch === undefined;
     entry.told = isSound ? { highWatermark, lastStableOffset, logStartOffset } : undefined;
-    // A partition that had records goes to the end, so that every partition gets its turn.
+    // Move a partition that returned records to the end of the reading order, so that it cannot starve the other partitions.
     if (records.length > 0 && this.#active.delete(entry)) this.#active.add(entry);
     return !isSound || records.length > 0 || !isTold(told, highWatermark, lastStableOffset, logStartOffset);
   }

@@ -26,17 +26,17 @@ interface Parts {
 
 /** From this version on, topics have ids instead of names (KIP-516). */
 const topicIdsFrom = 13;
-/** The most bytes of records in a response, whatever the client asks for, because responses are built in memory. */
+/** A response holds up to this many bytes of records, or one larger batch, whatever the client asks for. The reason is that responses are built in memory. */
 const answerBytesMax = 64 * 1024 * 1024;
 /** The most bytes of records in all responses that are not fully sent. */
 const unsentBytesMax = 128 * 1024 * 1024;
-/** A response may have this many bytes even if memory is short, so that every reader makes progress. */
+/** Even if memory is short, a response may hold this many bytes of records, so that every reader makes progress. */
 const answerLeastBytes = 64 * 1024;
 /** The longest time that a fetch waits, so that the broker notices a dead connection. */
 const waitMaxMs = 5 * 60_000;
-/** Size of a partition in the answer, without records. */
+/** The estimated size of one partition's fields in a response, without its records. */
 const partitionBytes = 256;
-/** The most bytes of buffers to keep for later responses. This is enough for eight readers of old records at once. */
+/** The size limit of the pool of idle response buffers. It is enough for eight clients that read old records at the same time. */
 const idleBufferBytesMax = 8 * 1024 * 1024;
 const noRecords = Buffer.alloc(0);
 
@@ -48,8 +48,8 @@ interface Gathered {
 }
 
 /**
- * Fetch (key 1). `records` is never null, because several clients cannot handle that. A fetch that finds less than
- * `minBytes` waits for appends, as long as the client allows.
+ * Handles Fetch (key 1). A fetch that finds fewer than `minBytes` waits up to `maxWaitMs` for appends. A partition without records gets an empty
+ * buffer, because several clients cannot handle null.
  */
 export function fetch({ topics, clock, faults }: Parts) {
   const buffers = new BufferPool(idleBufferBytesMax, clock);

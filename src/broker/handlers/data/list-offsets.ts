@@ -6,7 +6,7 @@ import type { PartitionLog } from '../../storage/partition-log.ts';
 import type { Topics } from '../../topics/topics.ts';
 import { checkLeaderEpoch, eachPartition, partitionOf } from './partition-of.ts';
 
-/** Special timestamps (KIP-79, KIP-734, KIP-405, KIP-1005). */
+/** Negative timestamps ask for a special offset, such as the end or the start of the log (KIP-79, KIP-734, KIP-405, KIP-1005). */
 const latest = -1;
 const earliest = -2;
 const maxTimestamp = -3;

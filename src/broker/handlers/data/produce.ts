@@ -37,8 +37,8 @@ const abortableFrom = 11;
 const oneTurnPartitionsMax = 1_000;
 
 /**
- * Produce (key 0). Versions 0 to 2 are listed but refused: without them, librdkafka silently turns compression off.
- * With acks=0 there is no answer, so errors close the connection.
+ * Handles Produce (key 0). The broker advertises versions 0 to 2 although it refuses them, because librdkafka would otherwise silently turn
+ * compression off. A request with acks=0 gets no response, so the broker reports an error by closing the connection.
  */
 export function produce({ topics, transactions, faults }: Parts) {
   const append = async (
@@ -94,7 +94,7 @@ export function produce({ topics, transactions, faults }: Parts) {
       for (const { name, partitionData } of topicData) {
         const parts = [];
         for (const { index, records } of partitionData) {
-          // A usual request is appended in one turn, so that a waiting fetch gets all of it in one response.
+          // Yield to other clients only in very large requests. Others are appended in one turn, so that a waiting fetch gets all their records at once.
           if (++count > oneTurnPartitionsMax) await rest();
           parts.push(await append(name, index, records, options));
         }
@@ -129,7 +129,7 @@ function headerOf(bytes: Buffer): ReturnType<typeof readHeader> {
   try {
     return readHeader(bytes);
   } catch (error) {
-    // Record formats 0 and 1 also have their version at byte 16.
+    // Check whether the batch has the old record format 0 or 1. All formats store their version at byte 16.
     const name: KafkaErrorName =
       bytes.length > 16 && bytes[16]! < 2 ? 'UNSUPPORTED_FOR_MESSAGE_FORMAT' : 'CORRUPT_MESSAGE';
     throw new KafkaError(name, (error as Error).message, { cause: error });

@@ -3,7 +3,7 @@ import { deleteGroupsApi } from '../../../kafka/protocol/messages/delete-groups.
 import type { GroupCoordinator } from '../../groups/coordinator.ts';
 import { handler } from '../../server/handler.ts';
 
-/** DeleteGroups 0–2 (KIP-229). */
+/** Handles DeleteGroups, versions 0 to 2, which deletes empty groups and their offsets (KIP-229). */
 export const deleteGroups = (groups: GroupCoordinator) =>
   handler(deleteGroupsApi, {
     handle: async ({ access }, { groupsNames }) => {

@@ -4,7 +4,7 @@ import type { GroupCoordinator, GroupDescription } from '../../groups/coordinato
 import { handler } from '../../server/handler.ts';
 import { authorizedOperations, notAsked } from '../authorized-operations.ts';
 
-/** DescribeGroups 0–6. An unknown group has the state Dead. From version 6 on it is an error too (KIP-1043). */
+/** Handles DescribeGroups, versions 0 to 6. An unknown group has the state Dead. From version 6 on, it also gets an error code (KIP-1043). */
 export const describeGroups = (groups: GroupCoordinator) =>
   handler(describeGroupsApi, {
     handle: ({ version, access }, { groups: groupIds, includeAuthorizedOperations }) => ({

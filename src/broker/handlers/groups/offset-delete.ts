@@ -3,7 +3,7 @@ import type { GroupCoordinator } from '../../groups/coordinator.ts';
 import { handler } from '../../server/handler.ts';
 import { ofAllowedTopics, outcomesByTopic } from './topic-partitions.ts';
 
-/** OffsetDelete 0 (KIP-496). */
+/** Handles OffsetDelete, version 0, which deletes a group's committed offsets for the given partitions (KIP-496). */
 export const offsetDelete = (groups: GroupCoordinator) =>
   handler(offsetDeleteApi, {
     handle: async ({ access }, { groupId, topics }) => {

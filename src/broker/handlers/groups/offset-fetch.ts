@@ -9,7 +9,10 @@ interface Asked {
   readonly topics: ReadonlyArray<{ readonly name: string; readonly partitionIndexes: readonly number[] }> | null;
 }
 
-/** OffsetFetch 1–9. Version 2 can ask for all topics, 7 for stable offsets only (KIP-447), 8 for several groups. */
+/**
+ * Handles OffsetFetch, versions 1 to 9, which returns committed offsets. A request can ask for all topics from version 2 on, for stable offsets
+ * only from version 7 on (KIP-447), and for several groups from version 8 on.
+ */
 export const offsetFetch = (groups: GroupCoordinator) => {
   const topicsOf = ({ groupId, topics }: Asked, requireStable: boolean) => {
     const partitions =

@@ -27,7 +27,10 @@ export function offsetsToCommit(topics: Topics<Commit>): OffsetToCommit[] {
   );
 }
 
-/** Calls `act` with the partitions whose topics the client may use. Returns an outcome for each of the given partitions, in order. */
+/**
+ * Calls `act` with the partitions whose topics the client may use. Returns one code for each given partition, in order: either the result from
+ * `act` or the authorization error.
+ */
 export async function ofAllowedTopics<P extends { readonly topic: string }>(
   access: ClientAccess,
   partitions: readonly P[],
@@ -38,13 +41,13 @@ export async function ofAllowedTopics<P extends { readonly topic: string }>(
   return refusals.map((refusal) => (refusal === 'NONE' ? left.next().value! : refusal));
 }
 
-/** Returns the topics of a request with the outcome of each partition, in the same order. */
+/** Builds the topics of a response. `outcomes` has one code for each partition, in the order of the request. */
 export function outcomesByTopic(topics: Topics<Indexed>, outcomes: readonly KafkaErrorName[]) {
   const left = outcomes.values();
   return byTopic(topics, () => kafkaErrors[left.next().value!].code);
 }
 
-/** Returns the topics of a request with the same error for each partition. */
+/** Builds the topics of a response in which every partition of the request has the same error. */
 export function errorByTopic(topics: Topics<Indexed>, errorCode: number) {
   return byTopic(topics, () => errorCode);
 }

@@ -16,12 +16,12 @@ import { handler } from '../../server/handler.ts';
 
 type Entry = MessageValue<typeof alterClientQuotasApi.request>['entries'][number];
 
-/** Kafka stores these quotas as a LONG. */
+/** The largest valid quota. Kafka stores byte rates as signed 64-bit integers. */
 const rateMax = 2 ** 63;
 
 /**
- * AlterClientQuotas (key 49, KIP-546). Valid entries are applied together; the others each get an error. Quotas that
- * would not be enforced are refused: see `quotaKeys`.
+ * Handles AlterClientQuotas (key 49, KIP-546). All valid entries are applied together, and each invalid entry gets its own error. Only the
+ * quotas in `quotaKeys` can be set, because the broker enforces no others.
  */
 export function alterClientQuotas({ quotas, faults }: { quotas: ClientQuotas; faults: Faults }) {
   return handler(alterClientQuotasApi, {

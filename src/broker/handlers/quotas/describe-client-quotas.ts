@@ -13,7 +13,8 @@ const matchTypes = { exact: 0, default: 1, any: 2 } as const;
 const addressType = 'ip';
 
 /**
- * DescribeClientQuotas (key 48, KIP-546). With `strict`, the entity must not have other types than those in the filter.
+ * Handles DescribeClientQuotas (key 48, KIP-546), which lists the quotas that match a filter. With `strict`, an entity matches only if the
+ * filter names all its types. For example, a strict filter by user omits a quota for a user and a client id together.
  */
 export function describeClientQuotas(quotas: ClientQuotas) {
   return handler(describeClientQuotasApi, {

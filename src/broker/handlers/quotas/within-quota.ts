@@ -22,8 +22,8 @@ const clientOf = ({ clientId, connection }: RequestContext): QuotaClient => ({
 });
 
 /**
- * Produce with quotas. A request over the quota is carried out all the same; the client is told how long to wait, and the broker reads
- * nothing more from it meanwhile (KIP-219).
+ * Wraps the Produce handler to enforce quotas. A request that exceeds the quota is still carried out. The response tells the client how long to
+ * wait, and the broker handles no more requests of that connection during that time (KIP-219).
  */
 export function produceWithinQuota(produce: Handler, quotas: ClientQuotas, clock: Clock): Handler {
   return {
@@ -59,7 +59,7 @@ export function fetchWithinQuota(fetch: Handler, quotas: ClientQuotas): Handler 
       if (throttleTimeMs === 0) return response;
       quotas.refund('consumer_byte_rate', client, bytes);
       (response as ResponseHints).release?.();
-      // An existing session continues, but an empty response never opens a new one.
+      // Return the session id only if the client already has the session. A throttled response must not open a new session.
       const { sessionId, sessionEpoch } = body as FetchRequest;
       return sessionEpoch > 0 ? { throttleTimeMs, sessionId } : { throttleTimeMs };
     },

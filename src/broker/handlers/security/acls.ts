@@ -8,7 +8,7 @@ const { code, message } = new KafkaError(
 );
 const refused = { errorCode: code, errorMessage: message };
 
-/** DescribeAcls, CreateAcls and DeleteAcls (keys 29 to 31), answered like a Kafka without an authorizer. */
+/** Handles DescribeAcls, CreateAcls and DeleteAcls (keys 29 to 31). All return SECURITY_DISABLED, as Kafka does without an authorizer. */
 export const acls = [
   handler(describeAclsApi, { handle: () => refused }),
   handler(createAclsApi, {

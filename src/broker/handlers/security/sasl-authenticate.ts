@@ -3,7 +3,7 @@ import { saslAuthenticateApi } from '../../../kafka/protocol/messages/sasl-authe
 import type { BrokerAccess } from '../../security/broker-access.ts';
 import { handler } from '../../server/handler.ts';
 
-/** SaslAuthenticate (key 36) carries a SASL message. */
+/** Handles SaslAuthenticate (key 36), which logs the client in with the SASL message in the request. */
 export const saslAuthenticate = (access: Pick<BrokerAccess, 'logIn'>) =>
   handler(saslAuthenticateApi, {
     async handle({ connection }, { authBytes }) {

@@ -2,12 +2,12 @@ import { kafkaErrors } from '../../../kafka/protocol/errors.ts';
 import { saslHandshakeApi } from '../../../kafka/protocol/messages/sasl-handshake.ts';
 import { handler } from '../../server/handler.ts';
 
-/** There is no SCRAM, because the access file has hashes of tokens, which SCRAM cannot check. */
+/** The only supported SASL mechanism. SCRAM cannot work with the token hashes that the access file stores. */
 const mechanism = 'PLAIN';
 
 /**
- * SaslHandshake (key 17) chooses the mechanism. After version 0, the SASL messages come without request headers
- * (KIP-152).
+ * Handles SaslHandshake (key 17), in which the client chooses a SASL mechanism. If the handshake has version 0, the SASL message follows without
+ * a request header. With later versions, it follows in a SaslAuthenticate request (KIP-152).
  */
 export const saslHandshake = handler(saslHandshakeApi, {
   handle({ version, connection }, body) {

@@ -34,8 +34,8 @@ type Alter = (before: TopicOverrides, changes: readonly Change[]) => TopicOverri
 const operations = { set: 0, delete: 1, append: 2, subtract: 3 } as const;
 
 /**
- * Settings that the broker accepts and ignores, since it has neither replication nor Kerberos. Tools that move partitions set the
- * replication limits first.
+ * Broker settings that are accepted but ignored, since this broker has neither replication nor Kerberos. Tools that move partitions set the
+ * replication limits first, and would fail if these were refused.
  */
 const ignoredBrokerSettings = [
   'leader.replication.throttled.rate',

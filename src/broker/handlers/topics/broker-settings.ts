@@ -7,9 +7,9 @@ import { transactionalIdExpirationMs, transactionTimeoutMaxMs } from '../../txn/
 
 const minuteMs = 60_000;
 
-/** The broker's settings under Kafka's names, as far as they apply here. Programs read them for defaults and limits. */
+/** The broker's settings under Kafka's names, for those that apply to this broker. Clients read them to learn defaults and limits. */
 export interface BrokerSettings {
-  /** The defaults of topic settings, which no option changes. */
+  /** The default values of topic settings, such as `log.retention.ms`. The broker's options cannot change them. */
   readonly defaults: Readonly<Record<string, string>>;
   readonly options: Readonly<Record<string, string>>;
 }

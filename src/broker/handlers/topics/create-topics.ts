@@ -15,11 +15,11 @@ type Wanted = MessageValue<typeof createTopicsApi.request>['topics'][number];
 interface Parts {
   readonly topics: Topics;
   readonly faults: Faults;
-  /** The number of partitions of a topic that is requested with -1 partitions. */
+  /** The number of partitions to create if the request has -1, which asks for the default. */
   readonly defaultPartitions: number;
 }
 
-/** CreateTopics (key 19). A topic that fails does not affect the others. */
+/** Handles CreateTopics (key 19). If one topic cannot be created, the other topics of the request still are. */
 export function createTopics({ topics, faults, defaultPartitions }: Parts) {
   const createOne = async (wanted: Wanted, isTwice: boolean, validateOnly: boolean, access: ClientAccess) => {
     access.check('topic', wanted.name);

@@ -14,7 +14,7 @@ interface Parts {
   readonly brokerSettings: BrokerSettings;
 }
 
-/** DescribeConfigs (key 32). */
+/** Handles DescribeConfigs (key 32), which returns the settings of topics or of the broker. */
 export function describeConfigs({ topics, faults, brokerSettings }: Parts) {
   const entriesOf = (resourceType: number, resourceName: string, access: ClientAccess) => {
     if (resourceType === resourceTypes.topic) access.check('topic', resourceName);
@@ -24,7 +24,7 @@ export function describeConfigs({ topics, faults, brokerSettings }: Parts) {
         return describeTopicConfigs(topics.get(resourceName).overrides);
       case resourceTypes.broker:
         checkBroker(resourceName);
-        // The empty name stands for settings of the whole cluster. There are none.
+        // An empty name asks for the cluster-wide broker settings, and this broker has none.
         return resourceName === '' ? [] : describeBrokerConfigs(brokerSettings);
       case resourceTypes.brokerLogger:
       case resourceTypes.clientMetrics:
@@ -57,7 +57,7 @@ export function describeConfigs({ topics, faults, brokerSettings }: Parts) {
   });
 }
 
-/** Throws a `KafkaError` INVALID_REQUEST for another broker id. */
+/** Throws a `KafkaError` INVALID_REQUEST unless the name is this broker's id or is empty, which means all brokers. */
 export function checkBroker(resourceName: string): void {
   if (resourceName === '' || resourceName === String(brokerId)) return;
   throw new KafkaError('INVALID_REQUEST', `This is broker ${brokerId}, not ${resourceName}.`);

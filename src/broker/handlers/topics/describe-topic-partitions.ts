@@ -8,7 +8,7 @@ import type { Topics } from '../../topics/topics.ts';
 import { authorizedOperations } from '../authorized-operations.ts';
 import { describeTopic } from './metadata.ts';
 
-/** Kafka's `max.request.partition.size.limit`. */
+/** The maximum number of partitions in one response, like Kafka's `max.request.partition.size.limit`. */
 const partitionsPerPageMax = 2_000;
 
 /** DescribeTopicPartitions (key 75) describes topics like Metadata, but in pages, sorted by name. An empty list asks for all topics. */

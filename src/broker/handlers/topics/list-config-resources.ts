@@ -7,7 +7,7 @@ import { resourceTypes } from './config-entries.ts';
 /** The first version in which a request can name resource types. Version 0 lists only client metrics. */
 const typesFrom = 1;
 
-/** ListConfigResources (key 74). There are no groups or client metrics with settings. */
+/** Handles ListConfigResources (key 74), which lists the broker, its logger and all topics. Groups and client metrics have no settings here. */
 export function listConfigResources(topics: Topics) {
   const known: readonly number[] = Object.values(resourceTypes);
   return handler(listConfigResourcesApi, {

@@ -32,7 +32,7 @@ export const describeTopic = ({ leaderEpoch }: Topics, topic: Topic) => ({
   })),
 });
 
-/** Metadata (key 3). An empty topic list means all topics in version 0; later versions use null for that. */
+/** Handles Metadata (key 3), which describes the broker and topics. To ask for all topics, version 0 sends an empty list, and later versions send null. */
 export function metadata({ topics, faults, autoCreatedPartitions }: Parts) {
   const find = async (
     { name, topicId }: { name: string | null; topicId: string },
@@ -81,7 +81,7 @@ export function metadata({ topics, faults, autoCreatedPartitions }: Parts) {
       for (const { name, topicId } of isAll ? [] : wanted) {
         await rest();
         described.push({
-          // Older versions do not allow null.
+          // Before version 12, a topic's name in the response must not be null.
           name: name ?? (version >= 12 ? null : ''),
           topicId,
           ...(await faults.part('Looking up a topic', async () =>

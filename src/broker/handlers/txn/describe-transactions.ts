@@ -4,7 +4,7 @@ import type { ClientAccess } from '../../security/client-access.ts';
 import { type Handler, handler } from '../../server/handler.ts';
 import type { TransactionCoordinator } from '../../txn/coordinator.ts';
 
-/** DescribeTransactions, version 0 (KIP-664). */
+/** Handles DescribeTransactions, version 0, which returns the state of the given transactional ids (KIP-664). */
 export function describeTransactions(transactions: TransactionCoordinator): Handler {
   const describe = (transactionalId: string, access: ClientAccess) => {
     if (transactionalId === '') return failed(transactionalId, 'INVALID_REQUEST');

@@ -5,15 +5,14 @@ import type { TransactionCoordinator } from '../../txn/coordinator.ts';
 import { matchingIds } from '../../txn/id-pattern.ts';
 import { transactionStatuses } from '../../txn/transaction-state.ts';
 
-/** Kafka's transient states. Transactions are never in them here, but clients may filter by them. */
+/** Transaction states that exist in Kafka but never occur in this broker. A client's filter may still name them. */
 const transientStatuses: readonly string[] = ['Dead', 'PrepareEpochFence'];
 
 /**
- * ListTransactions, versions 0 to 2 (KIP-664).
+ * Handles ListTransactions, versions 0 to 2, which lists transactional ids (KIP-664).
  *
- * - 1: filters by duration (KIP-994). As in Kafka, an id without a transaction counts as started in 1970.
- *
- * - 2: filters by a regular expression (KIP-1152).
+ * Version 1 adds a filter by duration (KIP-994). As in Kafka, an id that has not begun a transaction counts as started in 1970, so it passes
+ * that filter. Version 2 adds a filter by regular expression (KIP-1152).
  */
 export function listTransactions(transactions: TransactionCoordinator, clock: Clock): Handler {
   return handler(listTransactionsApi, {

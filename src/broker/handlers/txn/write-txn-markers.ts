@@ -18,7 +18,7 @@ export function writeTxnMarkers({ targets, faults }: { targets: TransactionTarge
     if (!targets.hasPartition(topic, partition)) {
       throw new KafkaError('UNKNOWN_TOPIC_OR_PARTITION', 'This partition does not exist.');
     }
-    // With a later epoch, the partition would reject the coordinator's own markers from then on.
+    // Accept only the coordinator's own epoch. After a marker with a later epoch, the partition would reject the coordinator's markers for this producer.
     if (marker.coordinatorEpoch !== coordinatorEpoch) {
       throw new KafkaError('TRANSACTION_COORDINATOR_FENCED', `The coordinator epoch is ${coordinatorEpoch}.`);
     }
