@@ -114,7 +114,7 @@ export class Engine {
   async #describe(statement: Statement, route: Route, tables: string[], task: Task): Promise<NamedDescription> {
     const shapes = tables.length === 0 ? [] : await this.#duck.shapes(tables, task);
     const { postgres, catalogue } = await this.#parts;
-    // The parser resolves constants such as 'orders'::regclass.
+    // PostgreSQL resolves constants such as 'orders'::regclass while it parses, so the tables must exist even to describe the statement.
     if (tables.length === 0 && catalogue.needsOf(route) !== 'nothing') catalogue.list(await tablesFor(task));
     for (const shape of shapes) catalogue.define(shape);
     try {

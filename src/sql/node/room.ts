@@ -3,9 +3,9 @@ import { BitacoraError } from '../../runtime/errors.ts';
 import { processBytesMin } from '../limits.ts';
 
 export interface MemoryFacts {
-  /** BITACORA_SQL_PROCESSES_MAX. */
+  /** The setting BITACORA_SQL_PROCESSES_MAX. */
   readonly processesMax: number;
-  /** BITACORA_SQL_MEMORY_MAX, if it is set. */
+  /** The setting BITACORA_SQL_MEMORY_MAX, if it is set. */
   readonly bytesMax: number | undefined;
   /** The setting MEMORY_MAX. This memory is reserved for the tables, so SQL may not use it even while the tables need less. */
   readonly tablesBytesMax: number;
