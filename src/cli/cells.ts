@@ -8,14 +8,14 @@ export type Cells = readonly (string | undefined)[];
 
 export interface EntryColumns {
   readonly names: readonly string[];
-  /** Whether one more column follows, for values that are not objects. */
+  /** Whether an extra column follows those in `names`. It holds the values that are not JSON objects. */
   readonly hasOthers: boolean;
   /** The number of fields that got no column. */
   readonly fieldsLeftOut: number;
   cellsOf(entry: string): Cells;
 }
 
-/** The name of the member under which an included row has its own includes. */
+/** The JSON member of an included row that holds the row's own, nested includes. */
 const nested = '$included';
 
 /**
@@ -32,7 +32,7 @@ export function entryColumns(entries: readonly string[], fields: readonly string
     const steps = JSON.parse(path) as string[];
     // In a path of more than two steps, the second step is `$included`, which the column's name leaves out.
     let name = (steps.length > 2 ? steps.toSpliced(1, 1) : steps).join('.');
-    // An include may have the name of a field, such as its foreign key.
+    // Make the column name unique, because an include may have the same name as a field, such as its foreign key.
     while (names.has(name)) name += '_';
     names.add(name);
     return name;
@@ -45,7 +45,7 @@ export function entryColumns(entries: readonly string[], fields: readonly string
   return { names: [...own.names, ...added], hasOthers: own.hasOthers, fieldsLeftOut, cellsOf };
 }
 
-/** Returns the paths from `includedCells` that need a column, in the order of the includes. */
+/** Returns the paths of all included fields that need a column, grouped by include. Each path is a JSON array of names, such as `["customer","name"]`. */
 function includedPaths(entries: readonly string[]): string[] {
   const byInclude = new Map<string, Set<string>>();
   const filled = new Set<string>();
@@ -62,7 +62,10 @@ function includedPaths(entries: readonly string[]): string[] {
   return paths.filter((path) => filled.has(path) || !parents.has(path));
 }
 
-/** Returns a cell for each field of an included row, and one for each included list. A path is a JSON array of names. */
+/**
+ * Flattens an entry's `included` object into cells: one for each field of an included row, and one for each included list. A cell has its path as a
+ * JSON array of names, its JSON value, and the name of its top-level include.
+ */
 function includedCells(
   included: string,
   above: readonly string[] = [],

@@ -8,11 +8,14 @@ import { type ConfigFile, fileOptions } from '../server/config-file.ts';
 import { options } from '../server/options.ts';
 import type { Output } from './output.ts';
 
-/** A command whose `takes` is this text treats its argument as the value of --config-file. */
+/** The value of `takes` for a command whose optional argument is the path of a configuration file. The argument then counts as --config-file. */
 export const configFileArgument = '[CONFIG_FILE]';
 
 export interface CliContext {
-  /** The environment variables. When a command runs, its flags and the options of CONFIG_FILE are included as variables. */
+  /**
+   * The environment variables. In the context that a command's `run` gets, they also include the values of the flags and of CONFIG_FILE, under their
+   * variable names.
+   */
   readonly environment: NodeJS.ProcessEnv;
   readonly stdin: Readable;
   readonly output: Output;
@@ -26,7 +29,7 @@ export interface CommandInput<O> {
   readonly flags: ValuesOf<O>;
   readonly positionals: readonly string[];
   readonly file?: ConfigFile | undefined;
-  /** The source of each flag's value, by the flag's name. A flag that has its default value is not listed. */
+  /** Where each option's value came from (a flag, a variable or the file), by the option's name. An option that has its default value is not listed. */
   readonly sources?: ReadonlyMap<string, string>;
 }
 
@@ -40,7 +43,7 @@ export interface Command<O = Options, Input = CommandInput<O>> {
    */
   readonly takes?: string;
   readonly flags: O;
-  /** Flags that the help leaves out, because a note refers to them. */
+  /** Flags that the help does not list one by one, because one of the command's `notes` mentions them as a group. */
   readonly unlistedFlags?: Options;
   /** Whether the command is a server, which runs until it is stopped. */
   readonly isServer?: true;
@@ -58,8 +61,8 @@ export const toolConfigFile = {
 const fileVariables = new Set([...fileOptions.values()].map(({ env }) => env));
 
 /**
- * Defines a command. It infers the types of the flags for `run`, and erases them so that all commands fit into one list. The command also gets the
- * flag --config-file if such a file can set one of its options.
+ * Defines a command. The types of its flags are inferred for `run`, and then erased so that all commands fit into one list. If a configuration file
+ * can set one of the command's options, the flag --config-file is added.
  */
 export function command<const O extends Options>(definition: Command<O>): Command {
   const takesFile = Object.values(definition.flags).some((flag) => takesValue(flag) && fileVariables.has(flag.env));

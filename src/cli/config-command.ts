@@ -105,8 +105,8 @@ export const configCommand = command({
 });
 
 /**
- * Returns a warning if the view filters rows by a claim, but no index of the table begins with a field that is compared with a claim. An index also
- * counts if only other fields of the view's filter come before that field.
+ * Returns a warning if the view filters rows by a JWT claim, and no index of the table supports that filter. An index supports it if the index has a
+ * field that is compared with a claim, and all fields before that one are also in the view's filter.
  */
 function indexWarning({ name, indexes }: TableSettings, view: NamedView): string | undefined {
   const { claimed, tested } = view;
@@ -129,20 +129,24 @@ function accessWarnings({ accessFile: path, issuers = [], tables }: Config): str
     const { jwtLines } = new AccessList({ path, clock: systemClock, logger: loggerTo() });
     return warningsOf(jwtLines, issuers, namesIn(tables));
   } catch (error) {
-    // Earlier releases had no issuers and did not read the access file here, so users without issuers may run this check on a template of the file.
+    // Without issuers, a mistake is only a warning. Earlier releases did not read the access file here, so their users may run this check on a
+    // template of the file, and that must keep working.
     if (issuers.length > 0) throw error;
     return [`A node would not start with this file: ${(error as Error).message}`];
   }
 }
 
-/** Returns the source as the report shows it. A source in a file ends with the option's name, which is cut off because the row shows it already. */
+/**
+ * Formats the origin of an option's value for the report. An origin in a file ends with the option's name, which is removed because the row shows it
+ * already.
+ */
 function sourceText(source: string | undefined): string {
   return source?.replace(/: \w+$/, '').replace(/^the text in /, '') ?? byDefault;
 }
 
 function valueText(option: Option, source: string | undefined, variables: NodeJS.ProcessEnv): string {
   if (source === undefined) return option.default ?? option.defaultNote ?? '';
-  // Values from a client.properties are hidden too. A line there may be joined with the next line by mistake, so any value may contain a secret.
+  // Values from a client.properties file are hidden too. Two of its lines may be joined by mistake, so any value may contain a secret.
   if (option.secret || option.hidden || source === options.kafkaConfigFile.env) return hidden;
   const text = variables[option.env!]!;
   return mayHaveSecret(text) ? hidden : text;

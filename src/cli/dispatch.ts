@@ -23,7 +23,7 @@ export async function dispatch(
   context: CliContext,
 ): Promise<number> {
   const { output } = context;
-  // Notes are escaped, because they quote text from servers, files and keys.
+  // Escape control characters in notes, because notes quote text from servers, files and keys.
   const note = (line: string): void => context.note(printable(line));
   const words = withDefault(argv);
   const command = commands.find(({ path }) => path.every((word, i) => words[i] === word));

@@ -61,8 +61,8 @@ function unchecked(topic: string): (error: Error) => Problem {
 }
 
 /**
- * Returns the names of the clusters that serve the topics. A cluster that is named after one of the topics is left out, because the check of that
- * topic's rights covers the cluster's topic too.
+ * Returns the names of the clusters that serve the topics, so that the rights to their `NAME-members` topics can be checked. A cluster that is named
+ * after one of the topics is left out, because the check of that topic includes its `-members` topic.
  */
 function clusterNames({ kafka, nodes }: Findings, topics: Examination['topics'], given: string | undefined): string[] {
   if (typeof kafka === 'string') return [];

@@ -22,14 +22,14 @@ type Facts = readonly (readonly [id: string, facts: NodeFacts & { readonly clock
 
 type Harm = 'fails' | 'risks';
 
-/** Clocks that differ by more than this are reported. Machines that use NTP stay within it. */
+/** A clock is reported if it differs from this machine's clock by more than this. Machines that use NTP stay within this limit. */
 const clocksDifferMsMax = 1_000;
 /** A node is reported once it has used this share of its memory. At 90%, it refuses new values. */
 const memoryPercentMax = 80;
 const fullPercent = 90;
 /**
- * Another partitioner counts as a better fit only if its share of matching keys is higher by more than this many percentage points. Some keys match
- * any partitioner by chance.
+ * The lead, in percentage points, by which another partitioner must match more keys than the current one to count as a better fit. A lead is needed
+ * because some keys match any partitioner by chance.
  */
 const leadPercentMin = 5;
 const mebibyte = 1024 * 1024;
@@ -84,8 +84,8 @@ function withKeys({ problem, advice }: Problem, keys: readonly string[]): Proble
 }
 
 /**
- * Returns notes on settings that would suit a topic better, and on when its values vanish. If the nodes do not allow retention, `faultsOf` reports the
- * vanishing values as a problem instead.
+ * Returns notes that suggest better settings for the topics, and that say when retention deletes their values. If the nodes do not allow retention,
+ * there is no note on it, because `faultsOf` reports it as a problem.
  */
 export function notesOf({ facts: all, topics }: Examination): string[] {
   const facts = [...all].flatMap(([id, each]) => (typeof each === 'string' ? [] : [[id, each] as const]));
@@ -127,7 +127,7 @@ function hasRecords(topic: string, facts: NodeFacts): boolean {
 }
 
 export function topicsOf({ settings, tables }: NodeFacts): string[] {
-  // Only valid topic names pass, because the report puts them into commands, and the response may have come from any server.
+  // Keep only valid topic names. The report puts them into shell commands, and the response may have come from any server.
   return (settings.KAFKA_TOPIC ?? Object.keys(tables).join()).split(',').filter((name) => /^[\w.-]+$/.test(name));
 }
 
@@ -147,7 +147,7 @@ function serving(topic: string, facts: Facts): Facts {
 }
 
 function absence({ kafka, nodes }: Findings): Problem[] {
-  // If a broker does not respond, it may be the one that has the heartbeats of the nodes.
+  // Report missing nodes only if all brokers respond, because a silent broker may be the one that stores the nodes' heartbeats.
   const isComplete = typeof kafka === 'object' && kafka.brokers.every(({ state }) => state === 'responding');
   if (nodes.length > 0 || !isComplete) return [];
   const advice = 'Start one with "bitacora start". If nodes use PEERS or ZOOKEEPER_HOST, name them: HOST:PORT.';
@@ -169,7 +169,7 @@ function faultsOfTopic(
   }
   // A topic that no node serves yet is checked against the settings of all nodes.
   const own = serving(topic, facts);
-  // A table of records takes any topic, and never writes to it.
+  // Skip the checks for a table of records, because it accepts any topic settings and never writes.
   if (own.length > 0 && own.every(([, each]) => hasRecords(topic, each))) return [];
   const nodes = own.length > 0 ? own : facts;
   const maxMessageBytes = Math.max(0, ...nodes.map(([, each]) => each.maxMessageBytes));
@@ -306,7 +306,7 @@ function peerFaults(id: string, { peers: { known, reachable } }: NodeFacts, node
       },
     ];
   }
-  // `nodes` counts only the nodes that respond to this command. The others are reported as problems of their own.
+  // `nodes` counts only the nodes that respond to this command. A node that does not respond is reported as a separate problem.
   if (reachable >= nodes - 1) return [];
   return [
     {

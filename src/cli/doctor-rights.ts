@@ -38,7 +38,10 @@ export async function rightsFaults(brokers: Brokers, topic: string, isReadOnly: 
   return problems;
 }
 
-/** Reports the rights that a node with this login would lack for the topic of a cluster that is not named after one of its tables' topics. */
+/**
+ * Reports the rights that a node with this login would lack for the topic `NAME-members`, in which the nodes of the cluster `name` find each other.
+ * It is needed only if the cluster is not named after a served topic, since `rightsFaults` covers that case.
+ */
 export async function clusterRightsFaults(brokers: Brokers, name: string): Promise<Problem[]> {
   const topic = name + membersSuffix;
   const { missing } = await topicRights(brokers, topic);

@@ -87,8 +87,8 @@ async function* entryPages(flags: DumpFlags, note: (line: string) => void): Asyn
 }
 
 /**
- * Returns the next page of the scan. The request includes the position of the first page. A node refuses that position if the table's topic has
- * changed, so a dump never mixes two topics.
+ * Returns the scan's next page, which begins after the key `after`. `position` is the position of the first page, or '' for the first request. A node
+ * refuses that position if the table's topic has changed, so a dump never mixes two topics.
  */
 async function scanPage(flags: DumpFlags, after: Buffer | undefined, position: string): Promise<string> {
   const query = { after, where: flags.where, limit: pageEntries, consistency: position === '' ? undefined : 'session' };

@@ -27,7 +27,10 @@ export function entryLine(json: string, destination: Destination): Buffer {
   return Buffer.concat([escaped(Buffer.from(key, keyEncoding), destination), ...rest, Buffer.from('\n')]);
 }
 
-/** Returns an entry's value as `bitacora set` takes it. Text and bytes stay as they are. A value that the table's format has decoded becomes JSON. */
+/**
+ * Returns the bytes of an entry's value, in the form that `bitacora set` accepts. Text and binary values stay as they are. A value that the table's
+ * format has decoded is returned as JSON.
+ */
 export function valueBytes(json: string): Buffer {
   const { value, encoding } = JSON.parse(json) as EntryJson;
   return typeof value === 'string' ? Buffer.from(value, encoding) : Buffer.from(memberOf(json, 'value'));

@@ -24,7 +24,7 @@ const defaultPort = 8092;
 const viewAddress: OptionType<string> = {
   label: 'the address of a view, such as #/keys/orders',
   placeholder: 'ADDRESS',
-  // The address goes into a link and into the header of a redirect, which take only printable ASCII.
+  // Percent-encode all but printable ASCII, because the address goes into a link and into the `Location` header of a redirect.
   parse: (text) =>
     /^#?(\/(?:keys|changes|sql)\/.+)$/s.exec(text)?.[1]?.replace(/[^!-~]+/g, (other) => percentEncoded(other)),
 };
@@ -114,7 +114,7 @@ export function readerSetUp(values: ValuesOf<typeof readerOptions>, { environmen
   const { brokerPort } = readOptions({ brokerPort: options.brokerPort }, [], environment).values;
   const kafkaClientId = values.kafkaClientId ?? 'bitacora-explore';
   const all = { ...readOptions(options, [], {}).values, ...values, brokerPort, kafkaClientId, readTimeoutMs };
-  // The suggested configuration file has a client id only if the user has set one.
+  // Restore the user's own client id, so that a suggested configuration file does not get the default id of `explore`.
   const config = { ...nodeConfig(all), kafkaClientId: values.kafkaClientId };
   for (const problem of config.schemaFiles?.check() ?? []) note(`bitacora: warning: ${problem}`);
   const connection = withRenewal(config.kafka, environment, logger, systemClock);
@@ -126,8 +126,8 @@ export function readerSetUp(values: ValuesOf<typeof readerOptions>, { environmen
 }
 
 /**
- * Parses the options again, and treats the argument `kafka` as the value of --broker-list or --kafka-config-file. The other flags need not be passed,
- * because the context's environment already has them as variables.
+ * Parses the options again to include the positional argument `kafka`. It counts as --kafka-config-file if it names a file, and as --broker-list
+ * otherwise. The other flags need not be passed, because the context's environment already has them as variables.
  */
 export function readWith<O extends Options>(
   known: O,

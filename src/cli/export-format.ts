@@ -74,7 +74,7 @@ export class ExportDecoder {
     return this.#header;
   }
 
-  /** Returns the records that the chunk completes. */
+  /** Decodes the next chunk of the export. Returns the records whose lines end in this chunk. */
   push(chunk: Buffer): ExportedRecord[] {
     return this.#decode(this.#splitter.push(chunk));
   }
@@ -105,7 +105,7 @@ export class ExportDecoder {
     return records;
   }
 
-  /** Call this at the end of the input. */
+  /** Checks that the export is complete, and throws a `FatalError` if it is not. Call it at the end of the input. */
   finish(): void {
     const { lines } = this.#splitter.finish();
     const last = lines.find((line) => !isBlank(line));
@@ -162,7 +162,7 @@ function headerOf(line: Buffer): ExportHeader {
   try {
     json = JSON.parse(line.toString('utf8'));
   } catch {
-    // The check below reports a line that is not JSON.
+    // Ignore the error. `json` stays undefined, so the check below reports that the input is not an export.
   }
   if (json?.format !== format) throw new FatalError('the input is not an export: make one with "bitacora export"');
   if (json.version !== version) {

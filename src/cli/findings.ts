@@ -4,7 +4,7 @@ import type { ClusterState, ControllerState } from '../kafka/cluster-state.ts';
 export interface NodeState {
   /** The node's id, as `host:port`. */
   readonly id: string;
-  /** The address at which this command reaches the node. It is absent if the id is that address. */
+  /** The address at which this command reaches the node. It is absent if it equals `id`. */
   readonly address?: string;
   /** The health that the node reports, or the reason why there is no report, such as "does not respond". */
   readonly health: Health | string;
@@ -21,7 +21,7 @@ export interface Findings {
   readonly kafka: ClusterState | string;
   /** Whether TLS or the login failed. `kafka` then has the reason. */
   readonly isLoginRefused?: boolean;
-  /** Advice for a refused login, as a part of a sentence. It is absent if the brokers give no reason. */
+  /** Advice on how to fix a refused login, as a phrase without a capital letter or a period. It is absent if the brokers give no reason. */
   readonly loginAdvice?: string;
   /** The state of Kafka's controllers. The list is empty if they do not respond, and undefined if this user may not ask for them. */
   readonly controllers: readonly ControllerState[] | undefined;

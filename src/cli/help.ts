@@ -8,7 +8,7 @@ const widthMax = 110;
 export function commandHelp(command: Command): string {
   const { path, summary, takes, isServer, unlistedFlags = {}, notes = [], examples = [] } = command;
   const flags = Object.fromEntries(Object.entries(command.flags).filter(([name]) => !(name in unlistedFlags)));
-  // All tools share the options for the connection to Kafka.
+  // The options for the connection to Kafka get their own section, because all commands other than servers share them.
   const isShared = (name: string) => !isServer && name in kafkaOptions;
   const own = Object.fromEntries(Object.entries(flags).filter(([name]) => !isShared(name)));
   const usage = ['bitacora', ...path, takes, Object.keys(flags).length > 0 && '[OPTIONS]'].filter(Boolean);

@@ -11,7 +11,10 @@ import { progressTo } from './output.ts';
 import type { LoggedRecord } from './record-json.ts';
 import { anyText } from './value-types.ts';
 
-/** While an import checks that the topic's existing records come from this export, it buffers new records. It fails if they exceed this many bytes. */
+/**
+ * The most bytes of new records that an import buffers while it checks that the topic's existing records come from this export. Above this limit, the
+ * import fails.
+ */
 const heldBytesMax = 256 * 1024 * 1024;
 /** The file is read in chunks of this size. With larger chunks, more records live long enough for the garbage collector to copy them. */
 const chunkBytes = 128 * 1024;
@@ -101,7 +104,7 @@ class ImportTarget {
   readonly #options: ImportOptions;
   readonly #writer: RecordWriter;
   readonly #present: ReadonlyMap<number, Present>;
-  /** The partitions whose last existing record has not come up in the export yet. New records are held back until this set is empty. */
+  /** The partitions whose last existing record has not yet been matched with a record of the export. New records are buffered until this set is empty. */
   readonly #unconfirmed: Set<number>;
   #held: ExportedRecord[] = [];
   #heldBytes = 0;
@@ -173,7 +176,7 @@ class ImportTarget {
     await this.#writer.add(confirmed);
   }
 
-  /** Call this when the export is complete. */
+  /** Waits for all writes, checks that nobody else has written to the topic, and runs --verify. Call it after the whole export has been added. */
   async finish(): Promise<void> {
     if (this.#unconfirmed.size > 0) throw this.#otherRecordsError();
     await this.#writer.finish();

@@ -38,7 +38,7 @@ export function includeOf(values: readonly string[]): Include | undefined {
   return { parameter: json, json };
 }
 
-/** Returns an error that advises an upgrade if the node has refused a request because it is too old for includes. Returns other errors unchanged. */
+/** Converts the error of a node that is too old for includes into one that advises an upgrade. Returns any other error unchanged. */
 export function explainInclude<E>(flags: { readonly node: string }, error: E): E | NodeError {
   const isOlder =
     error instanceof NodeError &&
@@ -47,7 +47,7 @@ export function explainInclude<E>(flags: { readonly node: string }, error: E): E
   return isOlder ? olderNode(flags, 'includes', error) : error;
 }
 
-/** Returns the names of the included lists that were truncated in these entries. Names have no array index: `lines.3.parts` becomes `lines.parts`. */
+/** Returns the names of the included lists that were truncated in these entries. Array indexes are removed, so `lines.3.parts` becomes `lines.parts`. */
 export function cutLists(entries: readonly string[]): string[] {
   const paths = entries.flatMap((entry) => JSON.parse(memberOf(entry, 'cut') || '[]') as string[]);
   return [...new Set(paths.map((path) => path.replace(/\.\d+\./, '.')))];

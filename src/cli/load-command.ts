@@ -135,7 +135,10 @@ async function preview(file: RowFile, output: Output): Promise<void> {
   }
 }
 
-/** Checks the rows against the target, and removes their key ids from `stale`. Pass the ids of all stored keys, so that the keys to delete remain. */
+/**
+ * Checks that the target accepts all rows. With --sync, `stale` must hold the ids of all stored keys. The ids of the file's keys are removed from it,
+ * which leaves the keys to delete.
+ */
 async function check(
   file: RowFile,
   target: LoadTarget,
@@ -150,7 +153,10 @@ async function check(
   await checkRows(file, target, stale, (rows) => progress(`${counted(rows, 'row')} checked`));
 }
 
-/** Writes the rows, and deletes the `stale` keys. Then it writes the rows with the keys in `hidden` again, because the deletions may have hidden them. */
+/**
+ * Writes the rows, and then deletes the `stale` keys. Last, it rewrites the rows whose keys are in `hidden`, because a deleted key may be another
+ * spelling of such a key, and its tombstone would hide the row.
+ */
 async function write(
   file: RowFile,
   stale: ReadonlySet<string>,

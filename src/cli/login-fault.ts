@@ -12,7 +12,10 @@ export async function diagnosisOf(error: unknown, connection: KafkaConnection): 
   return [...layers(error)].some(mayBeCausedByLogin) ? diagnose(connection, systemClock) : undefined;
 }
 
-/** Returns the result of `diagnosisOf` as a `FatalError`, or undefined if there is no diagnosis. The message begins with "cannot" and `doing`. */
+/**
+ * Returns a `FatalError` that explains which TLS or login setting made the connection fail, or undefined if none is found to be wrong. `doing` names
+ * the action for the message, as in "cannot list topics: …".
+ */
 export async function loginFault(
   cause: unknown,
   doing: string,

@@ -6,7 +6,10 @@ export interface Health {
   readonly details: unknown;
 }
 
-/** Returns a server for `/metrics`, and for `/health` if `health` is given. It needs no login. `health` is also called before the metrics are read. */
+/**
+ * Returns an HTTP server for `/metrics`, and for `/health` if `health` is given. It needs no login. A request for `/metrics` calls `health` first, so
+ * that callback can refresh the data behind the metrics.
+ */
 export function metricsServer(metrics: Metrics, health?: () => Promise<Health>): Server {
   return createServer((request, response) => {
     response.setHeader('Cache-Control', 'no-cache');

@@ -37,7 +37,7 @@ export interface NodeRequest {
 
 /** The timeout is longer than a node waits for Kafka by default, so that the node can report the outcome of a write. */
 const timeoutMs = 30_000;
-/** With these error codes, the request has not reached the node. */
+/** Matches the network errors which prove that the request did not reach the node. */
 const notSent = /^(ECONNREFUSED|ENOTFOUND|EAI_AGAIN|EHOSTUNREACH|ENETUNREACH|UND_ERR_CONNECT_TIMEOUT)$/;
 
 /** The error for a request that the node has refused, or whose outcome is unknown. */
@@ -63,7 +63,7 @@ export class NodeError extends FatalError {
   }
 }
 
-/** Returns the JSON of a response. Throws a `NodeError` unless the request has succeeded. */
+/** Sends a request to a node, and returns the JSON text of the response. Throws a `NodeError` if the request fails. */
 export async function askNode(flags: ValuesOf<typeof nodeFlags>, request: NodeRequest): Promise<string> {
   const response = await openResponse(flags, { signal: AbortSignal.timeout(timeoutMs), ...request });
   return (await response.text().catch((error) => fail(flags.node, error, request))).trimEnd();

@@ -10,7 +10,7 @@ const retryCapMs = 5_000;
 
 export interface StreamEvents {
   opened?(response: Response): void;
-  /** Called once for each outage. */
+  /** Is called when the connection breaks. Failed attempts to reconnect do not call it again. */
   lost(): void | Promise<void>;
 }
 
@@ -28,8 +28,8 @@ export class NodeStream {
   }
 
   /**
-   * Yields the lines that are JSON objects, until `stop` aborts. It calls `request` for each connection. It throws any error of the first attempt,
-   * and later only a `NodeError` that is not temporary.
+   * Yields the response's lines that are JSON objects, until `stop` aborts. `request` is called to build the request for each new connection. Before
+   * the first successful connection, any error is thrown. After it, only a permanent `NodeError` is thrown, and other errors lead to a reconnect.
    */
   async *lines(request: () => NodeRequest): AsyncGenerator<string, void> {
     const stop = this.#stop;

@@ -8,7 +8,7 @@ import { type LoggedRecord, recordToJson } from './record-json.ts';
 
 const progressEveryMs = 2_000;
 
-/** A stream with backpressure. If its reader goes away (`| head`), further writes do nothing. */
+/** Writes a command's output to a stream, with backpressure. If the reader goes away, as with `| head`, further writes do nothing. */
 export class Output {
   readonly #stream: Writable;
   readonly #closed = new AbortController();
@@ -41,12 +41,12 @@ export class Output {
     return () => this.#stream.off('resize', listener);
   }
 
-  /** Aborts when the reader has gone away. */
+  /** A signal that aborts when the reader has gone away, or a write has failed. */
   get closed(): AbortSignal {
     return this.#closed.signal;
   }
 
-  /** Resolves once there is room for more. Rejects with a `FatalError` if the stream fails, as on a full disk. */
+  /** Writes the chunk, and resolves once the stream has room for more. Rejects with a `FatalError` if the stream fails, as on a full disk. */
   async write(chunk: string | Uint8Array): Promise<void> {
     this.#check();
     this.#hasWritten = true;
@@ -63,10 +63,10 @@ export class Output {
     return this.line(JSON.stringify(value, null, 2));
   }
 
-  /** Resolves once everything has left the process. */
+  /** Resolves once all written data has been passed to the operating system. */
   async flush(): Promise<void> {
     this.#check();
-    // Nothing is flushed if nothing was written, because even an empty write can fail, and that must not end a server that only logs.
+    // Skip the flush if nothing was written. Even the empty write below can fail, and that must not end a server that only logs.
     if (this.closed.aborted || !this.#hasWritten) return;
     await new Promise<void>((resolve) => {
       this.closed.addEventListener('abort', () => resolve(), { once: true });
@@ -92,7 +92,7 @@ export function progressTo(note: (line: string) => void): (line: string) => void
 
 type Cell = string | number | undefined;
 
-/** Aligns columns with spaces, numbers to the right. An empty cell becomes a dash. */
+/** Formats rows as a text table. Columns are padded with spaces, and numbers are aligned to the right. An empty cell becomes a dash. */
 export function textTable(headings: readonly string[], rows: ReadonlyArray<readonly Cell[]>): string {
   const texts = rows.map((row) =>
     row.map((cell) => (cell === undefined || cell === '' ? '-' : printable(String(cell)))),

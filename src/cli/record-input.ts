@@ -3,7 +3,7 @@ import { FatalError } from '../runtime/errors.ts';
 import { bareLine, isBlank, TextError, Utf8Converter } from '../runtime/text-file.ts';
 import { type NewRecord, RecordError, recordFromLine } from './record-json.ts';
 
-/** How a line becomes a record. */
+/** The rules for converting a line of input into a record. */
 export interface LineRules {
   readonly format: 'line' | 'json';
   /** The text between key and value, or undefined if the whole line is the value. */
@@ -18,7 +18,7 @@ export interface LineRules {
 const newline = 0x0a;
 
 export interface Lines {
-  /** The number of lines before these. */
+  /** The number of lines in the input before the first of `lines`. */
   readonly before: number;
   readonly lines: Buffer[];
 }
@@ -35,7 +35,7 @@ export class LineSplitter {
     this.#lineBytesMax = lineBytesMax;
   }
 
-  /** Returns the lines that the chunk completes. */
+  /** Takes the next chunk of the stream, and returns the lines that end in it. */
   push(chunk: Buffer): Lines {
     const before = this.#lines;
     const lines: Buffer[] = [];
@@ -48,7 +48,7 @@ export class LineSplitter {
     return { before, lines };
   }
 
-  /** Call this at the end of the stream. */
+  /** Returns the lines that are still buffered, such as a last line without a line feed. Call it at the end of the stream. */
   finish(): Lines {
     const before = this.#lines;
     return { before, lines: this.#restBytes > 0 ? [this.#complete(Buffer.alloc(0))] : [] };
@@ -76,7 +76,10 @@ export class LineSplitter {
   }
 }
 
-/** Splits text in UTF-8 or UTF-16 into lines of UTF-8, without BOMs and line ends. Throws a `FatalError`. */
+/**
+ * Splits a stream of UTF-8 or UTF-16 text into UTF-8 lines, without byte order marks and line ends. Its methods throw a `FatalError` for invalid text
+ * or an overlong line.
+ */
 export class TextSplitter {
   readonly #splitter: LineSplitter;
   readonly #converter: Utf8Converter;
@@ -90,7 +93,7 @@ export class TextSplitter {
     return this.#split(chunk, false);
   }
 
-  /** Call this at the end of the stream. */
+  /** Returns the lines that are still buffered, such as a last line without a line feed. Call it at the end of the stream. */
   finish(): Lines {
     const { before, lines } = this.#split(Buffer.alloc(0), true);
     return { before, lines: [...lines, ...this.#splitter.finish().lines.map(bareLine)] };
@@ -106,7 +109,10 @@ export class TextSplitter {
   }
 }
 
-/** Returns a warning about the first line that would probably be stored in a form that the user does not intend, or undefined if there is none. */
+/**
+ * Returns a warning about the first suspicious line, such as one that is not UTF-8 or has CSV quotes. Such a line would probably not be stored as the
+ * user intends. Returns undefined if all lines look right.
+ */
 export function doubtAbout({ before, lines }: Lines, keySeparator?: string): string | undefined {
   for (const [i, line] of lines.entries()) {
     const doubt = doubtAboutBytes(line) ?? doubtAboutQuotes(line, keySeparator);
@@ -131,7 +137,10 @@ function doubtAboutQuotes(line: Buffer, keySeparator: string | undefined): strin
   return 'has a key or value in quotes, as in CSV. The quotes are written too: remove them, use --format json';
 }
 
-/** Returns a function that turns lines into records. It skips blank lines unless they are valid records, and throws a `FatalError` that names a bad line. */
+/**
+ * Returns a function that converts lines into records. That function skips a blank line unless it is a valid record, such as an empty value. For any
+ * other invalid line, it throws a `FatalError` with the line number.
+ */
 export function recordReader(rules: LineRules): (lines: readonly Buffer[], before: number) => NewRecord[] {
   const toRecord = rules.format === 'json' ? recordFromLine : plainRecord(rules);
   return (lines, before) =>

@@ -36,7 +36,7 @@ export class RecordError extends Error {
   }
 }
 
-/** Bytes in JSON. They are a string if they are valid UTF-8, and base64 otherwise, so that nothing is lost. */
+/** The JSON form of bytes: a string if they are valid UTF-8, and base64 otherwise, so that nothing is lost. */
 type JsonBytes = string | null | { readonly base64: string };
 
 export function recordToJson(record: LoggedRecord): string {

@@ -8,8 +8,8 @@ import { escaped } from './escapes.ts';
 /** The most fields that get a column. A limit is needed because values that are maps may have different field names in each row. */
 export const columnsMax = 100;
 /**
- * On a terminal, cells other than numbers are truncated to this width. Other output has whole cells, but a cell of more than twice this width does
- * not widen its column.
+ * The width to which cells other than numbers are truncated on a terminal. In a pipe or a file, cells are not truncated, but a cell of more than
+ * twice this width does not widen its column.
  */
 const cellWidthMax = 40;
 const missing = '-';
@@ -43,7 +43,7 @@ export function groupTable(groups: readonly string[], names: readonly string[], 
   return cellTable(names, rows, isTerminal);
 }
 
-/** Returns a line with the headings, and one for each row. */
+/** Formats rows of JSON cells as a table. Returns a line with the headings, and a line for each row. */
 export function cellTable(headings: readonly string[], rows: readonly Cells[], isTerminal: boolean): string[] {
   return headings.length === 0 ? [] : linesOf(columnsOf(headings, rows), isTerminal);
 }
@@ -115,7 +115,10 @@ export function widthOf(text: string): number {
 
 let segmenter: Intl.Segmenter | undefined;
 
-/** Splits the start of the text into graphemes. The rest is left out, because a segmenter's time grows with the square of the length. */
+/**
+ * Splits the first few hundred characters of the text into graphemes. The rest is ignored, because the time of `Intl.Segmenter` grows with the square
+ * of the length.
+ */
 function charactersOf(text: string): string[] {
   segmenter ??= new Intl.Segmenter();
   return Array.from(segmenter.segment(text.slice(0, 10 * cellWidthMax)), ({ segment }) => segment);

@@ -21,7 +21,10 @@ const shownAs: Readonly<Record<string, readonly string[]>> = {
   ...{ long: ['number', 'string'], double: ['number', 'string'], decimal: ['number', 'string'] },
 };
 
-/** Returns the schema that fits all `values`, and the top-level fields that the table's schemas declare. */
+/**
+ * Infers a JSON Schema that fits all `values`. `declared` has the top-level fields that the table's own schemas declare, with their types. These
+ * fields are included even if no value has them.
+ */
 export function schemaOf(
   values: readonly unknown[],
   declared: ReadonlyMap<string, readonly string[]> = new Map(),
@@ -29,7 +32,7 @@ export function schemaOf(
 ): RowSchema {
   const types = new Set(values.map(jsonTypeOf));
   if (declared.size > 0) types.add('object');
-  // Nothing is known about a field that is always null.
+  // Allow any value if the nesting is too deep, or if the field is always null, which says nothing about its type.
   if (depth > depthMax || [...types].every((type) => type === 'null')) return {};
   const objects = values.filter((value) => jsonTypeOf(value) === 'object') as object[];
   return {

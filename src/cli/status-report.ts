@@ -184,7 +184,7 @@ export function problemsText(findings: Findings, problems: readonly Problem[]): 
 }
 
 function problemText({ problem, advice }: Problem): string {
-  // A command stays on one line, so that people can copy it.
+  // Hide the spaces in a quoted command from `wrap`, so that the command stays on one line and can be copied.
   const lines = (text: string, first: string): string[] =>
     wrap(
       printable(text).replace(/"bitacora [^"]*"/g, (command) => command.replaceAll(' ', '\0')),
@@ -239,7 +239,7 @@ function kafkaTables(
   ];
 }
 
-/** Returns the topics that nodes serve or switch to, by label. A label is `TABLE`, or `TABLE (TOPIC)` if the names differ. */
+/** Returns the topics that nodes serve or switch to, by their labels in the report. A label is `TABLE`, or `TABLE (TOPIC)` if the two names differ. */
 function topicsByLabel(nodes: readonly NodeState[]): Map<string, string> {
   const labels = new Map<string, string>();
   for (const { health, served } of nodes) {

@@ -9,7 +9,7 @@ export function parseSkipped(skipped: unknown): NodeSkipped | undefined {
     unknown
   >;
   if (typeof summary !== 'string' || typeof advice !== 'string') return undefined;
-  // `withoutKey` includes truncations, which are subtracted because they are not lost rows.
+  // `withoutKey` also counts the records that report a table's truncation. They are subtracted, because they are not lost rows.
   const counts = [withoutKey, keyTooLong, headersTooLong, -Number(truncations)].filter(
     Number.isSafeInteger,
   ) as number[];
@@ -30,7 +30,7 @@ export function skippedIn(nodes: readonly NodeState[]): { readonly problems: Pro
   const notes: string[] = [];
   for (const topic of new Set(all.map((each) => each.topic))) {
     const serving = all.filter((each) => each.topic === topic);
-    // The node that has lost most is reported, because with SHARD each node reads different partitions.
+    // Report the node that has skipped the most rows. The counts may differ, because with SHARD each node reads different partitions.
     const [worst] = serving.filter(({ skipped }) => skipped).sort((a, b) => b.skipped!.lost - a.skipped!.lost);
     if (worst === undefined) continue;
     const { summary, advice, lost } = worst.skipped!;

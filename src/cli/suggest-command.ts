@@ -14,7 +14,7 @@ import { registryConnection, registryOptions } from '../server/registry-options.
 import { kafkaCommand } from './command.ts';
 import { loginFault } from './login-fault.ts';
 
-/** The most topics that the command takes if none is named. The limit exists because a node keeps all its tables in memory. */
+/** The most topics that the command suggests if the user names none. The limit exists because a node keeps all its tables in memory. */
 const unnamedMax = 100;
 const guessedAtOnce = 8;
 

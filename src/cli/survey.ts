@@ -14,7 +14,7 @@ import { diagnosisOf } from './login-fault.ts';
 import { askTables } from './status-swaps.ts';
 import { withBrokers } from './with-brokers.ts';
 
-/** The time to wait for an answer. It is longer than a healthy server needs under load. */
+/** The timeout for an answer from a broker or a node. It is longer than a healthy server needs under load. */
 export const patienceMs = 3_000;
 
 /** Returns the state of Kafka and the nodes. It asks the nodes that announce themselves in Kafka, and those that `names` lists as HOST:PORT. */
@@ -62,9 +62,9 @@ function addressOf(text: string): string {
 }
 
 /**
- * Lists each node once, under the id that the node reports. A user may name a node by any address that leads to it, such as an alias, a forwarded
- * port or a load balancer. If a different process responds at the reported id, the node's NODENAME is wrong, so the node stays listed under the
- * user's address.
+ * Removes duplicate nodes, and lists each under the id that it reports. Duplicates arise because a user may name a node by any address that leads to
+ * it, such as an alias, a forwarded port or a load balancer. If a different process responds at the reported id, the node's NODENAME is wrong, so the
+ * node stays listed under the user's address.
  */
 export function byOwnIds(asked: readonly NodeState[]): NodeState[] {
   const nodes = new Map(asked.map((node) => [node.id, node]));
@@ -77,7 +77,7 @@ export function byOwnIds(asked: readonly NodeState[]): NodeState[] {
     const there = typeof own?.health === 'object' ? own.health : undefined;
     if (there !== undefined && there.instance !== health.instance) continue;
     nodes.delete(address);
-    // The id may be a name that only the other nodes can reach, as in containers.
+    // Keep the user's address too, because the id may be a name that only the other nodes can reach, as in containers.
     if (there === undefined) nodes.set(id, { ...own, ...node, id, address, heardMs: own?.heardMs });
   }
   return [...nodes.keys()].sort().map((id) => nodes.get(id)!);
@@ -85,7 +85,7 @@ export function byOwnIds(asked: readonly NodeState[]): NodeState[] {
 
 type Announcement = Pick<NodeState, 'heardMs' | 'firstTopic'>;
 
-/** The last announcement of each node that announces itself in Kafka. */
+/** Reads the heartbeats in all `-members` topics. Returns the age of each node's latest heartbeat and the name of its cluster, by the node's id. */
 async function announced(brokers: Brokers, topics: readonly string[]): Promise<ReadonlyMap<string, Announcement>> {
   const heard = new Map<string, Announcement>();
   const read = topics
@@ -106,7 +106,10 @@ async function announced(brokers: Brokers, topics: readonly string[]): Promise<R
   return heard;
 }
 
-/** Calls `ask` with a plain HTTP connection to the node, and retries with TLS if that fails. If the node does not respond, returns the reason as a string. */
+/**
+ * Calls `ask` with a plain HTTP connection to the node. After any failure other than a timeout, it tries again with TLS. If the node cannot be asked,
+ * it returns the reason as a string.
+ */
 export async function fromNode<T extends object>(id: string, ask: (http: PeerHttp) => Promise<T>): Promise<T | string> {
   for (const tls of [false, true]) {
     const http = new PeerHttp(urlOf(id, tls), patienceMs, systemClock);

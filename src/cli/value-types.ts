@@ -2,14 +2,14 @@ import { isHostPort } from '../runtime/host-port.ts';
 import { httpUrl, integer, type OptionType, oneOf, text } from '../runtime/options/option-types.ts';
 import { durationMs, explainComma } from '../runtime/options/quantities.ts';
 
-/** Partition ids and record counts are int32 on the wire. */
+/** The largest int32. Kafka's protocol uses that type for partition ids and counts. */
 export const int32Max = 2 ** 31 - 1;
 
 export const partitionId = integer(0, int32Max);
 export const anyText = text(/^.*$/s, 'text');
 export const groupName = text(/^.+$/s, 'non-empty text', 'NAME');
 
-/** `name=value`. The value may be empty or contain `=`. */
+/** Parses `name=value`. The value may be empty or contain `=`. */
 export const nameValue: OptionType<readonly [name: string, value: string]> = {
   label: 'name=value',
   placeholder: 'NAME=VALUE',
@@ -19,7 +19,7 @@ export const nameValue: OptionType<readonly [name: string, value: string]> = {
   },
 };
 
-/** Text between a key and a value. `\t` is a tab, which is hard to type in a shell. */
+/** Parses the separator between a key and a value. `\t` stands for a tab, which is hard to type in a shell. */
 export const separator: OptionType<string> = {
   label: 'non-empty text, \\t for a tab',
   placeholder: 'TEXT',
@@ -53,7 +53,7 @@ export type OffsetTarget =
 /** Matches an ISO 8601 date, with an optional time. As in ECMAScript, a time without a zone is local time, but a date alone is UTC. */
 const isoTime = /^\d{4}-\d\d-\d\d(T\d\d:\d\d(:\d\d(\.\d{1,9})?)?(Z|[+-]\d\d:\d\d)?)?$/;
 
-/** A plain number is an offset. `@` marks milliseconds since 1970. */
+/** Parses the target of an offset reset: `earliest`, `latest`, an offset, an ISO 8601 time, or `@` followed by milliseconds since 1970. */
 export const offsetTarget: OptionType<OffsetTarget> = {
   label: 'earliest, latest, an offset, a time such as 2030-01-31T12:00:00Z, or @ and milliseconds since 1970',
   placeholder: 'WHERE',

@@ -52,7 +52,10 @@ export const watchCommand = command({
   },
 });
 
-/** Yields events as lines of JSON, and continues after the last one when the connection breaks. */
+/**
+ * Yields the events of a watch as lines of JSON. If the connection breaks, it resumes after the last event. If the node no longer has that position,
+ * it yields a `reset` event and starts again with all existing entries.
+ */
 async function* followKeys(
   flags: ValuesOf<typeof nodeFlags>,
   watched: Readonly<Record<'prefix' | 'where' | 'fields', string | undefined>>,

@@ -6,7 +6,10 @@ import { FatalError } from '../runtime/errors.ts';
 import { createLogger } from '../runtime/logger.ts';
 import { diagnosisOf, faultOf, loginFault } from './login-fault.ts';
 
-/** Calls `use` with bitacora's own Kafka client, for requests that kafkajs lacks. An error's message begins with "Cannot" and `doing`. */
+/**
+ * Calls `use` with bitacora's own Kafka client, for requests that kafkajs lacks, and closes the client afterwards. Rejects with a `FatalError`.
+ * `doing` names the action for its message, such as "list transactions".
+ */
 export async function withBrokers<T>(
   connection: KafkaConnection,
   doing: string,

@@ -32,7 +32,7 @@ export const fileOptions = byFileName([...Object.values<Option>(nodeOptions), ..
 /** The top-level names of CONFIG_FILE that begin a section instead of setting an option. */
 const sections = ['tables', 'views', 'issuers'];
 
-/** CONFIG_FILE as it was at the start. */
+/** The content of CONFIG_FILE as it was when the process started, and what is needed to follow its changes. */
 export interface ConfigFile extends FileContent {
   readonly path: string;
   readonly watched: WatchedFiles;
@@ -54,8 +54,8 @@ export function readWithFile<const O extends Options>(
   const path = named.value as string;
   const watched = new WatchedFiles({ [env]: path });
   const text = watched.texts[0]!;
-  // Ignore a file that belongs to another program. A missing file is not ignored and has already stopped the start: it might be bitacora's own, and
-  // might set ACCESS_FILE.
+  // Ignore the file if the variable CONFIG_FILE is meant for another program. A missing file cannot be ignored like that, and has already caused an
+  // error above: it might be bitacora's own, and might set ACCESS_FILE.
   if (named.source === env && isForeignFile(text, [...fileOptions.keys(), ...sections])) {
     const read = readWithoutForeign(flags, argv, { ...environment, [env]: undefined }, undefined);
     const warning = foreignWarning(env, `${path} has none of bitacora's options`);

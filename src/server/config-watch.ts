@@ -5,16 +5,16 @@ import { fileNameOf } from '../runtime/options/file-options.ts';
 import { type ConfigFile, type FileContent, parseConfigFile } from './config-file.ts';
 import type { TableList, TableSource } from './table-settings.ts';
 
-/** Follows the `tables` and `issuers` of CONFIG_FILE, and logs the changes that need a restart. */
+/** Watches CONFIG_FILE, and passes changes of its tables and issuers to the running node. It logs the other changes, which need a restart. */
 export class ConfigWatch implements TableSource {
   /**
-   * Receives the issuers after each change of the file. The handler must call `changeTables` before it applies the issuers, because either step may
-   * refuse the file.
+   * The callback that gets the issuers after each change of the file. It must call `changeTables` before it applies the issuers. Either step may
+   * refuse the file, and the issuers must not change if the tables are refused.
    */
   onIssuers = (_issuers: FileContent['issuers'], changeTables: () => void): void => changeTables();
   readonly #file: ConfigFile;
   readonly #resolve: (content: FileContent) => TableList;
-  /** The last text that was accepted. */
+  /** The text of the file's last version that was accepted. */
   #text: string;
   #tables: TableList;
 
@@ -88,7 +88,7 @@ export class ConfigWatch implements TableSource {
   }
 }
 
-/** Follows only the `issuers` of the file, for `bitacora broker`. `change` may refuse them with a `FatalError`. */
+/** Watches CONFIG_FILE for `bitacora broker`, and calls `change` with the issuers of each new version. `change` may refuse them by throwing a `FatalError`. */
 export function watchIssuers(
   { path, watched }: ConfigFile,
   clock: Clock,

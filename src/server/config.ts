@@ -34,13 +34,13 @@ export type Config = Omit<
 > & {
   /** The topics of `tables`. */
   readonly topics: Values['kafkaTopic'];
-  /** The tables at the start. */
+  /** The tables as they were when the node started. */
   readonly tables: TableList;
   /** Whether the tables come from `tables` in CONFIG_FILE, and not from KAFKA_TOPIC. */
   readonly hasTablesFromFile: boolean;
   /** Reports changes of the tables in CONFIG_FILE. Without it, the tables never change. */
   readonly tableSource?: ConfigWatch | undefined;
-  /** The issuers at the start. */
+  /** The JWT issuers as they were when the node started. */
   readonly issuers?: ConfigFile['issuers'] | undefined;
   readonly kafka: KafkaConnection;
   /** The connection to the schema registry, or undefined if none is configured. */
@@ -150,7 +150,7 @@ export function nodeConfig(values: Values, file?: ConfigFile): Config {
     kafka,
     schemaRegistry: registryConnection(values),
     schemaFiles,
-    // The embedded broker needs none of these options, so a user who sets one wants another Kafka.
+    // A user who sets one of these options wants another Kafka, because the embedded broker needs none of them.
     mayHostBroker: (values.brokerList ?? values.kafkaConfigFile ?? kafka.tls ?? kafka.sasl) === undefined,
     tls: certFile && keyFile ? { certFile, keyFile, clientCaFile } : undefined,
     peers: peers ?? (isAlone ? [] : undefined),

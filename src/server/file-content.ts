@@ -3,19 +3,19 @@ import type { IssuerSettings } from '../runtime/logins/settings.ts';
 import type { FileVariable } from '../runtime/options/read-options.ts';
 import type { TableSettings } from './table-settings.ts';
 
-/** An entry of `tables`. */
+/** An entry of `tables` in CONFIG_FILE. */
 export interface FileTable {
   readonly name: string;
   readonly topic: string;
-  /** Where the entry stands, such as `bitacora.yaml, line 3`. */
+  /** The entry's location in the file, such as `bitacora.yaml, line 3`. */
   readonly place: string;
-  /** The settings that the entry has. */
+  /** The settings that the entry itself sets, without defaults. */
   readonly own: Partial<TableSettings>;
-  /** Where each setting of `own` stands in the file. */
+  /** The location in the file of each setting in `own`. */
   readonly places: Partial<Record<keyof TableSettings, string>>;
 }
 
-/** Holds an entry of `views`, with the name of its table and its place in the file. */
+/** An entry of `views` in CONFIG_FILE, with the name of its table and its location in the file. */
 export interface FileView {
   readonly table: string;
   readonly place: string;

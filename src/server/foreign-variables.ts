@@ -25,8 +25,8 @@ const rules = {
     values.keep === 'rows' || tables?.some(({ own }) => own.keep === 'rows')
       ? undefined
       : 'KEEP_FIELDS is only for tables that keep rows (KEEP=rows)',
-  // Ignoring DEFAULT_TABLE is safe only with a single topic. With several tables, or with a file from which the named table may have been removed,
-  // writes would go to the wrong table.
+  // Ignoring DEFAULT_TABLE is safe only with a single topic in KAFKA_TOPIC. With several topics, writes could go to the wrong table. The same holds
+  // with `tables` in the file, from which the named table may have been removed.
   defaultTable: (text: string, { values: { kafkaTopic }, tables }: Context) =>
     tables !== undefined || kafkaTopic.length > 1 || kafkaTopic[0] === text
       ? undefined
@@ -46,7 +46,10 @@ const rules = {
   },
 };
 
-/** Returns the environment without the variables that cannot be meant for a node with these flags and this file, and a warning for each. */
+/**
+ * Removes the environment variables that cannot be meant for a node with these flags and this file. Returns the remaining environment, and a warning
+ * for each removed variable.
+ */
 export function withoutForeign(
   flags: Options,
   argv: readonly string[],
@@ -72,8 +75,8 @@ export function withoutForeign(
 }
 
 /**
- * Whether the text is another program's configuration file. It is if it has settings and none resembles one of `names`. Near matches count, so that a
- * bitacora file with typos is not ignored.
+ * Returns whether the text is another program's configuration file: it has settings, and none of them resembles one of bitacora's option `names`. A
+ * name with one typo still resembles the option, so that a bitacora file with typos is not ignored.
  */
 export function isForeignFile(text: string, names: readonly string[]): boolean {
   const bare = (name: string): string => name.toLowerCase().replace(/[^a-z0-9]/g, '');

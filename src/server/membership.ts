@@ -45,7 +45,8 @@ export function membershipOf(
   if (config.clusterName !== undefined) return named(config.clusterName);
   // The name comes from `kafkaTopic` and not from `topics`, because DEFAULT_TABLE reorders `topics` and must not change the cluster.
   if (!config.hasTablesFromFile) return named(config.kafkaTopic[0]);
-  // A cluster that began with KAFKA_TOPIC and now uses CONFIG_FILE is still named after one of its tables or topics.
+  // Look for an existing cluster under the names of all tables and topics. A cluster that began with KAFKA_TOPIC and now uses CONFIG_FILE is still
+  // named after one of them.
   const former = config.tables.flatMap(({ name, topic }) => [name, topic]).sort();
   const names = [...new Set([...former, defaultClusterName])];
   return new DeferredMembership(async ({ id }, members, signal) => {

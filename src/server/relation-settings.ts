@@ -27,7 +27,7 @@ export const relationsSchema: object = {
   },
 };
 
-/** Returns the JSON of the relations. Throws a `FatalError`. */
+/** Converts a table's `relations` from YAML to JSON. Throws a `FatalError` if they are invalid. */
 export function readRelations(entry: YamlValue): string | undefined {
   const json = `{${entry.entries().map((each) => memberOf(each, false, 1))}}`;
   try {
@@ -38,8 +38,8 @@ export function readRelations(entry: YamlValue): string | undefined {
 }
 
 /**
- * Converts a YAML value to JSON. With `hasConstants`, as in a filter, unquoted numbers and booleans keep their type. Otherwise they become strings,
- * because `2024` is then the name of a field or a table.
+ * Converts a YAML value to JSON. If `hasConstants` is true, as in a filter, unquoted numbers and booleans keep their type. Otherwise they become
+ * strings, because a value such as `2024` is then the name of a field or a table.
  */
 export function jsonOf(value: YamlValue, hasConstants: boolean, depth: number): string {
   if (depth > depthMax) throw value.fault(`${value.name} is nested too deeply`);
@@ -52,7 +52,7 @@ export function jsonOf(value: YamlValue, hasConstants: boolean, depth: number): 
 }
 
 function memberOf(entry: YamlValue, hasConstants: boolean, depth: number): string {
-  // The settings of a relation are at depth 2, and those of a nested include at depth 4.
+  // Only `where` and `limit` have typed values, and only as settings, which are at even depths: 2 for a relation, and 4 for a nested include.
   const isTyped = hasConstants || (depth % 2 === 0 && (entry.name === 'where' || entry.name === 'limit'));
   return `${JSON.stringify(entry.name)}:${jsonOf(entry, isTyped, depth)}`;
 }

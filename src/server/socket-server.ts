@@ -65,7 +65,7 @@ export abstract class SocketServer<Connection extends ServedConnection> implemen
 
   protected abstract open(socket: Socket): Connection;
 
-  /** Rejects with a `FatalError` when it cannot listen. */
+  /** Starts the server. Rejects with a `FatalError` if it cannot listen on its port. */
   async run(): Promise<void> {
     const { host, port, hasThreads, logger } = this.#options;
     if (!hasThreads) await listen(this.#server, { host, port, portOption: this.#portOption, name: this.name, logger });

@@ -23,8 +23,8 @@ export function sqlServiceOf({ config, memory, clock, logger, metrics }: SqlPart
 }
 
 /**
- * Returns a client's access to the tables for SQL. `login` is the result of `Access.enter`, or `tables` itself without access control. The result
- * always uses the token's current rights, so a connection may keep it.
+ * Returns the object through which SQL reaches the tables with a client's rights. `login` is the result of `Access.enter`, or `tables` itself if
+ * there is no access control. The object looks up the token's current rights at each use, so a connection may keep it.
  */
 export function sqlClientOf(login: ClientTables, tables: Tables): SqlClient {
   const { client } = login;

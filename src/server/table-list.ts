@@ -13,7 +13,10 @@ type Values = ValuesOf<typeof options>;
 
 const formatOptions = ['valueFormat', 'keyFormat'] as const;
 
-/** Returns the tables that are `listed` in the file, or else those of KAFKA_TOPIC. The node's options are their defaults. Throws a `FatalError`. */
+/**
+ * Builds and validates the settings of all tables: those `listed` in CONFIG_FILE, or else one for each topic of KAFKA_TOPIC. The node's options are
+ * the defaults, and the default table comes first. Throws a `FatalError` for invalid settings.
+ */
 export function tableList(values: Values, file: ConfigFile | undefined, listed = file?.tables): TableList {
   if (listed !== undefined && file?.overridden.has(options.kafkaTopic.env)) {
     throw new FatalError(
@@ -118,7 +121,10 @@ function defaultsOf(values: Values, name: string): TableSettings {
   return { name, ...Object.fromEntries(settings) };
 }
 
-/** Returns the settings of a file's table that take effect. A flag or a variable that sets a format for this table by name overrides the file. */
+/**
+ * Returns the settings from a table's entry in CONFIG_FILE that take effect. A key or value format is left out if a flag or a variable sets it for
+ * this table by name, because that overrides the file.
+ */
 export function ownSettings(
   values: Values,
   file: ConfigFile,

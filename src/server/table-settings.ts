@@ -31,7 +31,7 @@ export interface TableOption<T = unknown> {
   readonly schema?: object;
   /** Parses the setting from the file. Throws a `FatalError` if it is invalid. */
   read(entry: YamlValue): T;
-  /** The value for a table whose entry does not have the setting. */
+  /** Returns the default value, for a table whose entry lacks the setting. */
   fallback(values: Values, table: string): T;
 }
 
@@ -104,12 +104,12 @@ function single<T>(type: OptionType<T>, fallback: TableOption<T>['fallback'], he
   return { type, help, fallback, read: (entry) => valueIn(entry, type) };
 }
 
-/** A setting whose default is the node's option of the same name. */
+/** Defines a table setting whose default is the node's option of the same name. */
 function likeNode<Name extends keyof Values>(name: Name, help: string): TableOption<Values[Name]> {
   return single(options[name].type as OptionType<Values[Name]>, (values) => values[name], help);
 }
 
-/** The format that KEY_FORMAT or VALUE_FORMAT has for a table. */
+/** Returns a table's format from the parsed KEY_FORMAT or VALUE_FORMAT. The entry with the empty name applies to tables without their own entry. */
 export function formatOf(formats: ReadonlyMap<string, FormatName>, table: string): FormatName {
   return formats.get(table) ?? formats.get('') ?? 'auto';
 }

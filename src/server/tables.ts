@@ -6,13 +6,13 @@ import type { Table } from '../table/table.ts';
 /** The permission that a request needs: a right to the keys that it names, any valid token (`login`), or nothing. */
 export type Need = Right | 'login' | 'nothing';
 
-/** The tables as one client may use them. */
+/** Gives one client access to the tables, restricted to its rights. */
 export interface ClientTables {
   /** The client that has logged in. It is absent if there is no access file. */
   readonly client?: Client;
   /**
-   * Returns the table or view with this name. Throws `table_unknown`, or `access_denied` if the client lacks the needed right for all of the
-   * table's keys. With `mayBeTopic`, `name` may also be a topic, which is how other nodes name a table.
+   * Returns the table or view with this name. Throws `table_unknown` if there is none, or `access_denied` if the client has the needed right for none
+   * of the table's keys. With `mayBeTopic`, `name` may also be a topic, which is how other nodes name a table.
    */
   named(name: string | null | undefined, need: Need, mayBeTopic?: boolean): TableApi;
 }
@@ -42,7 +42,7 @@ export interface TableChanges {
   swapOf(name: string): SwapStatus | undefined;
   /** Returns why the table refuses writes although its settings allow them, or undefined if it accepts them. */
   whyNoWrites(name: string): string | undefined;
-  /** The topic that this node is going to switch the table to. */
+  /** Returns the topic that this node is going to switch the table to, or undefined if there is none. */
   nextOf(name: string): string | undefined;
 }
 
@@ -60,7 +60,7 @@ export class Tables implements ClientTables {
   /** Called after each `replace`. */
   onChange: (() => void) | undefined;
   unopened: Unopened | undefined;
-  /** The tables that run beside those in `all` during a swap. Only a look-up by topic finds them. */
+  /** The additional tables that are open during a swap, besides those in `all`. Only a look-up by topic finds them. */
   #beside: readonly Table[] = [];
   #byName: ReadonlyMap<string, Table> = new Map();
   #byTopic: ReadonlyMap<string, Table> = new Map();
@@ -143,8 +143,8 @@ export class Tables implements ClientTables {
   }
 
   /**
-   * Returns the status of the whole node. Its state, readiness and lag ignore tables that are late (see `isLate`) or have an unusable topic, unless
-   * all tables are like that.
+   * Returns the status of the whole node. Its state, readiness and lag ignore two kinds of tables: those with an unusable topic, and those that were
+   * added after the start and have not been ready yet. If no other table is left, all tables count.
    */
   status(): NodeStatus {
     const statuses = this.all.map((table) => ({ table, ...table.status() }));

@@ -9,7 +9,7 @@ import type { Logger } from '../runtime/logger.ts';
 import type { Credentials } from './access/access.ts';
 
 export interface ServerTlsOptions {
-  /** API_TLS_CERT_FILE, API_TLS_KEY_FILE and API_TLS_CLIENT_CA_FILE. */
+  /** The path from API_TLS_CERT_FILE. The next two paths are from API_TLS_KEY_FILE and API_TLS_CLIENT_CA_FILE. */
   readonly certFile: string;
   readonly keyFile: string;
   /** The authorities for client certificates. If it is undefined, clients are not asked for a certificate. */
@@ -73,7 +73,7 @@ export class ServerTls implements Service {
     const server = create({ ...this.#context(), ...options });
     server.on('tlsClientError', ({ message }, socket) => {
       this.#options.logger.debug({ client: socket.remoteAddress }, `TLS handshake failed: ${message}`);
-      // Node.js keeps the connection open when the handshake times out.
+      // Close the socket here, because Node.js keeps it open when the handshake times out.
       socket.destroy();
     });
     this.#servers.push(server);

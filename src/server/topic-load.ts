@@ -291,7 +291,7 @@ export class TopicLoad {
     if (json !== null) return { key: { text: Buffer.from(key) }, value: { text: this.#textOf(json), form: 'text' } };
     const bytes = Buffer.from(key, 'latin1');
     const { keyValues } = this.#format;
-    // Only a key that is given as text gets the headers that name its schema.
+    // Pass a key with a schema as text, because only then does its tombstone get the headers that name the schema.
     const hasSchema = keyValues?.mayHaveValue(bytes) && typeof keyValues.valueOf(bytes, false) === 'string';
     return { key: hasSchema ? { text: Buffer.from(keyValues!.textOf(bytes)) } : bytes, value: null };
   }

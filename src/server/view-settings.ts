@@ -58,7 +58,7 @@ function readView(view: YamlValue): FileView {
   return { table, place, settings };
 }
 
-/** Returns the tables with their views. Throws a `FatalError` for a view that the node could not honour. */
+/** Validates the views, and returns the tables with their views attached. Throws a `FatalError` for a view that the node cannot serve. */
 export function withViews(tables: TableList, views: readonly FileView[], isSharded: boolean): TableList {
   for (const { table, place, settings } of views) {
     const problem = isSharded
@@ -74,7 +74,7 @@ export function withViews(tables: TableList, views: readonly FileView[], isShard
   }) as unknown as TableList;
 }
 
-/** Returns or throws the reason why the table cannot have the view. Returns undefined if it can. */
+/** Checks whether the table can have the view, and returns undefined if it can. Otherwise it returns the reason, or throws it as a `BitacoraError`. */
 function problemOf(settings: ViewSettings, tableName: string, tables: TableList): string | undefined {
   // In the access file, tables, views and the embedded broker's topics share one namespace. A right to the view would therefore also apply to a
   // table or topic of the same name.

@@ -22,9 +22,9 @@ interface Metadata {
 
 type MetadataCall = (wanted: { readonly topics: readonly string[] }) => { readonly response: object };
 
-// Before most requests, kafkajs asks for the metadata of all topics, and fails if any partition in the cluster has no leader. This patch
-// drops topics with errors from that answer, so that they cannot fail a command about another topic. A request that names topics still fails, because
-// consumers rely on that to wait for leaders.
+// Patch kafkajs to drop topics with errors from its metadata of all topics. kafkajs asks for that metadata before most requests, so a partition
+// without a leader would otherwise fail commands about other topics. A metadata request that names topics still fails, because consumers rely on that
+// to wait for leaders.
 const metadataApi = require('kafkajs/src/protocol/requests/metadata') as { protocol(version: object): MetadataCall };
 const { protocol } = metadataApi;
 metadataApi.protocol = (version) => (wanted) => {
@@ -43,8 +43,8 @@ const readyTriesMax = 40;
 const readyPauseMs = 250;
 
 /**
- * Connects, calls `use` with a kafkajs admin and bitacora's own Kafka client, and disconnects. Rejects with a `FatalError` of one line, whose message
- * begins with "cannot" and `doing`.
+ * Connects, calls `use` with a kafkajs admin and bitacora's own Kafka client, and disconnects. `doing` names the action for errors, such as "list
+ * topics". Rejects with a one-line `FatalError`, such as "cannot list topics: …".
  */
 export async function withAdmin<T>(
   connection: KafkaConnection,
@@ -87,7 +87,10 @@ export function asFatal(cause: unknown, doing: string, { brokers }: KafkaConnect
   return new FatalError(`cannot ${doing}: ${why}`, { cause });
 }
 
-/** Converts a broker's error from bitacora's own Kafka client to kafkajs's form, so that all commands use the same words. Other errors stay unchanged. */
+/**
+ * Converts a broker's error from bitacora's own Kafka client into the matching kafkajs error, so that all commands print the same messages. Returns
+ * other errors unchanged.
+ */
 export function inKafkajsWords(error: unknown): unknown {
   const answer = [...layers(error)].find((layer) => layer instanceof KafkaError);
   if (answer === undefined || error instanceof FatalError) return error;

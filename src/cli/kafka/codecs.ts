@@ -16,7 +16,7 @@ export const compressionTypes = {
 /** The size limit of a decompressed batch. A fetch returns at most 50 MiB, so a batch that expands beyond this limit is treated as invalid. */
 const decompressedBytesMax = 128 * 1024 * 1024;
 
-/** Adds the codecs that kafkajs lacks. It has only gzip, and unpacks that without a limit. */
+/** Registers bitacora's compression codecs with kafkajs. kafkajs has only gzip, and that one is replaced too, because it decompresses without a size limit. */
 export function registerCodecs(): void {
   for (const name of ['gzip', 'snappy', 'lz4', 'zstd'] as const) {
     CompressionCodecs[compressionTypes[name]] = () => ({

@@ -13,7 +13,10 @@ export interface WatchedPartition {
   readonly end: number;
 }
 
-/** Tracks a partition whose position is not advancing: the position that `examine` last saw, and the state of the checks for a record after it. */
+/**
+ * The state of a partition whose position may be stuck. It holds the position that `examine` last saw, and the timing of the checks for a record
+ * after that position.
+ */
 interface Halt {
   readonly position: number;
   /** The time at which to check whether a record follows the position, by the monotonic clock. */
@@ -73,7 +76,10 @@ export class EndWatch {
     return this.#assigned !== undefined && this.#unread().length === 0;
   }
 
-  /** Checks the partitions that have not moved since the last call. Call it repeatedly until `done`. Rejects if a partition stays unreadable. */
+  /**
+   * Asks Kafka whether records are left in each partition whose position has not advanced since the last call. If none are left, the partition counts
+   * as read. Call it repeatedly until `done`. Rejects if the checks of a partition keep failing for `giveUpAfterMs`.
+   */
   async examine(): Promise<void> {
     const { clock } = this.#brokers;
     for (const watched of this.#unread()) {

@@ -34,7 +34,7 @@ export interface OffsetChange {
   readonly after: number;
 }
 
-/** Share groups (KIP-932) have no committed offsets. Kafka keeps their progress elsewhere. */
+/** The group type of share groups (KIP-932). They have no committed offsets, because Kafka keeps their progress elsewhere. */
 export const shareType = 'share';
 
 export async function listGroups(connection: KafkaConnection): Promise<GroupSummary[]> {
@@ -78,7 +78,10 @@ export async function deleteGroup(connection: KafkaConnection, group: string): P
   });
 }
 
-/** Returns the new offsets without committing them. Rejects if the group may have members, or if a topic or partition does not exist. */
+/**
+ * Computes the offsets to which a reset would move the group, without committing them. Rejects if the group may have members, or if a topic or
+ * partition does not exist.
+ */
 export async function planReset(
   connection: KafkaConnection,
   group: string,

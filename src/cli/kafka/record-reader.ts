@@ -18,7 +18,7 @@ import { EndWatch, keyOf, type WatchedPartition } from './end-watch.ts';
 import { committedOffsets } from './groups.ts';
 import { maxMessageBytes, partitionBounds, topicMetadata } from './topics.ts';
 
-/** Where to start in each partition. `back` counts from the end. */
+/** Where to start reading in each partition. `back` starts the given number of offsets before the end. */
 export type Start =
   | { readonly kind: 'beginning' | 'end' }
   | { readonly kind: 'offset'; readonly offset: number }
@@ -39,7 +39,7 @@ export interface ReadRequest {
   readonly readUncommitted: boolean;
 }
 
-/** Processes records. The reader commits them and reads on only after the promise has resolved. */
+/** A callback that processes records. The reader waits for its promise before it commits the records and reads further ones. */
 export type RecordSink = (records: readonly LoggedRecord[]) => Promise<void>;
 
 const mebibyte = 1024 * 1024;
@@ -129,7 +129,7 @@ function startOf(start: Start, partition: number, earliest: number, end: number)
   }
 }
 
-/** Runs one consumer. */
+/** Runs one kafkajs consumer for a `ReadRequest`, and passes its records to the sink. */
 class Reading {
   readonly groupId: string;
   readonly #connection: KafkaConnection;
@@ -138,7 +138,7 @@ class Reading {
   readonly #consumer: Consumer;
   readonly #watch: EndWatch;
   readonly #finished = new AbortController();
-  /** The next offset to read in each partition. Without a group, a rejoin continues from here. */
+  /** The next offset to read in each partition. If the user named no group, the consumer seeks to these offsets whenever it joins its temporary group. */
   readonly #positions: Map<string, WatchedPartition>;
   #recordsLeft: number;
   #failure: unknown;
@@ -159,14 +159,16 @@ class Reading {
     this.#positions = new Map(partitions.map((each) => [keyOf(each.topic, each.partition), each]));
     this.#watch = new EndWatch(partitions, brokers, request.readUncommitted ? 'read_uncommitted' : 'read_committed');
     const share = Math.min(partitionBytesMax, Math.floor(fetchBytesMax / partitions.length));
-    // The consumer retries forever if the brokers go away, since they responded a moment ago.
+    // The consumer retries forever if the brokers go away. They responded a moment ago, so the addresses are right and the outage is probably
+    // temporary.
     this.#consumer = kafkajsClient(connection, Number.MAX_SAFE_INTEGER).consumer({
       groupId: this.groupId,
       allowAutoTopicCreation: false,
       readUncommitted: request.readUncommitted,
       maxWaitTimeInMs: 500,
       heartbeatInterval: heartbeatEveryMs,
-      // A broker skips a partition whose next batch is larger than this, unless it is the first in the response.
+      // This limit must fit the largest batch. A broker skips a partition whose next batch is larger, unless that partition is the first in the
+      // response.
       maxBytesPerPartition: Math.max(share, batchBytesMax),
       maxBytes: fetchBytesMax,
       ...(request.partition === undefined ? {} : { partitionAssigners: [onePartitionAssigner(request.partition)] }),
@@ -254,7 +256,8 @@ class Reading {
   async #onBatch(payload: EachBatchPayload, ends: AbortSignal): Promise<void> {
     const { batch, resolveOffset, heartbeat, isRunning, isStale } = payload;
     const { topic, partition, messages } = batch;
-    // kafkajs may also deliver records from before a seek, and from the start of the batch that contains the offset.
+    // Skip records below this offset. kafkajs may deliver records that it fetched before a seek, and earlier records of the batch that contains the
+    // offset.
     const from = this.#positions.get(keyOf(topic, partition))?.position ?? 0;
     for (let at = 0; at < messages.length; ) {
       if (ends.aborted || !isRunning() || isStale()) return;

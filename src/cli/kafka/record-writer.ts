@@ -72,7 +72,7 @@ export class RecordWriter {
     this.#keylessPartition = Math.floor(Math.random() * partitions);
   }
 
-  /** Rejects with a `FatalError` if Kafka is not available or the topic does not exist. */
+  /** Creates a writer for the topic. Rejects with a `FatalError` if Kafka is not available or the topic does not exist. */
   static async open(options: RecordWriterOptions): Promise<RecordWriter> {
     const { connection, topic } = options;
     const doing = `write to topic "${topic}"`;
@@ -88,7 +88,7 @@ export class RecordWriter {
     return this.#written;
   }
 
-  /** Resolves once there is room for more. Rejects with a `FatalError` after any record has failed. */
+  /** Queues the records for sending, and resolves once the queue has room for more. Rejects with a `FatalError` if any record so far has failed. */
   async add(records: readonly NewRecord[]): Promise<void> {
     const nowMs = systemClock.nowMs();
     for (const record of records) {
@@ -100,7 +100,7 @@ export class RecordWriter {
     this.#check();
   }
 
-  /** Resolves once everything is written. */
+  /** Resolves once Kafka has acknowledged all queued records. Rejects with a `FatalError` if a record has failed. */
   async finish(): Promise<void> {
     await this.#sending;
     this.#check();
@@ -153,7 +153,7 @@ export class RecordWriter {
       last.bytes += bytes;
       return;
     }
-    // A record that looks too large goes out alone, since it may fit after compression.
+    // Start a new batch. A record above the size limit is still sent, in a batch of its own, because it may fit after compression.
     const batch = { records: [record], bytes };
     if (batches === undefined) this.#queue.set(partition, [batch]);
     else batches.push(batch);
@@ -191,7 +191,7 @@ async function append(writer: PartitionWriter, records: readonly EncodableRecord
         ? outcome.retry === 'same' || (outcome.retry === 'anew' && !mayBeWritten)
         : isRetriable(error) || !(error instanceof KafkaError || isLoginFault(error));
     if (!mayHelp || failures > retries) throw inKafkajsWords(error);
-    // This timer keeps the process alive while no connection is open.
+    // Wait with a Node.js timer, because it keeps the process alive while no connection is open.
     await setTimeout(Math.min(pauseMsMax, firstPauseMs * 2 ** Math.max(0, failures - 1)));
   }
 }

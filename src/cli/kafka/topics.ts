@@ -40,7 +40,7 @@ export interface PartitionDescription {
 export interface TopicDescription {
   readonly topic: string;
   readonly partitions: readonly PartitionDescription[];
-  /** The settings that differ from the defaults. A value is null if Kafka hides it. */
+  /** The settings that are set on the topic itself. A value is null if Kafka hides it. */
   readonly configs: Readonly<Record<string, string | null>>;
 }
 
@@ -71,7 +71,7 @@ export async function listTopics(connection: KafkaConnection): Promise<TopicSumm
   });
 }
 
-/** Returns false if the topic already exists. */
+/** Creates the topic, waits for the brokers to show it, and returns true. Returns false if the topic already exists. */
 export async function createTopic(connection: KafkaConnection, wanted: NewTopic, note: Note): Promise<boolean> {
   const { topic } = wanted;
   const isCreated = await withAdmin(connection, `create topic "${topic}"`, (admin) =>
@@ -81,7 +81,10 @@ export async function createTopic(connection: KafkaConnection, wanted: NewTopic,
   return isCreated;
 }
 
-/** Creates the topic unless it exists. Where possible, it omits settings that Kafka refuses, so use it only for settings that the user has not chosen. */
+/**
+ * Creates the topic unless it exists. If Kafka refuses a setting, the function tries to create the topic without it. So do not pass settings that the
+ * user has chosen.
+ */
 export async function ensureTopic(connection: KafkaConnection, wanted: NewTopic, note: Note): Promise<void> {
   const { topic } = wanted;
   const creation = await withAdmin(connection, `create topic "${topic}"`, (admin) =>
@@ -252,10 +255,10 @@ async function waitForBrokers(
 }
 
 const { UNKNOWN_TOPIC_OR_PARTITION, INVALID_TOPIC_EXCEPTION, TOPIC_AUTHORIZATION_FAILED } = kafkaErrors;
-/** With these errors, "bitacora topics list" does not show the topic. */
+/** The errors that are reported as a missing topic, because "bitacora topics list" does not show such a topic either. */
 const missingTopicErrors = [UNKNOWN_TOPIC_OR_PARTITION, INVALID_TOPIC_EXCEPTION, TOPIC_AUTHORIZATION_FAILED];
 
-/** Rejects with a `FatalError` that names the first topic that does not exist. */
+/** Returns the metadata of the topics. Rejects with a `FatalError` that names the first topic that does not exist, or that this login may not see. */
 export async function topicMetadata(brokers: Brokers, names: readonly string[]): Promise<TopicMetadata[]> {
   const all = await Promise.all(names.map((name) => brokers.metadata(name)));
   for (const { topic, errorCode } of all) {

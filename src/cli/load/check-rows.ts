@@ -6,13 +6,16 @@ import { type Row, RowError, type RowFile } from '../rows/row-file.ts';
 import type { LoadTarget } from './target.ts';
 import { chunksOf } from './write-rows.ts';
 
-/** Errors with these codes are caused by a single row. */
+/** Matches the codes of errors that one invalid row causes, as opposed to a failure of the node. */
 const misfitCodes = /^(parameter_invalid|value_mismatch|value_too_large|key_\w+)$/;
 
 /** A key of up to this many bytes is never too long. */
 const smallBytes = 65_536;
 
-/** Throws a `RowError` about the first row that the target would refuse. It also removes the file's keys from `stale`, which leaves the keys to delete. */
+/**
+ * Checks all rows, and throws a `RowError` about the first one that the target would refuse. It also removes the file's keys from `stale`, which
+ * leaves the keys to delete.
+ */
 export async function checkRows(
   file: RowFile,
   target: LoadTarget,
@@ -48,7 +51,8 @@ export async function checkRows(
 function checkSizes({ line, key, json }: Row, { valueBytesMax, hasValueFormat }: LoadTarget): void {
   const problem = keyProblem(key);
   if (problem !== undefined) throw misfit(line, problem);
-  // A character takes at most three bytes, so short values need no count. A value with a format is not checked here, because encoding may shrink it.
+  // A character takes at most three bytes, so the bytes of a short value need not be counted. A value with a format is not checked here, because
+  // encoding may shrink it.
   if (hasValueFormat || json.length * 3 <= valueBytesMax) return;
   const bytes = Buffer.byteLength(json.startsWith('"') ? (JSON.parse(json) as string) : json);
   if (bytes <= valueBytesMax) return;

@@ -39,7 +39,7 @@ export async function confirmDeletions(
   throw new FatalError('nothing was changed. To delete without this question, set --max-deletes');
 }
 
-/** Returns undefined if the process has no terminal of its own. */
+/** Opens the process's terminal for reading, even if standard input is a pipe. Returns undefined if the process has no terminal. */
 function openTerminal(): ReadStream | undefined {
   try {
     return new ReadStream(process.platform === 'win32' ? openSync('//./CONIN$', 'r+') : openSync('/dev/tty', 'r'));

@@ -29,9 +29,9 @@ interface ScanJson {
 
 const bodyBytesMax = 1024 * 1024;
 const headers = { 'content-type': 'application/json' };
-/** Marks the id of a binary key, which the node shows in base64. This prefix is half of a surrogate pair, so no valid text key can begin with it. */
+/** The prefix for the id of a binary key, which the node shows in base64. It is half of a surrogate pair, so no valid text key can begin with it. */
 const bytesMark = '\ud800';
-/** A test key and value that is not JSON. With the format `auto`, the node's response to it reveals whether the table has a schema. */
+/** A text that is not JSON, sent to the node as a test key and value. With the format `auto`, the response reveals whether the table has a schema. */
 const probe = 'not JSON';
 
 /** Writes through a node, which converts keys and values to the formats of the table. */
@@ -86,7 +86,7 @@ export class NodeTarget implements LoadTarget {
     const ids = rows.map(({ key }) => key);
     const stored = this.#stored;
     if (!this.hasKeyFormat && (stored.size === 0 || this.#format.key === 'string')) return ids;
-    // The node is not asked about a key that the scan has returned with the same text, because that text is the id already.
+    // Ask the node only about keys that the scan did not return with the same text. For the other keys, that text is already the id.
     const asked = [...ids.keys()].filter((i) => !stored.has(ids[i]!));
     const shown = await this.#askKeyIds(asked.map((i) => ids[i]!));
     for (const [at, i] of asked.entries()) ids[i] = shown[at]!;
@@ -131,7 +131,8 @@ export class NodeTarget implements LoadTarget {
 
   async #findFormats(): Promise<void> {
     const { key, value } = this.#format;
-    // Two errors say nothing about the format: a client may have the right to write but not to read, and nodes of release 0.1.0 have no dry run.
+    // Returns whether the node refused the probe because of the table's format. Two errors have other causes: `access_denied` if the client may write
+    // but not read, and `parameter_unknown` from release 0.1.0, which has no dry run.
     const isRefused = (error: unknown): boolean => {
       if (!(error instanceof NodeError) || error.code === undefined) throw error;
       return error.code !== 'access_denied' && error.code !== 'parameter_unknown';
@@ -150,7 +151,7 @@ export class NodeTarget implements LoadTarget {
     }
   }
 
-  /** Asks the node how it shows each key, and returns these texts as the ids. */
+  /** Returns the ids of the keys. A key's id is the text that the node shows for it in a response, so this sends a batch read. */
   async #askKeyIds(keys: readonly string[]): Promise<string[]> {
     if (keys.length === 0) return [];
     const body = Buffer.from(JSON.stringify({ keys }));

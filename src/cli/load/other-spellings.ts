@@ -28,8 +28,8 @@ export async function keysWithOtherSpellings(
       `--sync would delete keys that are numbers in binary or name a schema, and so may be those of the file. ${cure}`,
     );
   }
-  // This first pass shows every key to `valueOf`. The values are collected in a second pass, because they are final only once all keys have been
-  // seen.
+  // This first pass registers every key with `valueOf`. The keys' values are collected in a second pass, because they may change until `valueOf` has
+  // seen all keys.
   const known = keys.filter((key) => typeof values.valueOf(key) === 'string');
   const staleValues = new Set(known.map((key) => values.valueOf(key, false)));
   const aheadByValue = new Map(known.filter(isDatedAhead).map((key) => [values.valueOf(key, false), key]));

@@ -6,8 +6,8 @@ import { NodeError } from '../node-request.ts';
 const patienceMs = 60_000;
 
 /**
- * The codes of temporary errors, after which a request is retried. The error of a swap is not listed, because the remaining rows would go to another
- * topic.
+ * The codes of temporary errors, after which a request is retried. `swap_in_progress` is not listed, because after the swap the remaining rows would
+ * go to another topic.
  */
 export const passingCodes: ReadonlySet<string> = new Set([
   'log_unavailable',
@@ -23,12 +23,12 @@ export const passingCodes: ReadonlySet<string> = new Set([
   'shutting_down',
 ]);
 
-/** Paces the attempts of one request. */
+/** Spaces the retries of one request with a growing delay, for up to `patienceMs`. */
 export class Retries {
   readonly #backoff = new Backoff(50, 2_000);
   #untilMs: number | undefined;
 
-  /** Waits for the next attempt. Returns false if there has been no success for too long. */
+  /** Waits until the next attempt is due, and returns true. Returns false at once if `patienceMs` has passed since the first call. */
   async next(): Promise<boolean> {
     this.#untilMs ??= performance.now() + patienceMs;
     if (performance.now() > this.#untilMs) return false;

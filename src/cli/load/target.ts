@@ -1,6 +1,6 @@
 /** A row to write. */
 export interface Entry {
-  /** The key, as `?key=` takes it. In a deletion, it is an id from `storedKeys`. */
+  /** The key's text, as in the HTTP parameter `key`. In a deletion, it is an id from `storedKeys`. */
   readonly key: string;
   /** The value as JSON, or null to delete the key. */
   readonly json: string | null;
@@ -28,19 +28,22 @@ export interface LoadTarget {
   readonly valueBytesMax: number;
   /** Whether keys have a format, so that a key may be refused, or several texts may mean the same key. */
   readonly hasKeyFormat: boolean;
-  /** Whether ids are JSON. The spellings of a new key, such as `1` and `1.0`, then have different ids. */
+  /**
+   * Whether key ids are JSON. Two spellings of a key that is not stored yet, such as `1` and `1.0`, then get different ids, so the caller must
+   * compare their values.
+   */
   readonly hasJsonKeys: boolean;
   /** Whether values may be refused for another reason than their size. */
   readonly hasValueFormat: boolean;
-  /** Present if two keys that differ for this target may be the same key for the nodes. The ids are then the bytes of the keys. */
+  /** Is set if the nodes may treat two keys as the same although this target does not, such as `1` and `1.0`. The ids are then the bytes of the keys. */
   readonly keyDoubt?: KeyDoubt | undefined;
   /** Returns the ids of all keys that have a value. The caller may remove from the set the ids that `check` has returned. */
   storedKeys(): Promise<Set<string>>;
-  /** Returns the ids of the keys, and writes nothing. If a row does not fit, it rejects with an error whose `code` says why. */
+  /** Validates the rows without writing them, and returns the ids of their keys. For an invalid row, it rejects with an error whose `code` says why. */
   check(rows: readonly Entry[]): Promise<readonly string[]>;
   begin(): Promise<void>;
   write(entries: readonly Entry[]): Promise<readonly Failure[]>;
-  /** Call this after all entries have been written. */
+  /** Completes the load. Call it after all entries have been written. */
   finish(): Promise<void>;
   close(): Promise<void>;
 }

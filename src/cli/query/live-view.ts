@@ -2,14 +2,14 @@ import type { Output } from '../output.ts';
 import { cut } from '../row-table.ts';
 import type { Shown } from './result-text.ts';
 
-/** Shows results that replace each other. */
+/** Displays the successive results of a live query. */
 export interface LiveView {
   /** Shows a result. It prints nothing if the result is the same as in the last call. */
   show(shown: Shown): Promise<void>;
   close(): void;
 }
 
-/** Prints one result after another, each followed by `ending`. New notes go to `note`. */
+/** Prints each new result of a live query below the previous one, followed by `ending`. Notes that the previous result did not have go to `note`. */
 export class ResultLog implements LiveView {
   readonly #output: Output;
   readonly #note: (line: string) => void;

@@ -9,7 +9,7 @@ import { type Answer, answerOf, notesOn, type Question, workNote } from './quest
 import { csvOf, tableOf } from './result-text.ts';
 
 const linesPerWrite = 1_000;
-/** The most attempts for a query that runs out of time while the node builds its columns. */
+/** The most attempts for a query that times out because the node is still building its columns. */
 const attemptsMax = 30;
 const retryMs = 250;
 

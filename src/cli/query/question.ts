@@ -14,7 +14,7 @@ export interface Question {
   readonly kind: 'entries' | 'groups' | 'count';
   /** The names of the columns. For entries, an empty list means every field that any value has. */
   readonly columns: readonly string[];
-  /** The limit of all pages together. */
+  /** The most entries or groups to print, across all pages. */
   readonly limit: number;
   /** Returns the JSON query for the next page, given that `found` items have arrived so far. The members of `more` are added to the query. */
   body(found: number, more: object): string;
@@ -22,7 +22,7 @@ export interface Question {
   shown(item: string): string;
 }
 
-/** A response, or several pages together. */
+/** The parsed response to a query: one page, or a summary of several pages. */
 export interface Answer {
   /** The JSON of each entry or group, or the count alone. */
   readonly items: readonly string[];
@@ -38,7 +38,7 @@ export interface Answer {
 
 const operators = ['sum', 'avg', 'min', 'max'] as const;
 
-/** Rejects with a `UsageError` for flags that do not combine. */
+/** Builds the query that the flags describe. Rejects with a `UsageError` if they cannot be combined. */
 export async function questionOf(flags: QueryFlags): Promise<Question> {
   const { limit = defaultLimit, prefix } = flags;
   if (flags.csv && flags.json) throw new UsageError('--csv and --json exclude each other');
@@ -55,7 +55,7 @@ export async function questionOf(flags: QueryFlags): Promise<Question> {
   const where = await filterInZone(flags, given);
   const included = include === undefined ? '' : `"include":${include.json},`;
   const body = (found: number, more: object): string => {
-    // One item beyond the limit tells whether there are more.
+    // Ask for one item more than the limit, to learn whether more items match.
     const page = kind === 'count' ? {} : { limit: Math.min(queryLimitMax, limit + 1 - found) };
     // The filter stays text, so that its numbers keep their digits.
     return `{"where":${where},${included}${JSON.stringify({ prefix, ...members, ...page, ...more }).slice(1)}`;
@@ -102,7 +102,7 @@ function groupOf(flags: QueryFlags): { readonly columns: readonly string[]; read
   const values: Record<string, object> = {};
   for (const [wanted, value] of [...counted, ...computed]) {
     let name: string = wanted;
-    // A field of --group may have the same name.
+    // Make the name unique, because a field of --group may have the same name.
     while (columns.includes(name)) name += '_';
     columns.push(name);
     values[name] = value;
@@ -125,7 +125,10 @@ export function answerOf({ kind, shown }: Question, json: string): Answer {
   };
 }
 
-/** Returns the notes that a user needs about an answer. The callers add those about an empty or cut result. */
+/**
+ * Returns the notes to print for an answer: the node's hints, and warnings about values that are not JSON and about missing old records. The callers
+ * add the notes about an empty or truncated result.
+ */
 export function notesOn({ hints, hasNotJson, completeSince }: Answer): string[] {
   const said = hints.map(
     ({ code, message }) =>

@@ -45,7 +45,7 @@ export async function filterInZone(flags: QueryFlags, where: string): Promise<st
       const remedy = 'Give the field a type in the table\'s "types", or leave --zone out';
       throw new UsageError(`--zone cannot apply to ${json}, because "${field}" does not compare as a time. ${remedy}`);
     }
-    // The zone needs whole seconds, and the fraction is added again below.
+    // Convert only the whole seconds with the zone. The fraction of a second is appended again below.
     const localMs = Number((time.nanos - remainder(time.nanos, secondNanos)) / 1_000_000n);
     const fraction = /\.\d+$/.exec(text)?.[0] ?? '';
     return `"${new Date(zone.momentOf(localMs)).toISOString().slice(0, -5)}${fraction}Z"`;
@@ -63,7 +63,7 @@ export async function filterInZone(flags: QueryFlags, where: string): Promise<st
   return adjusted(where.trim());
 }
 
-/** Returns the group with the start of each time range written in --zone. */
+/** Converts the start of each time range in a group's JSON from UTC to the local time of --zone. */
 export function groupInZone({ zone: name, every }: QueryFlags, group: string): string {
   if (name === undefined) return group;
   const zone = zoneOf(name);
@@ -72,7 +72,7 @@ export function groupInZone({ zone: name, every }: QueryFlags, group: string): s
     const startMs =
       typeof length === 'string' && /^"\d{4}-.*Z"$/.test(json) ? Date.parse(json.slice(1, -1)) : Number.NaN;
     const offsetMs = Number.isNaN(startMs) ? 0 : zone.offsetAt(startMs);
-    // The node groups dates without a time in UTC, so such a date is not converted, which could change its day.
+    // Do not convert a date without a time. The node groups such dates in UTC, so a conversion could change the day.
     const isDate = !/\d[smh]$/.test(String(length)) && json.endsWith('T00:00:00.000Z"');
     if (offsetMs === 0 || isDate) return `${JSON.stringify(field)}:${json}`;
     const offset = new Date(Math.abs(offsetMs)).toISOString().slice(11, offsetMs % 60_000 === 0 ? 16 : 19);

@@ -15,7 +15,7 @@ export interface ByteSource {
   close(): Promise<void>;
 }
 
-/** Opens a file. A stream or a pipe is first copied to a temporary file. */
+/** Opens a file or a stream so that it can be read several times. A stream or a pipe is first copied to a temporary file. */
 export async function openBytes(source: string | AsyncIterable<Buffer | string>): Promise<ByteSource> {
   const file = typeof source === 'string' ? await openPath(source) : await spool(source);
   const { size, mtimeMs } = await file.stat();

@@ -12,11 +12,11 @@ const numerals: Readonly<Record<Decimal, RegExp>> = {
   point: /^([-+]?)([1-9]\d{0,2}(?:[,'’\u00a0\u202f]\d{3})+|\d*)(?:\.(\d+))?([eE][-+]?\d+)?$/,
   comma: /^([-+]?)([1-9]\d{0,2}(?:[.'’\u00a0\u202f]\d{3})+|\d*)(?:,(\d+))?([eE][-+]?\d+)?$/,
 };
-/** `+34600123456`, `007`, `.5` and `12E3` are more often codes than numbers. */
+/** Matches cells such as `+34600123456`, `007`, `.5` and `12E3`, which are more often codes than numbers. */
 const likeCode = /^\+|^-?0\d|^-?[.,]|[eE]\d/;
 /** Matches cells such as `.097` and `1.5e10`, which look like codes but are ordinary numbers in measurements. */
 const pointedNumber = /^-?(?:0|[1-9]\d*)?\.\d+(?:[eE][-+]?\d+)?$/;
-/** A quick first test, which every number passes and most text fails early. */
+/** A cheap first test for numbers. Every number matches it, and most text fails at its first characters. */
 const likeNumber = /^[\s+\u2212-]*[\d.,][\d.,'’\s]*(?:[eE][-+\u2212]?\d+\s*)?$/;
 /** Matches cells such as `1.234,5` and `3,05`, which cannot be lists of integers. */
 const unlikeList = /\d\D\d{3},|,0\d|^[-\u2212]|[eE]/;
@@ -65,23 +65,23 @@ export type NumberRules = 'exact' | 'ordinary' | 'declared';
 
 type Kind = 'empty' | 'number' | 'boolean' | 'text';
 
-/** Finds the type of a column from its cells. Blank cells and markers of null fit every type. */
+/** Infers the type of a CSV column from its cells. Blank cells and null markers, such as NA, fit every type. */
 export class ColumnEvidence {
   readonly rules: NumberRules;
   /** For each decimal mark, the first cell that is a number only with that mark. */
   readonly only: { point?: Example; comma?: Example } = {};
   /** The first cell whose value depends on the decimal mark, such as 1.234, or that may not be a number at all, such as 10.100.200.250. */
   doubt: Example | undefined;
-  /** The first cell that is no number at all. */
+  /** The first cell that cannot be parsed as a number with either decimal mark. */
   word: Example | undefined;
-  /** The first cell that the rules do not take for a number, although it can be read as one, such as 007. */
+  /** The first cell that can be parsed as a number, but that `rules` treats as text, such as 007. */
   code: Example | undefined;
   /** The first fraction that has more digits than a double. */
   rounded: Example | undefined;
   /** The first cell with each null marker, such as NA, by the marker's text. */
   readonly markers = new Map<string, Example>();
   markerCount = 0;
-  /** Whether all cells are integers as JSON writes them. */
+  /** Whether all cells so far are integers of up to 15 digits in JSON's syntax. Blank cells and null markers are ignored. */
   isPlain = true;
   readonly #markerTexts: ReadonlySet<string>;
   /** The length of the longest null marker. Most cells are longer, and so need no look-up among the markers. */
@@ -133,8 +133,8 @@ export class ColumnEvidence {
   }
 
   /**
-   * A cell such as 1.10 in a column that also has a cell such as 1.9, which suggests version numbers. Programs write real numbers either with a fixed
-   * number of decimals or without trailing zeros.
+   * An example cell that suggests version numbers, such as 1.10 in a column that also has 1.9. Real numbers would not be mixed like that, because
+   * programs write them either with a fixed number of decimals or without trailing zeros.
    */
   get version(): Example | undefined {
     return this.#hasTenths ? this.#trailingZero : undefined;

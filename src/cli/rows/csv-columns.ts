@@ -14,7 +14,7 @@ export const noMarkers: ReadonlySet<string> = new Set();
 export interface SurveyedColumn extends Heading {
   readonly index: number;
   readonly isKey: boolean;
-  /** These cells may stand for null. */
+  /** The cell texts that may mean null, such as NA. Whether they do depends on the column's final type. */
   readonly markers: ReadonlySet<string>;
   /** The evidence from the cells. It is undefined if the column is declared with another type than number. */
   readonly evidence: ColumnEvidence | undefined;
@@ -23,7 +23,7 @@ export interface SurveyedColumn extends Heading {
 export interface TypedColumn extends SurveyedColumn {
   readonly type: ColumnType;
   readonly decimal: Decimal;
-  /** These cells stand for null. */
+  /** The cell texts that are loaded as null. */
   readonly nulls: ReadonlySet<string>;
   readonly notes: readonly string[];
 }
@@ -40,11 +40,14 @@ interface FileFacts {
   readonly marks: Marks;
   /** The decimal marks found in the columns that are numeric even by the `exact` rules. */
   readonly exactMarks: Marks;
-  /** The markers that are null in some column, or that the user has named. */
+  /** The null markers in use: those of --null-value, or else those that were found in numeric columns. */
   readonly nulls: readonly string[];
 }
 
-/** Says whether a column is numeric: it is if `decimal` is set. `note` tells the user of any doubt about this decision. */
+/**
+ * The decision whether a column is numeric. `decimal` is its decimal mark, and is absent for a column that is not numeric. `note` tells the user of
+ * any doubt.
+ */
 interface NumberVerdict {
   readonly decimal?: Decimal;
   readonly note?: string;
@@ -65,7 +68,8 @@ export function typedColumns(
 ): TypedColumn[] {
   const numbers = columns.flatMap(({ evidence }) => (evidence?.kind === 'number' ? evidence : []));
   const hasPoints = numbers.some(({ only }) => only.point !== undefined);
-  // Programs that write decimal commas seldom separate cells with commas, and write no decimal points.
+  // Decide whether a cell such as 3,5 may be a list instead of a number. Programs that write decimal commas seldom separate cells with commas, and
+  // write no decimal points.
   const mayHaveLists =
     options.decimal === undefined &&
     delimiter !== ';' &&
@@ -143,8 +147,8 @@ function numberVerdict(name: string, evidence: ColumnEvidence, file: FileFacts):
   if (own !== undefined || doubt === undefined) return fitting(own ?? 'point');
 
   const isSemicolons = file.delimiter === ';';
-  // `exactMarks` is tried first. It ignores the columns that earlier releases load as text, so that those cannot change how this column is read. That
-  // matters because this column may be a key.
+  // Infer the decimal mark from the other columns. `exactMarks` is tried first. It ignores the columns that earlier releases loaded as text, so this
+  // column is read as it was by those releases. That matters because this column may be a key.
   for (const { hasPoints, hasCommas } of evidence.needsTolerance ? [file.marks] : [file.exactMarks, file.marks]) {
     if (hasCommas && !hasPoints && isSemicolons) return { decimal: 'comma' };
     if (!hasCommas && (hasPoints || (!isSemicolons && isJsonNumber(doubt.cell)))) return fitting('point');
@@ -155,14 +159,14 @@ function numberVerdict(name: string, evidence: ColumnEvidence, file: FileFacts):
   );
 }
 
-/** Says why a column that looks like numbers is text. */
+/** Returns a note that says why a column is text although it looks like numbers. Returns undefined for other columns. */
 function textNote({ name, isKey, evidence }: SurveyedColumn, file: FileFacts): string | undefined {
   if (evidence?.kind !== 'text' || !evidence.looksLikeNumbers) return undefined;
   const { word, code } = evidence;
   if (word === undefined) {
     return `${isText(name, code!)} If it has numbers and not codes, add ${typedFlag('type', `${name}=number`)}.`;
   }
-  // No flag turns an amount or a sentence into a number.
+  // Suggest no flag here, because --null-value does not help for a key, a formatted amount or a sentence.
   if (isKey || evidence.hasAmount || word.cell.length > 40) return isText(name, word);
   const flags = nullFlags(file, [...evidence.markers.keys(), word.cell.trim()]);
   return `${isText(name, word)} If that stands for no value, add ${flags}.`;

@@ -16,10 +16,10 @@ export interface DumpEntry {
   readonly isText: boolean;
 }
 
-/** Readers of CSV change or refuse these characters. */
+/** Matches the characters that CSV parsers change or reject: carriage returns, NUL and unpaired surrogates. */
 const unsafeText = /[\r\0\p{Surrogate}]/u;
 
-/** Finds how to write the values of a column so that `load` reads them back. */
+/** One column of a CSV dump. It chooses a type from the column's values, so that `load` reads the same values back. */
 class DumpColumn {
   readonly #types = new Set<ColumnType>();
   readonly #evidence = new ColumnEvidence();
@@ -49,7 +49,7 @@ class DumpColumn {
   settle(rowCount: number): string {
     const isOptional = this.#count < rowCount;
     const [only = 'text', another] = this.#types;
-    // An empty cell cannot stand both for null and for a missing member.
+    // Use JSON cells for mixed types, and for a column with both nulls and missing members, which an empty cell could not tell apart.
     this.#type = another !== undefined || (isOptional && this.#hasNull) ? 'json' : only;
     const { kind } = this.#evidence;
     return headingCell(this.name, this.#type, isOptional, this.#type === (kind === 'empty' ? 'text' : kind));
@@ -61,7 +61,7 @@ class DumpColumn {
   }
 }
 
-/** Collects a column for each member of the values. This works as long as all values are objects that can be rebuilt from such columns. */
+/** Builds one CSV column for each member of the values. This works only if all values are objects that `load` can rebuild from such columns. */
 class MemberColumns {
   readonly list: DumpColumn[] = [];
   readonly #places = new Map<string, number>();

@@ -1,5 +1,5 @@
 export const quoteStyles = ['double', 'backslash', 'none'] as const;
-/** How a quoted cell spells a quote: `""` or `\"`. With `none`, a quote is a character like any other. */
+/** How a quote is escaped inside a quoted cell: as `""` (`double`) or as `\"` (`backslash`). With `none`, a quote is an ordinary character. */
 export type QuoteStyle = (typeof quoteStyles)[number];
 
 export interface Parsed {
@@ -71,7 +71,7 @@ function parseCells(
       while (!hasBackslashes && !endsCell(at) && /\s/.test(text[at] ?? '')) at += 1;
       if (at >= text.length) break;
       if (!endsCell(at)) return { records, end, hasFault: true };
-      // Other backslashes stay, as in \N.
+      // Unescape the cell. A backslash that is not part of an escape stays, as in \N.
       cells.push(text.slice(start + 1, closing).replace(escapes, (pair) => pair[1]!));
     } else {
       const afterQuotes = hasBackslashes ? at : passSpacedQuotes(text, at);

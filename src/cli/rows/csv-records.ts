@@ -74,7 +74,8 @@ export async function findHeader(start: string, options: RowOptions): Promise<He
     const readings = candidates.map((delimiter): Header => {
       const [spaced = []] = parseSpaced(start.slice(offset), delimiter, 1).records;
       const later = withoutBlankEnd(spaced).slice(1);
-      // With --columns, the line is a row of data. Its spaces count as padding only if a quoted cell after a space shows that.
+      // With --columns, the line is a row of data, whose leading spaces may be part of the cells. They count as padding only if some cell has a space
+      // before its opening quote.
       const isShown =
         options.columns === undefined || (quotes !== 'none' && later.some((cell) => /^ +".*" *$/.test(cell)));
       const isSpaced = isShown && later.length > 0 && later.every((cell) => cell.startsWith(' '));
@@ -154,7 +155,7 @@ export async function* csvRecords(text: FileText, header: Header): AsyncIterable
   for await (const whole of text.blocks(() => rest)) {
     const block = whole.slice(toSkip);
     toSkip = Math.max(0, toSkip - whole.length);
-    // The parser would take a quote at the end of an incomplete line for a fault.
+    // Parse only complete lines, because the parser would report a quote at the end of an incomplete line as a fault.
     const { records: data, end, hasFault } = parse(block.slice(0, block.lastIndexOf('\n') + 1), header.delimiter);
     const hasInnerLines = hasFault || lineFeedsIn(block.slice(0, end)) > data.length;
     const records: CsvRecord[] = [];

@@ -28,7 +28,7 @@ interface Layout {
   /** The indexes of the key columns. The list is empty if the keys are the numbers of the rows. */
   readonly keyIndexes: readonly number[];
   readonly isDump: boolean;
-  /** Whether the second column has the whole value. */
+  /** Whether the file has only a key column and a value column. The second column is then the whole value, and not one of its fields. */
   readonly isKeyValue: boolean;
 }
 
@@ -38,7 +38,7 @@ interface Reading {
   readonly joinedLine: number | undefined;
 }
 
-/** Checks CSV or TSV, and finds the style of its quotes and the types of its columns. */
+/** Validates a CSV or TSV file, and detects its style of quotes and the types of its columns. `start` is the beginning of the file's text. */
 export async function checkCsv(text: FileText, start: string, options: RowOptions): Promise<CheckedRows> {
   const layout = layoutOf(await findHeader(start, options), options);
   const usual = await read(text, start, layout, options).catch(shapeFault);
@@ -139,8 +139,8 @@ async function read(text: FileText, start: string, layout: Layout, options: RowO
   const jsonOf = layout.isKeyValue
     ? ({ cells, line }: CsvRecord): string => cellJson(columns[1]!, cells[1]!, line, isDump)
     : objectWriter(valueColumns, isDump);
-  // The keys are collected again if they are composite, or numbers other than plain integers. Their text depends on the column types, which are only
-  // known now.
+  // Collect the keys again if they are composite, or numbers other than plain integers. The text of such keys depends on the column types, which were
+  // not known in the first pass.
   if (keyOf !== undefined && (isComposite || (keyColumns[0]!.type === 'number' && !keyColumns[0]!.evidence!.isPlain))) {
     keys = new KeySet(isComposite);
     for await (const records of bodyOf(text, layout)) {
@@ -166,7 +166,7 @@ async function read(text: FileText, start: string, layout: Layout, options: RowO
     columns: valueColumns.map(({ name, type }) => ({ name, type })),
     keyColumns: keyColumns.map(({ name }) => name),
     notes,
-    // A character takes at most six bytes as an escape, and the quotes and punctuation of a member take six more.
+    // In JSON, an escaped character takes at most six bytes. The `+ 2` covers the quotes and punctuation of each member.
     bytesMax: 6 * headings.reduce((sum, { name }) => sum + name.length + 2, lengthMax),
     keys,
     async *rows(): AsyncIterable<readonly Row[]> {
@@ -256,7 +256,7 @@ async function* bodyOf(text: FileText, layout: Layout): AsyncIterable<CsvRecord[
   }
 }
 
-/** Throws unless the cell fits the type that was declared. */
+/** Throws a `RowError` unless the cell is valid for its column's declared type. */
 function verify({ name, type, markers }: SurveyedColumn, cell: string, line: number, given: Decimal | undefined): void {
   const decimal = given ?? (numberOf(cell, 'point') === undefined ? 'comma' : 'point');
   cellJson({ name, type: type!, decimal, nulls: markers }, cell, line, false);

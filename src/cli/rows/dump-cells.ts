@@ -4,7 +4,7 @@ import type { ColumnType } from './row.ts';
 /* A CSV file whose first column is `_key` is a dump. Only a dump's header can declare types, and only in a dump is a leading apostrophe an escape. */
 
 export const keyColumn = '_key';
-/** The name of the column that has the whole value, if it is the only column beside the key. */
+/** The name of the column that holds the whole value. It has this meaning only if the dump has no other column besides `_key`. */
 export const valueColumn = '_value';
 
 export interface Heading {

@@ -81,8 +81,8 @@ export class FileText {
   }
 
   /**
-   * Yields the text in blocks. `unread` must return the incomplete row at the end of the previous block, and the next block begins with that row. The
-   * longer that row is, the more new text is added, so that the caller does not parse a long row again for each piece.
+   * Yields the text in blocks for a parser. The callback `unread` must return the incomplete row at the end of the previous block, and the next block
+   * begins with that row. The longer the row is, the more new text is added, so that a long row is not parsed again for each small piece.
    */
   async *blocks(unread: () => string): AsyncIterable<string> {
     let fresh = '';
@@ -134,7 +134,7 @@ function utf8Decoder(isCertain: boolean, onWindows1252: () => void): Decode {
   let held: Buffer = Buffer.alloc(0);
   return (chunk, isLast) => {
     const all = held.length === 0 ? chunk : Buffer.concat([held, chunk]);
-    // A piece ends after a whole line, or else before its last character, which may be incomplete.
+    // Decode up to the last line feed. If there is none, stop before the last character, whose bytes may be incomplete.
     let end = isLast ? all.length : all.lastIndexOf(0x0a) + 1;
     if (end === 0 && !isLast) {
       end = all.length - 1;

@@ -9,11 +9,11 @@ import type { RowOptions } from './row-flags.ts';
 
 type Members = Readonly<Record<string, unknown>>;
 
-/** The members of a dump's line, and those that `scan --json` adds about where a value was stored. */
+/** The members that an entry may have: `key` and `value`, as in a dump, and the metadata that `scan --json` adds. */
 const entryMembers = new Set(['key', 'value', 'partition', 'offset', 'timestamp', 'schema']);
 const types: Readonly<Record<string, ColumnType>> = { string: 'text', number: 'number', boolean: 'boolean' };
 
-/** Checks rows that are JSON objects. Without key columns, each must be an entry: `{"key":...,"value":...}`. */
+/** Validates a file whose rows are JSON objects. Without --key or --row-numbers, each row must have the form `{"key":...,"value":...}`. */
 export async function checkJson(read: () => AsyncIterable<JsonRecord[]>, options: RowOptions): Promise<CheckedRows> {
   const { rowNumbers } = options;
   const isEntries = options.keys.length === 0 && !rowNumbers;
@@ -107,7 +107,7 @@ function keyJson({ line, text }: JsonRecord, members: Members, name: string): st
   }
   if (typeof value === 'object') return compact(memberOf(text, name));
   if (typeof value !== 'number') return JSON.stringify(value);
-  // Parsing may have rounded a number with many digits.
+  // Take a number with many digits from the JSON text, because parsing may have rounded it.
   return Number.isSafeInteger(value) && !/[\d.]{16}/.test(text) ? String(value) : plainNumber(memberOf(text, name));
 }
 

@@ -4,10 +4,13 @@ import { RowError, shown } from './row.ts';
 
 const keyBytesMax = 65_536;
 const keysMax = 100_000_000;
-/** A slot has three words of hash, and one word for the key's line, which is 0 in a free slot. */
+/** The 32-bit words in a slot of the hash table: three for the key's hash, and one for its line number, which is 0 in a free slot. */
 const slotWords = 4;
 
-/** The keys of a file, as hashes of 96 bits outside of the JavaScript heap. A key takes 21 to 43 bytes, however long it is. */
+/**
+ * The set of a file's keys, for finding duplicates. It stores 96-bit hashes outside the JavaScript heap, so a key takes 21 to 43 bytes, however long
+ * it is.
+ */
 export class KeySet {
   readonly #isComposite: boolean;
   #slots = new Int32Array(1024 * slotWords);
@@ -22,7 +25,7 @@ export class KeySet {
     return this.#size;
   }
 
-  /** Throws a `RowError` if the key is repeated or too long. */
+  /** Adds the key of the row on `line`. Throws a `RowError` if the key is repeated or too long, or if there are too many keys. */
   add(key: string, line: number): void {
     if (key.length * 3 > keyBytesMax && Buffer.byteLength(key) > keyBytesMax) {
       throw new RowError(`the key on line ${line} has more than ${keyBytesMax} bytes: choose another --key`);

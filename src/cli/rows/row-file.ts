@@ -23,7 +23,7 @@ export interface RowFile extends Omit<CheckedRows, 'keys'> {
   close(): Promise<void>;
 }
 
-/** Reads a file, given by its path or as a stream, to its end. Throws a `RowError` about the first fault. */
+/** Reads and validates all rows of a file, which is given as a path or a stream. Throws a `RowError` about the first fault. */
 export async function checkRowFile(source: string | Readable, options: RowOptions): Promise<RowFile> {
   const bytes = await openBytes(source);
   try {

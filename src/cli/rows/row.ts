@@ -11,7 +11,7 @@ export interface Column {
 export interface Row {
   /** The line of the file on which the row begins. */
   readonly line: number;
-  /** The key as `?key=` takes it: the value of the key column, or a JSON object if there are several key columns. */
+  /** The key's text, as in the HTTP parameter `key`. It is the value of the key column, or a JSON object if there are several key columns. */
   readonly key: string;
   /**
    * The value, as compact JSON. It is usually an object. In a file of keys and values, such as a dump, it may be any JSON. A table of text stores a
@@ -36,7 +36,7 @@ export class ShapeError extends RowError {
 export const rowCharactersMax = 16 * 1024 * 1024;
 export const columnsMax = 2_000;
 
-/** Returns text from the file in quotes, cut short enough for a message. */
+/** Quotes a text from the file for a message, and truncates it after 60 characters. */
 export function shown(text: string): string {
   return JSON.stringify(text.length > 60 ? `${text.slice(0, 60)}...` : text);
 }
@@ -45,7 +45,7 @@ export function shownList(names: readonly string[]): string {
   return `${names.slice(0, 20).map(shown).join(', ')}${names.length > 20 ? ', ...' : ''}`;
 }
 
-/** A flag with its value, as the user has to type it into a shell. */
+/** Formats a flag and its value for a shell, with quotes if the value needs them. */
 export function typedFlag(flag: string, value: string): string {
   const word = /^[\w./=-]+$/.test(value) ? value : `'${value.replaceAll("'", "'\\''")}'`;
   return `--${flag}${value.startsWith('-') ? '=' : ' '}${word}`;
@@ -57,8 +57,8 @@ export function tooLong(line: number): RowError {
 }
 
 /**
- * Returns the index of the column that a flag names, or -1. Without an exact match, it ignores letter case and surrounding space, and throws if
- * several columns then match.
+ * Returns the index of the column named `wanted`, or -1 if there is none. If no name matches exactly, letter case and surrounding spaces are ignored.
+ * Throws a `RowError` if several columns match then.
  */
 export function indexOfColumn(names: readonly string[], wanted: string): number {
   if (names.includes(wanted)) return names.indexOf(wanted);

@@ -10,10 +10,13 @@ const lookEveryMs = 250;
 /** The progress line "Running for N s" is printed only after a statement has run for this long. */
 const quietMs = 2_000;
 
-/** Reads the topics that statements name, as `bitacora explore` does, and tells on stderr how it reads them. */
+/**
+ * Returns a source that runs SQL in this process. It reads the topics that the statements name directly from Kafka, and reports on stderr which
+ * settings it uses for each.
+ */
 export async function kafkaSource(flags: SqlFlags, context: CliContext): Promise<Source> {
   const { note } = context;
-  // These flags are left out, because a node has options with the same names but other types.
+  // Remove these flags from `values`, because a node has options with the same names but other types.
   const { rows: _rows, keyFormat: _key, valueFormat: _value, types: _types, since: _since, ...values } = flags;
   const setUp = readerSetUp(values, context, noteLogger(flags.logLevel, note));
   const local = await startLocalSql({ ...setUp, wishesFor: (topic) => wishesFor(flags, topic) }).catch(setUp.explain);

@@ -12,7 +12,7 @@ import type { SqlFlags } from './flags.ts';
 import { type Problem, type Source, StatementError } from './source.ts';
 import type { Piece } from './statements.ts';
 
-/** Holds the source of results, and says where and how to print them. */
+/** The state of `bitacora sql`: the source that runs statements, and the output and format for their results. */
 export interface Session extends Pick<CliContext, 'output' | 'note'> {
   readonly source: Source;
   readonly flags: Pick<SqlFlags, 'csv' | 'json'>;
@@ -61,7 +61,7 @@ export async function printStatement(session: Session, piece: Piece, signal: Abo
       placeLines(piece, error.position).forEach(note);
     throw error;
   } finally {
-    // Notices come after the rows, so that they do not scroll out of sight.
+    // Print the notices after the rows, so that they do not scroll out of sight.
     for (const notice of head?.notices ?? []) if (!source.hasTold?.(notice)) note(notice);
   }
 }

@@ -9,7 +9,7 @@ export interface Terminal {
   readonly input: Readable;
   /** This stream gets the prompts and the echo, so that standard output has only results. */
   readonly output: Writable;
-  /** Without a file, the history lasts only until the prompt ends. */
+  /** The file that stores the prompt's history. If it is undefined, the history is lost when the prompt ends. */
   readonly historyFile: string | undefined;
 }
 
@@ -32,7 +32,7 @@ export async function prompt(session: Session, { input, output, historyFile }: T
   });
   let typed: string[] = [];
   let running: AbortController | undefined;
-  // Ctrl-C also drops the lines that were typed or pasted ahead.
+  // These counters let Ctrl-C also discard the lines that were typed or pasted ahead, and have not run yet.
   let [linesEntered, linesTaken, linesDropped] = [0, 0, 0];
   let isClosed = false;
   const ask = (): void => {
@@ -65,7 +65,7 @@ export async function prompt(session: Session, { input, output, historyFile }: T
     for await (const line of terminal) {
       if (++linesTaken <= linesDropped) continue;
       const [, command, name] = /^\s*(\\\S*?)(?:\s+(.*?))?[\s;]*$/.exec(line) ?? [];
-      // Inside a statement, a backslash may belong to a text in quotes.
+      // A line that begins with a backslash is a command, unless it is inside an unclosed quote or comment.
       const isCommand = command !== undefined && splitStatements(`${typed.join('\n')}\n;`).rest === undefined;
       if (isCommand ? command === '\\q' : typed.length === 0 && /^\s*(quit|exit)[\s;]*$/i.test(line)) break;
       if (isCommand && (command === '\\d' || (command === '\\dt' && !name)))

@@ -2,18 +2,18 @@ import { FatalError, rootMessage } from '../../runtime/errors.ts';
 import { askNode, NodeError, olderNode, openResponse } from '../node-request.ts';
 import type { SqlFlags } from './flags.ts';
 
-/** Runs statements at a node or in this process, and answers with the JSON of /rpc/sql. Its methods reject with a `FatalError`. */
+/** Runs SQL statements, either at a node or in this process. Results have the JSON format of /rpc/sql. The methods reject with a `FatalError`. */
 export interface Source {
-  /** Yields the result in pieces. */
+  /** Runs a statement, and yields the JSON of its result in pieces. */
   run(sql: string, signal: AbortSignal): AsyncIterable<string>;
-  /** Returns all tables, or one with its columns. */
+  /** Returns JSON that lists all tables or, if `name` is given, that table with its columns. */
   tables(name: string | undefined, signal: AbortSignal): Promise<string>;
   /** Says whether the user has seen this notice already. */
   hasTold?(notice: string): boolean;
   stop?(): Promise<void>;
 }
 
-/** Holds the members of a problem document that the command shows. */
+/** The members of an error response (a problem document) that the command prints. */
 export interface Problem {
   readonly detail: string;
   readonly hint?: string;

@@ -1,4 +1,4 @@
-/** Holds one statement of a script, with its indentation. */
+/** One statement of a SQL script, including the indentation of its first line. */
 export interface Piece {
   readonly text: string;
   /** The number of its first line in the script. */
@@ -15,7 +15,7 @@ function* tokensOf(text: string): Generator<{ readonly word: string; readonly at
   for (let found = pattern.exec(text); found !== null; found = pattern.exec(text)) {
     const { 0: word, index: at } = found;
     let depth = word === '/*' ? 1 : 0;
-    // Comments nest.
+    // Find the end of a block comment by counting, because such comments nest in PostgreSQL.
     for (const mark of depth === 0 ? [] : text.slice(at + 2).matchAll(/\/\*|\*\//g)) {
       depth += mark[0] === '/*' ? 1 : -1;
       pattern.lastIndex = at + mark.index + 4;
@@ -26,7 +26,7 @@ function* tokensOf(text: string): Generator<{ readonly word: string; readonly at
   }
 }
 
-/** Returns the statements that end with a semicolon, and the `rest` if a further one has begun. */
+/** Splits a script into statements. `whole` has those that end with a semicolon. `rest` is the unfinished statement after them, if there is one. */
 export function splitStatements(script: string): { readonly whole: Piece[]; readonly rest: Piece | undefined } {
   const whole: Piece[] = [];
   let [counted, line] = [0, 1];
@@ -46,7 +46,7 @@ export function splitStatements(script: string): { readonly whole: Piece[]; read
   return { whole, rest: start === undefined ? undefined : piece(start, script.length) };
 }
 
-/** Returns the text on one line and without comments, or undefined if a quote has a line end in it. */
+/** Joins SQL text into one line, and removes its comments. Returns undefined if a quoted string or name contains a line break. */
 export function onOneLine(text: string): string | undefined {
   let [line, end] = ['', 0];
   for (const { word, at } of tokensOf(text)) {

@@ -12,19 +12,19 @@ type Entries = { readonly path: string } | { readonly only: Entry };
 export type AccessOptions = Entries & NodeParts;
 
 interface NodeParts extends Omit<LoginsOptions, 'list'> {
-  /** The secret with which other nodes sign requests. If it is undefined, they need a token like any client. */
+  /** The secret with which other nodes sign their requests. If it is undefined, other nodes need a token like any client. */
   readonly clusterSecret: string | undefined;
   /** `host:port` under which other nodes reach this one. */
   readonly nodeId: string;
   readonly tables: Tables;
 }
 
-/** A client logs in with a token or a certificate. Another node shows its signature of the path that it requests. */
+/** The proof of a caller's identity. A client has a token or a certificate. Another node has a signature over the path that it requests. */
 export type Credentials = Token | { readonly signature: string; readonly path: string };
 
 export interface Entrance {
   readonly credentials: Credentials | undefined;
-  /** Returns the current credentials of a connection that can log in again. They decide the rights of long-running requests. */
+  /** Returns the connection's current credentials, if its protocol allows a new login. A long-running request then gets the rights of the latest login. */
   readonly latest?: () => Credentials | undefined;
   readonly need: Need;
   /** The IP address of the client. */
@@ -77,16 +77,16 @@ export class Access implements Service {
   }
 
   /**
-   * Verifies a JWT. Await the result before calling `enter` with the same credentials object. Returns undefined if there is no JWT to verify. If
-   * the JWT is refused, `enter` throws the reason.
+   * Verifies the JWT in the credentials, or returns undefined if there is no JWT to verify. Await the result, and then call `enter` with the same
+   * credentials object. If the JWT is invalid, it is `enter` that throws the error.
    */
   verify(credentials: Credentials | undefined): Promise<void> | undefined {
     return credentials !== undefined && 'key' in credentials ? this.logins.verify(credentials) : undefined;
   }
 
   /**
-   * Returns the tables as the client may use them. Throws `login_required`, `issuer_unavailable` or `too_many_requests`. The result has the
-   * client's current rights, so call this method for each request, even on a connection that stays open.
+   * Authenticates a request, and returns the tables with the client's current rights. Rights can change, so call it for each request, even on a
+   * connection that stays open. Throws `login_required`, `issuer_unavailable`, `too_many_requests`, or `access_denied` for a status page.
    */
   enter({ credentials, latest, need, address, isFree }: Entrance): ClientTables {
     const { tables, logger } = this.#options;
@@ -119,7 +119,8 @@ export class Access implements Service {
       audit(need);
       throw new BitacoraError('access_denied', `"${name}" lacks the right "status", which a JWT needs for this page.`);
     }
-    // Only a token is checked again later. A node's signature is valid for a moment only, so a second check would fail.
+    // Long-running requests look up their token again, to get its current rights. A node's signature is not checked again, because it expires after a
+    // moment.
     const isLasting = need !== 'nothing' && token !== undefined;
     const latestEntry = (): Entry => (isLasting ? (this.#entryOf(latest?.() ?? credentials) ?? nobody) : entry);
     return tables.for({
@@ -133,8 +134,8 @@ export class Access implements Service {
   }
 
   /**
-   * Returns the tables as the client may use them, without logging or counting the request. It is for fast paths, which leave failed requests to the
-   * normal path. A wrong token gets no rights, and neither does a user who has reached a limit. Call `count` if the request succeeds.
+   * Returns the tables with the client's rights, but neither logs nor counts the request. Fast paths use it, and leave requests that fail to the
+   * normal path. An invalid token gets no rights, and neither does a user who has reached a limit. Call `count` if the request succeeds.
    */
   enterQuietly(credentials: Credentials | undefined): ClientTables {
     const found = this.#entryOf(credentials);
@@ -151,7 +152,7 @@ export class Access implements Service {
     return limitOf(this.#entryOf(credentials) ?? nobody, 'requests') !== undefined;
   }
 
-  /** Returns whether `enter` would let the client in. It logs nothing. */
+  /** Returns whether the credentials are valid. It logs nothing. */
   knows(credentials: Credentials | undefined): boolean {
     return this.#entryOf(credentials) !== undefined;
   }

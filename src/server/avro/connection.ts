@@ -38,7 +38,7 @@ export interface ConnectionLimits {
   readonly idleTimeoutMs: number;
 }
 
-/** The memory that requests of all connections take. */
+/** Accounts for the memory of requests across all connections of the Avro port. */
 export interface HeldMemory {
   /** The bytes of incomplete messages. Above `bytesMax`, the connection that holds the most is closed. */
   bytes: number;
@@ -58,7 +58,7 @@ export interface ConnectionOptions {
   readonly limits: ConnectionLimits;
   readonly held: HeldMemory;
   readonly slab: Slab;
-  /** The node's HTTP server. Clients that send HTTP to this port are told the right one. */
+  /** The node's HTTP server. A client that sends HTTP to the Avro port gets an error that names the HTTP port. */
   readonly http: { readonly port: number };
   readonly clock: Clock;
   readonly logger: Logger;
@@ -76,14 +76,17 @@ const overheadBytesPerValue = 512;
 const pageBytes = 256 * 1024;
 /**
  * A connection yields to the event loop after this many units of work. A failed call counts as 1 unit, because it costs ten times as much as a
- * successful response.
+ * successful one. A successful call counts only if it is costly or has a large response.
  */
 const turnWorkMax = 200;
 const costlyCallWork = 12;
-/** A costly call counts as one more unit of work for every this many bytes, because its filter has to be parsed. */
+/** For a costly call, every this many bytes of the request add one unit of work, because the call's filter has to be parsed. */
 const requestBytesPerWorkUnit = 256;
 const responseBytesPerWorkUnit = 16 * 1024;
-/** The connection closes after this many handshakes without a known protocol. A correct client needs only one such handshake. */
+/**
+ * The connection closes after this many handshakes in which the node does not know the client's protocol. A correct client needs at most one, and
+ * then sends the protocol's text.
+ */
 const unknownProtocolsMax = 8;
 const systemErrors = onDemand(() => typeOf(['string']));
 const nothing = onDemand(() => typeOf('null'));
@@ -99,7 +102,7 @@ export class Connection {
   readonly #options: ConnectionOptions;
   readonly #reader: FrameReader;
   readonly #outbox: Outbox;
-  /** Has one function for each finished call, which sends the call's response. */
+  /** The queue of responses that are ready to be sent. Each function sends the response of one finished call. */
   readonly #pendingResponses: (() => void)[] = [];
   /** The messages of the client's protocol. They are undefined until the handshake has succeeded. */
   #methods: Methods | undefined;
@@ -113,7 +116,7 @@ export class Connection {
   #heldBytes = 0;
   #isPumpDue = false;
   #isTurnDue = false;
-  /** Whether a call is still starting its work. Later calls wait meanwhile, because they would overtake it. */
+  /** Whether a call is still starting its work, such as the writes of a large batch. Later calls wait meanwhile, so that they cannot overtake it. */
   #isStarting = false;
   /** The call whose token is being verified. Its bytes count toward the limit on incomplete messages, because the sender has not logged in yet. */
   #unverified: [serial: number, handshake: Buffer | undefined, walk: Walk] | undefined;
@@ -123,13 +126,13 @@ export class Connection {
   /** The reason for closing. Once it is set, the connection takes no more calls, and closes after the last response. */
   #ending: CloseReason | undefined;
   #drainingSinceMs: number | undefined;
-  /** The client has closed its side. */
+  /** Whether the client has closed its side of the connection. */
   #hasClientEnded = false;
   #isLingering = false;
   readonly #openedMs: number;
   #activeMs: number;
   #frameBeganMs: number | undefined;
-  /** How many bytes of responses the client had taken at the last check. */
+  /** The number of response bytes that the socket had accepted at the last `check`. */
   #takenBytes = 0;
   /** The time since which the client has read none of its waiting responses. */
   #stuckMs: number | undefined;
@@ -163,7 +166,7 @@ export class Connection {
     if (socket.isPaused()) {
       // The connection may be paused until calls of other connections end. Nothing notifies it of that, so it tries again here.
       this.#pump();
-      // The client cannot show that it is active while the node does not read.
+      // Count a paused connection as active, because the node cannot see the client's activity while it does not read.
       this.#activeMs = nowMs;
     }
     const { takenBytes } = this.#outbox;
@@ -188,8 +191,8 @@ export class Connection {
   }
 
   /**
-   * Answers the calls in progress, and closes. For a while it refuses calls that still arrive, because a client cannot know the outcome of a call
-   * that was in transit when the connection closed.
+   * Answers the calls in progress, and then closes the connection. New calls get the error `shutting_down` for a while first. If the connection
+   * closed at once, a client could not know the outcome of a call that was in transit.
    */
   drain(): void {
     const nowMs = this.#options.clock.monotonicMs();
@@ -313,7 +316,7 @@ export class Connection {
     this.#call(...call);
   }
 
-  /** Runs one call. `walk` must stand at the name of the message. */
+  /** Runs one call. `walk` must be positioned at the message name in the request. */
   #call(serial: number, handshake: Buffer | undefined, walk: Walk): void {
     const body = walk.bytes;
     let method: Method | undefined;
@@ -389,7 +392,10 @@ export class Connection {
     return access.enter({ credentials: this.#credentials, need, address: socket.remoteAddress, isFree });
   }
 
-  /** Returns the handshake's response, which precedes that of the first call. Returns undefined if there is no call to answer. */
+  /**
+   * Handles a handshake. If it succeeds, returns the encoded response, which must be sent in front of the first call's response. If the client's
+   * protocol is unknown, sends the response itself and returns undefined.
+   */
   #shakeHands(serial: number, walk: Walk): Buffer | undefined {
     const { response, methods } = this.#options.handshakes.agree(handshakeRequests().read(walk));
     const bytes = handshakeResponses().bytesOf(response);
@@ -401,7 +407,10 @@ export class Connection {
     return undefined;
   }
 
-  /** Awaits the response of a call that may wait for a change. While it waits, it does not count as a call in progress. */
+  /**
+   * Awaits the response of a call that may become a long poll. While it waits for a change, the call counts toward `waitsMax` instead of the limits
+   * on calls in progress.
+   */
   async #awaitLongPoll(response: Promise<unknown>, requestBytes: number, { client }: ClientTables): Promise<unknown> {
     const result = await response;
     if (!(result instanceof LongPoll)) return result;
@@ -513,7 +522,7 @@ export class Connection {
     if (this.#isLingering) return;
     metrics.closed(reason);
     this.#isLingering = true;
-    // Without a handshake there was no call, so no response can be lost.
+    // Close at once if there was no handshake. There was no call then, so no response can be lost.
     if (this.#methods === undefined && reason !== 'by_client' && reason !== 'http') return void socket.destroy();
     socket.resume();
     socket.end(() => {

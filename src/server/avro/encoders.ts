@@ -21,7 +21,7 @@ const overheadBytesMax = 80;
 const positionBytesMax = 20;
 /** The most UTF-8 bytes that one character of a JavaScript string can take. */
 const utf8BytesMax = 3;
-/** The largest number that can be written. Avro stores about twice the number, and that must still be exact in JavaScript. */
+/** The largest number that these encoders can write. Avro's zigzag encoding doubles a number, and the result must still be exact in JavaScript. */
 const exactMax = 2 ** 52;
 /** The bytes that select the first or the second branch of a union. Avro writes twice the branch's index. */
 const firstBranch = 0;
@@ -39,8 +39,9 @@ export const readingEncoder: Encoder<WithTopic<Reading>> = {
 };
 
 /**
- * Encodes `array<union { Reading, Failure }>`. Values are copied only during encoding, because a client may have many such calls in progress. Once
- * the values exceed `valueBytesMax`, the remaining ones are left out, and their keys get `answer_too_large`.
+ * Returns the encoder for `array<union { Reading, Failure }>`, the response of `multiGet`. To save memory, values are copied only during encoding,
+ * because a client may have many such calls in progress. Once the values exceed `valueBytesMax`, the remaining ones are left out, and their keys get
+ * `answer_too_large`.
  */
 export function readingsEncoder(valueBytesMax: number): Encoder<readonly (WithTopic<Reading> | BitacoraError)[]> {
   const tooLarge = new BitacoraError(
@@ -210,7 +211,7 @@ function writeVersion(buffer: Buffer, start: number, stored: Omit<StoredValue, '
 function writeFailure(buffer: Buffer, start: number, { code, detail }: BitacoraError): number {
   let at = writeLong(buffer, writeText(buffer, start, code), errorTable[code].status);
   at = writeText(buffer, at, detail);
-  // Errors of reads never have positions or a current version.
+  // Write an empty list of positions and a null version, because errors of reads have neither.
   buffer[at++] = 0;
   buffer[at++] = 0;
   return at;

@@ -37,7 +37,7 @@ import { Watches } from './watches.ts';
 export const batchMax = 5_000;
 /** The most positions in a session read. HTTP has the same limit. */
 const positionsMax = 4096;
-/** A content type must be a valid value of an HTTP header, because HTTP reads return it in one. */
+/** Matches a valid content type. It must be a legal value of an HTTP header, because HTTP reads return it in one. */
 const contentTypes = /^[\x20-\x7e]{1,256}$/;
 const waits = { APPLIED: 'applied', LOGGED: 'logged' } as const;
 const ignore = (): void => {};
@@ -46,9 +46,9 @@ interface Wait {
   readonly wait: WaitSymbol;
 }
 
-/** Serves `schemas/database.avdl`. One response to `multiGet` has at most `responseBytesMax` bytes of values. */
+/** Returns the handlers for the protocol in `schemas/database.avdl`. One response to `multiGet` has at most `responseBytesMax` bytes of values. */
 export function databaseMessages(clock: Clock, responseBytesMax: number): ServedProtocol {
-  /** Makes one write. It can fail in two ways: by throwing at once, or by rejecting. */
+  /** Performs one write. Callers must handle both a synchronous throw and a rejected promise. */
   const write = (table: TableApi, data: WriteData, wait: WaitSymbol): Promise<Written> => {
     const asked = writeOf(data, table);
     return explained(table.writes.one(asked, waits[wait]), asked.onlyIf, table);
@@ -171,7 +171,7 @@ export function databaseMessages(clock: Clock, responseBytesMax: number): Served
   };
 }
 
-/** Serves `schemas/rpc.avdl`, the protocol of the original bitacora: keys, values and errors are strings. */
+/** Returns the handlers for `schemas/rpc.avdl`, the protocol of the original bitacora. Its keys, values and errors are strings. */
 export const originalMessages = (): ServedProtocol => ({
   protocol: ownProtocol('rpc.avpr'),
   failureOf: ({ message }) => message,
@@ -212,7 +212,10 @@ function withTopic({ found, source, partition, position }: Reading, topic: strin
   return { found, source, partition, position, topic };
 }
 
-/** Whether a position or version belongs to another topic. `topic` is null if the client's protocol lacks the field, and is not checked then. */
+/**
+ * Returns whether a client's position or version belongs to another topic than the table's. Returns false if `topic` is null, which means that the
+ * client's protocol lacks the field.
+ */
 function isForeign({ topic }: PositionData | ConditionData, table: TableApi): boolean {
   return topic !== null && isOtherTopic(topic === '' ? undefined : topic, table);
 }

@@ -38,7 +38,7 @@ export class CallMetrics {
     metrics.gauge('bitacora_avro_connections', 'Open connections of the Avro port.', connections);
   }
 
-  /** Counts a call. `message` must be a message of the node's protocols, or empty, because names that clients make up must not become labels. */
+  /** Counts a call. `message` must be a message name of the node's protocols, or empty. Otherwise clients could create any number of metric labels. */
   count(message: string, outcome: 'ok' | ErrorCode): void {
     let outcomes = this.#calls.get(message);
     if (outcomes === undefined) {

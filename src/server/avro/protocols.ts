@@ -14,14 +14,17 @@ import type { Right } from '../../runtime/access.ts';
 import { BitacoraError } from '../../runtime/errors.ts';
 import type { TableApi } from '../../table/api/table-api.ts';
 
-/** Carries out a message. */
+/** Handles the calls of one Avro message. */
 export interface Handler {
   /** The right that a client needs if there is an ACCESS_FILE. */
   readonly needs: Right;
   /** Whether even a small request may take milliseconds. A connection starts only a few such calls in one turn of the event loop. */
   readonly isCostly?: boolean;
   readonly mayWait?: boolean;
-  /** Whether the call holds a page of entries, or a mark for each key, in memory. The connection then adds `pageBytes` to the size of the request. */
+  /**
+   * Whether the call holds a page of entries, or a mark for each key, in memory. The connection then counts `pageBytes` more for the call toward its
+   * memory limits.
+   */
   readonly keepsPage?: boolean;
   /** Whether the message may name a view instead of a table. Only messages that return values as JSON, and never as stored bytes, can allow that. */
   readonly takesViews?: boolean;
@@ -45,7 +48,7 @@ export class StartedCall {
 }
 
 /**
- * A handler with `mayWait` returns this if it has nothing to respond yet. It must not keep the call's parameters, because their
+ * The result of a handler with `mayWait` that has to wait for a change before it can respond. It must not keep the call's parameters, because their
  * memory no longer counts toward the connection's limit while the call waits.
  */
 export class LongPoll {
@@ -62,11 +65,11 @@ export interface ServedProtocol {
   readonly handlers: Readonly<Record<string, Handler>>;
   /** Encoders by message name, for the handlers whose results avsc cannot write. */
   readonly encoders?: Readonly<Record<string, Encoder<never>>>;
-  /** Converts an error to a value of the protocol's error type. `topic` is the result of `namedTopic`. */
+  /** Converts an error to a value of the protocol's error type. `topic` is the table's topic, or undefined if it has the table's name. */
   failureOf(error: BitacoraError, topic: string | undefined): unknown;
 }
 
-/** A message as one version of a client knows it. */
+/** A message that is compiled for one version of the client's protocol: how to parse its requests, run them, and encode the responses. */
 export interface Method {
   readonly name: string;
   readonly responseType: Encoder;
@@ -89,7 +92,10 @@ export class Methods {
     this.#client = client;
   }
 
-  /** Throws a `BitacoraError` if either side lacks the message, or the client's version of it does not fit. */
+  /**
+   * Returns the compiled message with this name. Throws a `BitacoraError` if the node's or the client's protocol lacks it, or if their definitions
+   * are incompatible.
+   */
   named(name: string): Method {
     let method = this.#methods.get(name);
     if (method === undefined) {
@@ -138,8 +144,8 @@ const rememberedMax = 256;
 const rememberedTextBytesMax = 4 * 1024 * 1024;
 
 /**
- * Finds out which protocol a client speaks, and which of the node's protocols serves it. The node computes the hash under which it remembers a
- * client's protocol. If clients could choose that hash, one could replace another's protocol.
+ * Answers Avro handshakes: finds out which protocol a client speaks, and which of the node's protocols serves it. Clients' protocols are cached under
+ * a hash that the node computes itself. If clients could choose that hash, one client could replace another's protocol.
  */
 export class Handshakes {
   /** The node's protocols. The first one serves clients that match none of them. */

@@ -16,10 +16,10 @@ import { namedTopic } from '../other-topic.ts';
 import { writableTimeMs } from './encoders.ts';
 
 const pageOptions = { lengthMax: 4 * 1024 * 1024, showsKeys: false };
-/** Limits the entries of a page, because the TypeScript client refuses a response with more than `valuesMax` values, and an entry has up to 14. */
+/** The most entries in a page. The TypeScript client refuses a response with more than `valuesMax` Avro values, and an entry has up to 14 of them. */
 const pageEntriesMax = 5_000;
 
-/** The response to the messages `query` and `queryIncluding`. */
+/** Runs the query of the message `query` or `queryIncluding`, and returns the response. */
 export async function queryPage(
   parameters: QueryParameters,
   table: TableApi,
@@ -55,7 +55,7 @@ export async function queryPage(
   return Object.assign(factsOf(page, table), { entries, after: page.after ?? null, tables });
 }
 
-/** The response to the message `count`. */
+/** Runs the query of the message `count`, and returns the response. */
 export async function counted(
   { where, prefix }: CountParameters,
   table: TableApi,
@@ -65,7 +65,7 @@ export async function counted(
   return Object.assign(factsOf(result, table), { count: result.count! });
 }
 
-/** The response to the message `groups`. */
+/** Runs the query of the message `groups`, and returns the response. */
 export async function groupPage(
   { group, where, sort, prefix, limit, after }: GroupParameters,
   table: TableApi,

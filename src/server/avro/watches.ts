@@ -13,7 +13,7 @@ const waitMsMax = 60_000;
 const filterKeptMs = 5_000;
 const filtersKeptMax = 1_000;
 
-/** The refusal of a watch that would cover only this node's shard. Avro clients assume that a watch covers all changes. */
+/** The error for a watch that would cover only this node's shard. Such a watch is refused, because Avro clients assume that they get all changes. */
 const partialWatch = new BitacoraError(
   'watch_partial',
   'This node has a SHARD, so it would send only a part of the changes. Use GET /rpc/watch, which says what it covers.',

@@ -21,7 +21,10 @@ interface Open<About> {
   lastUse: number;
 }
 
-/** The most tables that may be open. Each has its own connections to the brokers, and asks them for its ends every two seconds. */
+/**
+ * The most tables that may be open. The limit exists because each table has its own connections to the brokers, and polls its end offsets every two
+ * seconds.
+ */
 export const tablesMax = 32;
 /**
  * Tables are closed once memory use exceeds this share of the limit. The share is low enough that tables of records have not begun to drop records,
@@ -34,7 +37,10 @@ const readOnly = new BitacoraError(
   '"bitacora explore" only reads. To write, serve the topic with "bitacora start".',
 );
 
-/** The tables that are open in `explore`, each with the caller's data (`About`). When memory is short, the least recently used table is closed. */
+/**
+ * The tables that are open in `bitacora explore`. The caller can attach data of the type `About` to each. When memory is short, the least recently
+ * used table is closed.
+ */
 export class OpenTables<About> {
   readonly tables = new Tables([]);
   readonly #options: OpenTablesOptions;
@@ -125,7 +131,10 @@ export class OpenTables<About> {
     await Promise.all([...[...this.#open.values()].map(({ reading }) => reading.stop()), ...this.#closing.values()]);
   }
 
-  /** Closes tables while memory is short. Returns false if the table of the growing `store` is too large, and should stop reading instead. */
+  /**
+   * Closes the least recently used tables while memory is short. `store` is the store that is growing. Returns false if its topic would not fit into
+   * memory even alone, so that its table should stop reading instead.
+   */
   #makeRoom(store: unknown): boolean {
     const { memory } = this.#options;
     while (memory.usedBytes > memory.bytesMax * tablesShare) {

@@ -15,7 +15,10 @@ import { type Opening, Topics, type TopicsOptions } from './topics.ts';
 import { unopenedTopics } from './unopened.ts';
 
 export interface PartsOptions extends Pick<TopicsOptions, 'wishesFor'> {
-  /** Says how to reach Kafka and the registry. A node's ports, list of tables and cluster settings do not apply. */
+  /**
+   * A node's configuration, from which `explore` takes its connection settings and limits. The node's ports, list of tables and cluster settings do
+   * not apply.
+   */
   readonly config: Config;
   readonly connection: KafkaConnection;
   readonly registry: RegistryConnection | undefined;
@@ -44,7 +47,7 @@ export function explorerParts(options: PartsOptions) {
   open.tables.unopened = unopenedTopics({ topics, open, kafka, clock });
   // `explore` has only one set of rights, so a single SQL process is enough, and gets all of SQL's memory.
   const sql = sqlServiceOf({ ...parts, config: { ...config, sqlProcessesMax: 1 } });
-  /** Lists Kafka's topics, or rejects with a `FatalError`. If no Kafka responds, the error shows the `usage` of the command. */
+  /** Lists Kafka's topics, or rejects with a `FatalError`. If no Kafka responds, the message ends with `usage`, an example of how to name a broker. */
   const topicNames = (usage: string): Promise<readonly string[]> =>
     kafka.topicNames().catch((error: unknown) => {
       const { code, detail } = asLogError(error, `list the topics at ${connection.brokers.join(',')}`);

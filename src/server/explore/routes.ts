@@ -141,6 +141,6 @@ function openingJson(table: string, opening: Opening, { formats }: Topics, close
   const { settings, since, preview, keyKind, valueKind, sampled, notes } = opening;
   const guess = { keyKind, valueKind, sampled, notes };
   const head = JSON.stringify({ table, settings: { ...settings, since: since?.text }, guess, formats, closed });
-  // The entries are JSON already, and parsing would round their numbers.
+  // Splice in the preview's entries as text, because parsing their JSON would round large numbers.
   return `${head.slice(0, -1)},"preview":[${preview.join(',')}]}`;
 }

@@ -12,11 +12,11 @@ import type { OpenTables } from './open-tables.ts';
 
 /** The settings that a user has chosen. The others are guessed. */
 export interface Wishes extends Partial<Pick<TableSettings, 'keyFormat' | 'valueFormat' | 'rows' | 'types'>> {
-  /** How far back a table of records reaches. Setting it for a table of keys is an error, unless `isOnlyForRecords` is true. It is then ignored. */
+  /** How far back a table of records reaches. For a table of keys, it is ignored if `isOnlyForRecords` is true, and is an error otherwise. */
   readonly since?: { readonly text: string; readonly ms: number; readonly isOnlyForRecords?: boolean };
 }
 
-/** How a topic was opened. */
+/** The settings with which a topic was opened as a table, and the notes and preview from guessing them. */
 export interface Opening extends Guess {
   readonly since: Wishes['since'];
 }
@@ -29,7 +29,7 @@ export interface TopicsOptions {
   readonly open: OpenTables<Opening>;
   /** The most memory that one table of records may take. */
   readonly recordsBytesMax: number;
-  /** Returns the settings for a topic that a statement opens. By default, all are guessed. */
+  /** Returns the user's settings for a topic that a SQL statement opens. Without this callback, all settings are guessed. */
   readonly wishesFor?: ((topic: string) => Wishes) | undefined;
 }
 
@@ -41,7 +41,10 @@ export interface ShownTopic extends Pick<ListedTopic, 'name' | 'partitions' | 'r
 /** Lists the topics of a Kafka, and opens them as tables. Methods reject with a `BitacoraError`. */
 export class Topics {
   readonly #options: TopicsOptions;
-  /** The last request to open or close each topic. The next request waits for it, so that the user's last click wins. */
+  /**
+   * For each topic, the promise of the last request to open or close it. The next request waits for that promise, so requests take effect in the
+   * user's order.
+   */
   readonly #turns = new Map<string, Promise<unknown>>();
 
   constructor(options: TopicsOptions) {
@@ -66,12 +69,12 @@ export class Topics {
     return { keys: [...formatNames, ...ofFiles], values: [...valueFormatNames, ...ofFiles] };
   }
 
-  /** Resolves once the table has begun to read the topic. */
+  /** Opens the topic as a table, and guesses the settings that `wishes` leaves out. Resolves once the table has begun to read the topic. */
   open(topic: string, wishes: Wishes): Promise<Opening> {
     return this.#inTurn(topic, () => this.#open(topic, wishes));
   }
 
-  /** Opens the topic for a statement, unless it is open. */
+  /** Opens the topic for a SQL statement. If the topic is open already, it keeps its settings. */
   keepOpen(topic: string): Promise<Opening> {
     const { open, wishesFor } = this.#options;
     return this.#inTurn(topic, async () => open.about(topic) ?? this.#open(topic, wishesFor?.(topic) ?? {}));
@@ -81,7 +84,7 @@ export class Topics {
     return this.#inTurn(topic, async () => this.#options.open.close(topic));
   }
 
-  /** The configuration with which `bitacora start` serves the open tables. */
+  /** Returns a configuration file in YAML with which `bitacora start` serves the open tables. */
   yaml(): string {
     const { config, open } = this.#options;
     const tables = open.all.map(({ table, about: { settings, since, envelopeRatio } }) => ({

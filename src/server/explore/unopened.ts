@@ -18,7 +18,7 @@ interface UnopenedParts {
 const namesLastMs = 2_000;
 const lookEveryMs = 20;
 
-/** Lets SQL statements open the topics that they name, as the console would. */
+/** Returns the object through which SQL lists Kafka's topics, and opens a topic as a table when a statement names it. */
 export function unopenedTopics({ topics, open, kafka, clock }: UnopenedParts): Unopened {
   let listed = { names: [] as readonly string[], untilMs: 0 };
   return {

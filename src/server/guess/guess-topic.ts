@@ -95,7 +95,7 @@ export async function guessTopic({
   const notes = [
     records.length === 0 && whyNoRecords(await kafka.hiddenOffsets(topic)),
     problem !== undefined && `Not all of the newest records could be read: ${problem}.`,
-    // The notes explain how to find a schema's type, so they are dropped if the user has named a type.
+    // Drop the notes on a format if the user has named a type from the schema files, because they would only explain how to find that type.
     ...(isFileFormatName(given.keyFormat ?? '') ? [] : key.notes),
     ...(isFileFormatName(given.valueFormat ?? '') ? [] : value.notes),
     isPolicyUnknown &&

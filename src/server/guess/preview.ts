@@ -13,7 +13,7 @@ const charactersMax = 1024 * 1024;
 /** How long the preview waits for schemas. The guess has already fetched those that records name, so only a subject's latest schema can be missing. */
 const schemasWithinMs = 2_000;
 
-/** Returns the JSON of the entries that a table would make of `records`. The records must be sorted newest first. */
+/** Returns the JSON of the first entries that a table would show for `records`, up to `entriesMax` entries. The records must be sorted newest first. */
 export async function previewOf(
   records: readonly SampledRecord[],
   options: TableFormatOptions,
@@ -69,7 +69,7 @@ function recordEntry(record: SampledRecord, format: TableFormat): string {
   return `{${format.key.members(row.slice(0, rowKeyBytes))},${format.value.members(row, contentType)}}`;
 }
 
-/** The record as a table of records stores it, with one character for each byte. */
+/** Encodes the record as a table of records stores it. The result is a latin1 string, with one character for each byte. */
 function rowOf({ key, value, headers, partition, offset, timestampMs }: SampledRecord): string {
   const head = Buffer.alloc(headBytes);
   const json = Buffer.from(headers === undefined ? '' : headersJson(headers));

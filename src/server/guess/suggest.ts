@@ -13,7 +13,7 @@ import { options } from '../options.ts';
 import { registryOptions } from '../registry-options.ts';
 import type { Guess, GuessedSettings } from './guess-topic.ts';
 
-/** These options say how Kafka and the schemas are reached. */
+/** The options for connecting to Kafka and for finding schemas. */
 const connectionOptions = { ...kafkaOptions, ...schemaPathOption, ...registryOptions };
 
 /** The options that `suggestedYaml` needs. A node's `Config` satisfies this type. */

@@ -92,7 +92,7 @@ export function parseBatch(body: Buffer | undefined, table: TableNames): Batch {
         ifNoneMatch,
         keepHeaders = false,
       } = write as Members;
-      // Generated clients send null for a value that is not set.
+      // A deletion may have `"value":null`, because generated clients send null for a member that is not set.
       const isDeletion = deletes === true && (value ?? null) === null && ttl === undefined && encoding === undefined;
       if (!isDeletion && (value === undefined || (deletes ?? false) !== false)) {
         throw invalid(`${place} must have "value", or "delete":true without "ttlMs" and "encoding".`);

@@ -28,7 +28,10 @@ interface BatchValues {
   readonly atomic: boolean;
 }
 
-/** `POST /rpc/batch`: makes the writes, then reads the keys. Each succeeds or fails by itself, unless the writes are atomic. */
+/**
+ * Serves `POST /rpc/batch`. It performs the writes, and then reads the keys. Each write and each read succeeds or fails by itself, unless the writes
+ * are atomic.
+ */
 export async function runBatch(call: Call<BatchValues>): Promise<void> {
   const { table, values, body, request } = call;
   const consistency = consistencyOf(values.consistency, request, table);
@@ -96,7 +99,7 @@ export async function runBatch(call: Call<BatchValues>): Promise<void> {
   json.send(`],"position":"${position}"}\n`);
 }
 
-/** Returns one outcome for each write. Rejects if the writes are atomic and fail. */
+/** Performs the writes of a batch, and returns one outcome for each. Rejects if the writes are atomic and fail. */
 function write(
   table: TableApi,
   writes: readonly Write[],

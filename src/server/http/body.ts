@@ -2,7 +2,7 @@ import type { IncomingMessage } from 'node:http';
 import { BitacoraError, type ErrorCode } from '../../runtime/errors.ts';
 import { nextTurn } from '../../runtime/turns.ts';
 
-/** A client may send each byte as its own chunk. After this many chunks, the node joins them to save memory, and lets other requests run. */
+/** After this many chunks of a body, the node concatenates them to save memory, and lets other requests run. A client may send each byte as its own chunk. */
 const chunksPerTurn = 1_024;
 
 /** The error for a body over its limit. The rest of the body is still on the connection, so the connection must be closed. */
@@ -14,7 +14,7 @@ export class BodyTooLargeError extends BitacoraError {
 
 export interface BodyLimit {
   readonly bytesMax: number;
-  /** The error for a larger body. */
+  /** The error code for a body of more than `bytesMax` bytes. */
   readonly code: ErrorCode;
   readonly detail: string;
 }
@@ -68,7 +68,7 @@ export function readBody(request: IncomingMessage, limit: BodyLimit): Promise<Bu
       }
     });
     request.on('end', () => resolve(chunks.length === 1 ? chunks[0] : Buffer.concat(chunks)));
-    // Without a listener for "error", node:http only emits "close", which also follows "end".
+    // Detect an aborted request by "close", because node:http emits no "error" without a listener. "close" also follows a normal "end".
     request.on('close', () => {
       if (request.readableEnded) return;
       reject(new BitacoraError('request_malformed', 'The body ended before its announced length.'));

@@ -53,7 +53,7 @@ function unsupported(): BitacoraError {
   return new BitacoraError('condition_unsupported', detail);
 }
 
-/** The version of a value, for `If-Match`. */
+/** Formats a value's version as an ETag, such as `"0-41"`, which a client can send in `If-Match`. */
 export function versionTag(
   { partition, offset }: { readonly partition: number; readonly offset: number },
   topic: string | undefined,

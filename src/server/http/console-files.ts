@@ -12,7 +12,7 @@ import { Query } from './parameters.ts';
 
 const express = packageOnDemand<typeof import('express')>('express');
 const consoleFolder = packageFile(import.meta.url.endsWith('.ts') ? 'src/console/' : 'dist/console/');
-/** The console loads this package, which is a single module, for a login at an identity provider. */
+/** The file name under which the package oauth4webapi, a single module, is served. The console uses it to log in at an identity provider. */
 const oauthFile = 'oauth4webapi.js';
 
 /**
@@ -78,7 +78,10 @@ GET    /health/ready       tells whether the node has caught up
 GET    /openapi.json       describes all requests
 `;
 
-/** Ignores the query string of a login callback. An identity provider sends the browser back to `/` with parameters that only the console reads. */
+/**
+ * Parses the query string of `/`, but ignores it in a login callback. An identity provider sends the browser back to `/` with parameters that only
+ * the console reads.
+ */
 export class ConsoleQuery extends Query {
   override read(url: string, queryAt: number): ReturnType<Query['read']> {
     return /[?&]state=/.test(url) ? {} : super.read(url, queryAt);
@@ -98,7 +101,7 @@ const app = onDemand(() => {
 
 /** Responds to a request for `/` or one of `consoleFiles`. */
 export function showConsole({ issuers }: { issuers(): readonly Issuer[] }, response: ServerResponse): Promise<void> {
-  // A response with status 304 has the policy too, so browsers learn of new issuers.
+  // Set the policy on every response, even one with status 304, so that browsers with cached files learn of new issuers.
   response.setHeader('Content-Security-Policy', policyOf(issuers()));
   return new Promise((resolve, reject) => {
     response.once('finish', resolve);

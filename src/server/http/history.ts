@@ -17,7 +17,7 @@ interface HistoryValues {
 const compactedNote =
   'Kafka has removed records from this topic, by compaction or retention, so versions may be missing.';
 
-/** `GET /rpc/history`. */
+/** Serves `GET /rpc/history`, which lists the versions of a key. */
 export async function showHistory(call: Call<HistoryValues>): Promise<void> {
   const { versions, jsonOf, closing } = await historyOf(call.table, { text: call.values.key }, call.values);
   const json = new LongResponse(call, '', '{"versions":[');
@@ -25,7 +25,10 @@ export async function showHistory(call: Call<HistoryValues>): Promise<void> {
   json.send(closing);
 }
 
-/** Reads a page of versions. `closing` is the JSON that follows the last of them. */
+/**
+ * Reads a page of a key's versions. In the result, `jsonOf` formats one version, and `closing` is the JSON text that ends the response after the last
+ * version.
+ */
 export async function historyOf(table: TableApi, asked: Key, values: Omit<HistoryValues, 'key'>) {
   const { format } = table;
   const { key, versions, ...rest } = await table.reads.history(asked, {

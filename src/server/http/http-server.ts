@@ -64,7 +64,7 @@ export interface ExploreMode {
 export interface HttpServerOptions {
   readonly tables: Tables;
   readonly explore?: ExploreMode;
-  /** SQL is refused if this service is absent. */
+  /** The service that runs SQL. If it is absent, SQL requests are refused. */
   readonly sql?: SqlService;
   readonly cluster: Pick<Cluster, 'members' | 'objection' | 'ownUrl'> & { readonly isThrottled?: boolean };
   /** The server's certificate, or undefined to serve without TLS. */
@@ -77,7 +77,7 @@ export interface HttpServerOptions {
   readonly identity: NodeIdentity;
   /** Access control. If it is undefined, everybody who can reach the node may read and write. */
   readonly access: Access | undefined;
-  /** Whether requests may be for any host name. */
+  /** Whether the `Host` header of a request may have any name. Otherwise only localhost, IP addresses and the node's own name are accepted. */
   readonly anyHost: boolean;
   /** Web pages of these origins may use the API, besides the node's own. */
   readonly allowedOrigins: readonly string[];
@@ -173,7 +173,7 @@ export class HttpServer implements Service {
       keepAliveTimeout: keepAliveTimeoutMs,
       connectionsCheckingInterval: 1_000,
       noDelay: true,
-      // `checkTarget` checks the Host header instead, so that the response is a problem document.
+      // `checkTarget` checks the Host header instead of node:http, so that the error response is a problem document.
       requireHostHeader: false,
     };
     this.#server =
@@ -189,10 +189,11 @@ export class HttpServer implements Service {
     this.#listenToServer();
   }
 
-  /** Rejects with a `FatalError` when it cannot listen. */
+  /** Starts the server. Rejects with a `FatalError` if it cannot listen on its port. */
   async run({ port, portOption } = { port: this.#options.port, portOption: 'API_PORT' }): Promise<void> {
     const { host, hasThreads, logger } = this.#options;
-    // With this event, node:http begins to watch for connections that are idle or too slow.
+    // With reader threads, this server does not listen. Emit the event anyway, because node:http only then starts its timeouts for idle and slow
+    // connections.
     if (hasThreads) this.#server.emit('listening');
     else await listen(this.#server, { host, port, portOption, name: 'HTTP server', logger });
     this.#stalled.run();
@@ -236,7 +237,7 @@ export class HttpServer implements Service {
     }
   }
 
-  /** Whether clients have yet to take responses, or parts of them. */
+  /** Returns whether any socket still has response bytes that wait to be sent. */
   #isSending(): boolean {
     for (const socket of this.#sockets) if (socket.writableLength > 0) return true;
     return false;
@@ -283,7 +284,10 @@ export class HttpServer implements Service {
     this.#server.on('clientError', refuseMalformed);
   }
 
-  /** Lets `PlainReads` answer simple requests before node:http sees them. On a reader thread's connection, that thread has already done so. */
+  /**
+   * Intercepts the socket's data, so that `PlainReads` can answer simple requests before node:http parses them. On a connection from a reader thread,
+   * nothing is answered here, because that thread has already tried.
+   */
   #respondEarly(socket: Socket): void {
     const { clock } = this.#options;
     const border = new RequestBorder(socket);
@@ -456,12 +460,18 @@ export class HttpServer implements Service {
     );
   }
 
-  /** Whether a normally public page needs a login. In `explore`, the health pages do: they reveal topic names, and no orchestrator or peer needs them. */
+  /**
+   * Returns whether a page that is normally public needs a login. In `explore`, the health pages need one, because they reveal topic names, and no
+   * orchestrator or peer reads them.
+   */
   #isPrivate(path: string): boolean {
     return this.#options.explore !== undefined && path.startsWith('/health/');
   }
 
-  /** Logs a refused origin, because the browser hides the refusal from the page. Any page can cause one, so it logs at most once a minute. */
+  /**
+   * Logs a request that was refused for its origin, because the browser hides the reason from the web page. Any web page can cause such a request, so
+   * at most one is logged per minute.
+   */
   #logOrigin({ socket }: IncomingMessage, { detail }: BitacoraError): void {
     const { clock, logger } = this.#options;
     if (clock.monotonicMs() < this.#nextOriginLineMs) return;
@@ -503,7 +513,10 @@ export class HttpServer implements Service {
   }
 }
 
-/** Starts the span of a request for data. The span has no keys or values, and ends with the response. */
+/**
+ * Starts the tracing span of a request under `/rpc`, and returns undefined for other routes. The span contains no keys or values, and ends with the
+ * response.
+ */
 function spanOf(route: string, request: IncomingMessage, response: ServerResponse): RequestSpan | undefined {
   if (!route.startsWith('/rpc')) return undefined;
   const { method = '', headers } = request;
@@ -524,7 +537,10 @@ interface Target {
   readonly path: string;
 }
 
-/** Returns the request's target. A target in absolute form (`http://host/path`) loses its host, which replaces `Host` (RFC 9112, 3.2.2). */
+/**
+ * Returns the request's URL and path. If the target has the absolute form `http://host/path`, the host is moved from the URL into the `Host` header
+ * (RFC 9112, 3.2.2).
+ */
 function targetOf(request: IncomingMessage): Target {
   let { url = '' } = request;
   if (!url.startsWith('/')) {

@@ -1,9 +1,9 @@
 import { membersOf } from '../../formats/json/text.ts';
 import { BitacoraError } from '../../runtime/errors.ts';
 
-// Checks the members of the JSON in a request. `place` names the member in errors.
+// These functions validate the members of a request's JSON. Their parameter `place` names the member in error messages, such as `writes[0].key`.
 
-/** The JSON of each member of an object. Throws for a name that is unknown or repeated. */
+/** Returns the JSON text of each member of an object, by name. Throws if a name is repeated, or is not in `known`. */
 export function memberTexts(json: string, known: readonly string[], place: string): ReadonlyMap<string, string> {
   const texts = new Map<string, string>();
   for (const [name, member] of membersOf(json)) {
@@ -19,7 +19,7 @@ export function memberTexts(json: string, known: readonly string[], place: strin
 
 export function text(value: unknown, place: string): Buffer {
   if (typeof value !== 'string') throw invalid(`${place} must be a string.`);
-  // Half of a surrogate pair has no bytes in UTF-8.
+  // Refuse an unpaired surrogate, because UTF-8 cannot encode it.
   if (/\p{Surrogate}/u.test(value)) throw invalid(`${place} must be well-formed Unicode.`);
   return Buffer.from(value);
 }

@@ -39,13 +39,13 @@ export interface EntryOptions {
   readonly version?: VersionText;
   /** Where the value came from. Scans leave it out, because they only read this node's memory. */
   readonly source?: 'log' | 'peer';
-  /** The topic to show with the version, as `namedTopic` returns it. */
+  /** The topic to show with the version. It is undefined if the topic has the same name as the table. */
   readonly topic?: string | undefined;
   readonly keysOnly?: boolean;
   /** JSON to show instead of the stored value. */
   readonly valueJson?: string | undefined;
   readonly headers?: HeaderList | undefined;
-  /** Further members, each with a comma before it. */
+  /** Extra JSON members to append to the entry, each with a leading comma. */
   readonly more?: string | undefined;
 }
 
@@ -108,7 +108,7 @@ export function inflates({ names }: TableFormat): boolean {
   return names.key === 'gzip' || names.value === 'gzip';
 }
 
-/** Text becomes bytes in pieces of this many characters, so that it can be freed early. */
+/** A `LongList` converts its text to a buffer whenever it has this many characters, so that the strings can be freed early. */
 const pieceLength = 64 * 1024;
 
 /** Builds the text of a long list in steps, because one item may take long to decode, and be far larger than its stored bytes. */

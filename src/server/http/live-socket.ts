@@ -11,7 +11,7 @@ import type { Chunk } from './streams.ts';
 
 const loadWs = packageOnDemand<typeof import('ws')>('ws');
 const firstMessageWithinMs = 10_000;
-/** The first message has this much room for its login, besides the body. */
+/** The most bytes for the login line, which precedes the body in a WebSocket's first message. */
 const loginBytesMax = 32 * 1024;
 /** Limits all bytes that a socket receives. A limit per message is not enough, because a short fragment keeps its whole network buffer in memory. */
 const receivedBytesMax = 512 * 1024;
@@ -25,7 +25,7 @@ const socketOptions = {
   // Emit one message per turn of the event loop, so that a client that sends many frames at once cannot block others.
   allowSynchronousEvents: false,
   autoPong: false,
-  // A client that does not confirm the end must not delay the node's shutdown.
+  // Limit the wait for the closing handshake, so that a client that does not answer cannot delay the node's shutdown.
   closeTimeout: 1_000,
 };
 const lastTextFrame = 0x81;
@@ -51,7 +51,7 @@ export function asksForLiveSocket(path: string, request: IncomingMessage): boole
 export class LiveSocket {
   readonly #webSocket: WebSocket;
   readonly #response: ServerResponse;
-  /** The body that the first message had. */
+  /** The request body from the WebSocket's first message. It is undefined until that message has arrived. */
   body: Buffer | undefined;
 
   private constructor(webSocket: WebSocket, response: ServerResponse) {
@@ -99,7 +99,10 @@ export class LiveSocket {
       this.#webSocket.send(bare, { binary: false, fin: i === parts.length - 1 });
   }
 
-  /** Writes a frame from `frameOf` straight to the socket. Messages stay in order, because ws buffers no frames while compression is off. */
+  /**
+   * Writes a prebuilt WebSocket frame (see `frameOf`) straight to the socket. Messages stay in order, because ws buffers no frames while compression
+   * is off.
+   */
   sendFrame({ framed }: Chunk): void {
     if (this.#webSocket.readyState === this.#webSocket.OPEN) this.#response.req.socket.write(framed);
   }
@@ -141,7 +144,8 @@ export class LiveSocket {
     }
     this.body = message.subarray(lineEnd + 1);
     if (this.body.length > queryBodyLimit.bytesMax) throw new BodyTooLargeError(queryBodyLimit);
-    // Browsers add a saved password or a certificate to every handshake. Pages of other origins must not use those, as CORS ensures for HTTP.
+    // Use the message's login line as the credentials. For a page of another origin, even an empty line counts: browsers add a saved password or a
+    // certificate to every handshake, and such a page must not use those. For plain HTTP, CORS ensures the same.
     const isOtherOrigin = this.#response.hasHeader('Access-Control-Allow-Origin');
     if (lineEnd > 0 || isOtherOrigin) request.headers.authorization = message.toString('utf8', 0, lineEnd);
     request.method = 'POST';
@@ -156,7 +160,7 @@ export function frameOf(...parts: Buffer[]): Chunk {
   return { framed, bare: framed.subarray(header.length) };
 }
 
-/** Answers the handshake, and takes the connection's bytes away from node:http. Throws `request_malformed`. */
+/** Completes the WebSocket handshake, and detaches node:http's parser from the connection. Throws `request_malformed` if the handshake is invalid. */
 function takeOver(request: IncomingMessage): WebSocket {
   const { socket } = request;
   const parsers = socket.listeners('data') as (() => void)[];

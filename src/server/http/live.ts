@@ -23,7 +23,10 @@ export const liveQueriesMax = 32;
 const nameLengthMax = 200;
 /** A stream sends a heartbeat this often, because proxies close connections that stay silent for much longer. */
 const heartbeatEveryMs = 10_000;
-/** A result up to this size is copied into one line with the query's name. A longer result is sent in parts, so that all names share its bytes. */
+/**
+ * A result up to this size is copied into one buffer together with the query's name. A longer result is sent in parts without copying, so that
+ * clients share its bytes even if they name the query differently.
+ */
 const copiedBytesMax = 16 * 1024;
 /** A stream stops adding results to one socket write once this many bytes are buffered. */
 const gatheredBytesMax = 64 * 1024;
@@ -42,7 +45,10 @@ interface Asked {
 interface Feed {
   /** The beginning of each line for this query, including the query's name. */
   readonly head: string;
-  /** Identifies the framing and the `head`. Feeds with the same identifier get the same bytes for an outcome. */
+  /**
+   * The cache key for this feed's encoded lines. It combines the framing (HTTP or WebSocket) with `head`, so feeds with the same key get the same
+   * bytes for a result.
+   */
   readonly framingKey: string;
   readonly table: TableApi;
   subscription?: Subscription;
@@ -55,15 +61,15 @@ interface Encoded {
   /** The JSON member `result` or `error`. */
   readonly member: Chunk;
   /**
-   * The framed lines, by the `framingKey` of their feeds. They are kept only while clients are being served, because the memory limit on results
-   * does not count them.
+   * Caches the complete lines, by the `framingKey` of their feeds. The cache is cleared in the next microtask, because the memory limit on results
+   * does not count it.
    */
   readonly lines: Map<string, Chunk>;
 }
 
 const encodings = new WeakMap<LiveOutcome, Encoded>();
 
-/** `POST /rpc/live`. If the stream ends, the client connects again to any node and gets all results anew. */
+/** Serves `POST /rpc/live`, which streams the results of queries. If the stream ends, the client reconnects to any node and gets all results again. */
 export async function streamResults(call: Call<LiveValues>): Promise<void> {
   const stream = new ResultStream(call);
   const stopListening = abortWhenClientLeaves(call, stream.ending);
@@ -127,7 +133,7 @@ class ResultStream {
   async run(): Promise<void> {
     const { response } = this.#call;
     const { signal } = this.ending;
-    // On a socket, an empty line says that the queries are accepted.
+    // A WebSocket has no response headers, so an empty line tells the client that its queries were accepted.
     if (this.#socket === undefined) openStream(this.#call, this.#format.contentType);
     else this.#writeParts(this.#format.heartbeat);
     this.#isOpen = !signal.aborted;

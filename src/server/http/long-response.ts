@@ -33,7 +33,7 @@ export class LongResponse extends LongList {
     const { api, request, response } = this.#call;
     this.#bytes += pieces.at(-1)!.length;
     if (this.#bytes <= wholeBytesMax) return;
-    // The error only ends the work, since nobody is left to read it.
+    // Throw to stop building the response. The client has left, so nobody will read this error.
     if (request.socket.destroyed) throw new BitacoraError('request_timeout', 'The client has left.');
     if (!response.headersSent) api.responses.open(response, 200, this.#fields);
     let hasRoom = true;

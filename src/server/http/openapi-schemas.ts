@@ -12,7 +12,7 @@ function object(properties: Readonly<Record<string, object>>) {
   return { type: 'object', required, properties: Object.fromEntries(named) };
 }
 
-/** Makes all properties optional, in the notation of `object`. */
+/** Makes all properties optional, by appending the `?` to their names that `object` looks for. */
 function optional(properties: Readonly<Record<string, object>>): Record<string, object> {
   return Object.fromEntries(Object.entries(properties).map(([name, schema]) => [name.replace(/\??$/, '?'), schema]));
 }
@@ -26,11 +26,11 @@ const listOf = (items: object): object => ({ type: 'array', items });
 const mapOf = (values: object): object => ({ type: 'object', additionalProperties: values });
 const anyObject = { type: 'object', additionalProperties: true };
 const boolean = { type: 'boolean' };
-// Without the format, Java's generators take 32 bits, which hold neither times nor large offsets.
+// Without `format`, Java's client generators use 32-bit integers, which are too small for timestamps and large offsets.
 const long = { type: 'integer', format: 'int64' };
 const string = { type: 'string' };
 const integer = { type: 'integer' };
-// Generators of clients fail on `const`, and on `enum` without a type.
+// Write a choice as an `enum` with a type, because client generators fail on `const`, and on `enum` without a type.
 const choice = (...values: readonly string[]): object => ({ type: 'string', enum: values });
 const completeSince = {
   type: 'string',

@@ -15,7 +15,7 @@ export function openApi(version: string, valueBytesMax: number): Json {
   const bodies = {
     value: {
       description: `The value, up to ${valueBytesMax} bytes, in place of the parameter. JSON is checked and stored in the table’s format. Bytes are stored as they are.`,
-      // Some generators use only the first type.
+      // JSON comes first, because some client generators use only the first media type.
       content: { ...jsonContent('Row'), 'application/octet-stream': binary },
     },
     bytes: {
@@ -134,7 +134,7 @@ const writeErrors = [
   'write_outcome_unknown',
 ] as const;
 
-/** Returns one response for each status that the errors have. */
+/** Groups the error codes by HTTP status, and returns one OpenAPI response for each status. */
 function problems(codes: readonly ErrorCode[]): Json {
   const byStatus = new Map<number, ErrorCode[]>();
   for (const code of new Set(codes)) {

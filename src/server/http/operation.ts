@@ -17,7 +17,7 @@ import type { Watchers } from './watchers.ts';
 export interface NodeIdentity {
   /** `host:port` under which other nodes reach this one. */
   readonly id: string;
-  /** Unique to each process. */
+  /** A random id that is unique to this process. It changes when the node restarts. */
   readonly instance: string;
 }
 
@@ -53,7 +53,7 @@ export interface ApiContext {
 /** A request as its handler gets it, with its query parameters parsed and its body read. */
 export interface Call<Values = unknown> {
   readonly api: ApiContext;
-  /** The request's table, with the client's rights. Despite its type, it may be undefined unless the operation takes `table` and lacks `findsTables`. */
+  /** The request's table, with the client's rights. Despite its type, it may be undefined if the operation has `findsTables`, or has no parameter `table`. */
   readonly table: TableApi;
   readonly tables: ClientTables;
   readonly values: Values;
@@ -100,7 +100,7 @@ export interface Operation {
   readonly isForPeers?: boolean;
   /** Whether the operation covers all tables. Its handler then checks `needs` for each table. */
   readonly isForAllTables?: boolean;
-  /** The operation's handler finds the tables itself, and checks `needs`. */
+  /** Whether the handler looks up its tables itself, and checks `needs` for them. `Call.table` is then undefined. */
   readonly findsTables?: boolean;
   readonly query: Query;
   readonly body?: 'value' | 'patch' | 'batch' | 'groups' | 'question' | 'query' | 'queries' | 'sql' | 'mcp';

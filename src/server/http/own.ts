@@ -5,7 +5,7 @@ import type { BodyLimit } from './body.ts';
 import { parseObject } from './json.ts';
 import type { Call } from './operation.ts';
 
-/** The base size limit for a body of writes that another node forwards. The writes are in base64. */
+/** The base size limit for a body of writes that another node forwards. `groupsLimit` adds room for one largest value in base64. */
 const groupsBytes = 2 * 1024 * 1024;
 const bodyValuesMax = 100_000;
 
@@ -34,7 +34,7 @@ function parsedBody<T>(
   { values, body = Buffer.alloc(0) }: Call<{ sha256: string }>,
   parse: (body: Readonly<Record<string, unknown>>) => T | undefined,
 ): T {
-  // The node's signature covers only the path, which has the hash of the body.
+  // Check the body against the hash in the URL, because the sending node's signature covers only the URL.
   const fields = sha256(body) === values.sha256 ? parseObject(body, bodyValuesMax) : undefined;
   const parsed = fields && parse(fields);
   if (parsed !== undefined) return parsed;

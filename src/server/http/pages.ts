@@ -274,14 +274,14 @@ async function showTables({ tables, mode }: ApiContext, response: ServerResponse
       betterFormats: isPartial ? undefined : table.samples.betterFormats,
       ...(!seesStatus(entry) && withoutStatus),
     });
-    // Relations are JSON already, and parsing would round the numbers in their filters.
+    // Splice in the relations as text, because parsing their JSON would round the numbers in their filters.
     const { relations } = own.queries;
     return relations ? `${json.slice(0, -1)},"relations":${relations}}` : json;
   });
   const views = tables.views.map((name) => client.named(name, 'login')).filter(({ rights }) => rights.mayRead);
   const viewed = views.map((view) => [view, tables.find(view.tableName)] as const);
   const described = await Promise.all(shown);
-  // Describe the views one after the other, because each runs a query.
+  // Describe the views one at a time and not in parallel, because each runs a query.
   for (const [view, table] of viewed) described.push(await viewJson(view, table));
   const head = (mode ? `"mode":"${mode}",` : '') + (seesStatus(entry) ? '' : '"status":false,');
   sendJson(response, `{${head}"tables":[${described}]}`);

@@ -10,9 +10,9 @@ export interface Parameter<Value> {
   readonly description: string;
   /** The JSON Schema of the parameter's value. */
   readonly schema: object;
-  /** The value of a request without the parameter. */
+  /** The default value, for a request that lacks the parameter. */
   readonly absent?: Value;
-  /** Returns the value of the text `latin1`, which has one character for each byte. Throws `parameter_invalid`. */
+  /** Parses the parameter. `latin1` is its percent-decoded text, with one character for each byte. Throws `parameter_invalid`. */
   read(latin1: string, name: string): Value;
 }
 
@@ -20,7 +20,7 @@ export type Parameters = Readonly<Record<string, Parameter<unknown>>>;
 
 export type ValuesOf<P extends Parameters> = { readonly [Name in keyof P]: ReturnType<P[Name]['read']> };
 
-/** Every operation that has this parameter requires it. */
+/** The required parameter `key`. `Query.read` throws `key_missing` if an operation has this parameter and the request lacks it. */
 export const key: Parameter<Buffer> = {
   description: '1 to 65,536 bytes; percent-encoding carries any byte.',
   schema: { type: 'string', minLength: 1 },
@@ -43,7 +43,10 @@ export const headers: Parameter<HeaderList | undefined> = {
   schema: { type: 'string', examples: ['[{"name":"ce_type","value":"order.paid"}]'] },
   read: (latin1, name) => parseHeaders(bytesOf(latin1), name),
 };
-/** The OpenAPI document uses this second name of `headers`, because generated Python and Java have a variable `headers` of their own. */
+/**
+ * An alias of the parameter `headers`. The OpenAPI document uses the alias, because generated Python and Java clients have their own variable named
+ * `headers`.
+ */
 export const headersAlias = 'record';
 export const keepHeaders = flag('Keep the headers of the present value, except ids and those that `headers` replaces.');
 const withHeaders = flag('Return the headers of the record too. Only for JSON.');
@@ -104,7 +107,7 @@ export const removeOldRecords = flag(
   'Write tombstones for the records that nodes have written for each other into the topic.',
 );
 
-/** A watch takes either this key or a prefix. */
+/** The optional parameter `key` of a watch, which takes either a key or a prefix. */
 export const watchedKey = bytes('Only this key.');
 export const initial = flag('Begin with the entries that exist.');
 
@@ -180,7 +183,7 @@ function integer(description: string, maximum: number, absent?: number): Paramet
 /** Reads the query string of an operation's requests. */
 export class Query<P extends Parameters = Parameters> {
   readonly parameters: P;
-  /** Holds the defaults. Each request copies them, which costs less than building an object. */
+  /** The default values of the parameters. Each request copies this object, which is faster than building a new one. */
   readonly #absent: Readonly<Record<string, unknown>>;
   readonly #names: readonly string[];
 
@@ -191,7 +194,7 @@ export class Query<P extends Parameters = Parameters> {
   }
 
   /**
-   * Returns the values in the query that begins after `queryAt`. `url` has one character for each byte, as Node.js provides it. Unknown and
+   * Parses the query string of `url`, whose `?` is at the index `queryAt`. `url` has one character for each byte, as Node.js provides it. Unknown and
    * repeated parameters are refused, because a misspelt `consistency` must not silently become a local read.
    */
   read(url: string, queryAt: number): ValuesOf<P> {

@@ -40,7 +40,7 @@ export interface Recalled {
   readonly key: Buffer;
   readonly reading: Reading | undefined;
   readonly format: TableFormat;
-  /** The topic to show with the version, as `namedTopic` returns it. */
+  /** The topic to show with the version. It is undefined if the topic has the same name as the table. */
   readonly topic?: string | undefined;
   /** The JSON members that `include` adds to the entry. */
   readonly more?: string | undefined;
@@ -57,7 +57,7 @@ export interface PlainReadsOptions {
   count?(credentials: Credentials | undefined): void;
 }
 
-/** The header fields of a request, as far as they matter to a plain read. */
+/** The parsed header fields that a plain read needs. `text` is the raw text of all fields, and serves as the cache key. */
 interface Fields {
   readonly text: string;
   readonly credentials: Credentials | undefined;
@@ -69,7 +69,7 @@ const requestLine = /^GET (\/rpc\?[!$-~]+) HTTP\/1\.1\r\n/;
 const queryLine = /^(GET|POST) (\/rpc\/query(?:\?[!$-~]+)?) HTTP\/1\.1\r\n/;
 const lengthLine = /\r\ncontent-length: ([1-9]\d{0,3})(?=\r\n)/i;
 const fieldLine = /^([\w-]+):([\t -~]*)$/;
-/** These header fields do not affect the response. A request is not plain if it has a field that neither this pattern nor `#parse` knows. */
+/** Matches the header fields that do not affect the response. A request with a field that neither this pattern nor `#parse` knows is left to node:http. */
 const ignoredFields =
   /^(x-[\w-]+|user-agent|content-type|accept-(encoding|language)|cache-control|pragma|sec-fetch-mode)$/;
 const path = '/rpc';
@@ -192,8 +192,8 @@ const heldMax = 8;
 const held: Socket[] = [];
 
 /**
- * Holds a response back, so that the responses of one turn leave together. That wakes a client with many connections less often, and keeps the
- * query code in the processor's cache.
+ * Corks the socket until the end of this event loop turn, so that the turn's responses are sent together. That wakes a client with many connections
+ * less often, and keeps the query code in the processor's cache.
  */
 function holdUntilTurnEnds(socket: Socket): void {
   if (held.length === heldMax) release();

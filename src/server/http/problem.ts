@@ -14,7 +14,7 @@ const statusFields: Readonly<Record<number, FieldText>> = {
   503: 'Retry-After: 1\r\n',
 };
 
-/** Makes browsers ask for a name and a password. */
+/** The header field that makes a browser show its dialog for a name and a password. */
 export const basicChallenge: FieldText = 'WWW-Authenticate: Basic realm="bitacora", charset="UTF-8"\r\n';
 
 /** Formats an error as problem details (RFC 9457). Programs should test `code`, which is stable. */

@@ -1,7 +1,7 @@
 import type { IncomingMessage } from 'node:http';
 import type { ApiContext } from './operation.ts';
 
-// OAuth's metadata of a protected resource (RFC 9728) tells the console and agents where to log in.
+// This file builds OAuth's protected resource metadata (RFC 9728), which tells the console and agents where to log in.
 
 export const resourcePath = '/.well-known/oauth-protected-resource';
 

@@ -54,9 +54,9 @@ function textsInBody(body: Buffer, givenPrefix: Buffer | undefined): QueryTexts 
 }
 
 /**
- * Drops the nulls and empty values that generated clients send for unset members, such as `"sort":[]`. `"fields":[]` is also a valid request for
- * values without fields, so it is dropped only if the query has `"count":true` or a `group`. Even an empty `group` is enough, because it shows that
- * the client sends empty defaults.
+ * Removes the nulls and empty values that generated clients send for unset members, such as `"sort":[]`. `"fields":[]` is special, because it is also
+ * a valid request for values without fields. It is removed only if the query has `"count":true` or a `group`. Even an empty `group` is enough,
+ * because it shows that the client sends empty defaults.
  */
 function withoutUnset(texts: ReadonlyMap<string, string>): ReadonlyMap<string, string> {
   const takesFields = !texts.has('group') && texts.get('count') !== 'true';
@@ -122,7 +122,10 @@ export interface QueryResponse {
   readonly body: string;
 }
 
-/** Returns the response to a local query that takes little work. Returns undefined if the query takes more, or has to wait. */
+/**
+ * Answers a query synchronously, for the fast path. Returns undefined if the query asks for more than local consistency or for `types`, takes much
+ * work, or has to wait.
+ */
 export function responseAtOnce(
   table: TableApi,
   values: QueryValues,

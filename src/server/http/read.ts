@@ -20,7 +20,7 @@ interface Showing {
   readonly fields: FieldText;
   readonly representation: Representation;
   readonly format: TableFormat;
-  /** The topic to show with the version, as `namedTopic` returns it. */
+  /** The topic to show with the version. It is undefined if the topic has the same name as the table. */
   readonly topic: string | undefined;
   /** The headers of the record, if the client has asked for them. */
   readonly headers?: HeaderList | undefined;
@@ -28,7 +28,7 @@ interface Showing {
   readonly more?: string | undefined;
 }
 
-/** `GET /rpc`. A value in memory is returned at once, without a promise. */
+/** Serves `GET /rpc`, which reads a key. If the value is in memory, the response is usually sent synchronously, without a promise. */
 export function readKey(
   call: Call<{ key: Buffer; consistency: Consistency['level']; headers: boolean; include: string | undefined }>,
 ): void | Promise<void> {
@@ -53,7 +53,7 @@ async function readWithHeaders(
   consistency: Consistency,
 ): Promise<void> {
   const { table } = call;
-  // If compaction has removed the record, the key has a newer one, which the second read finds.
+  // Headers are read from Kafka. If compaction has removed the value's record, the key has a newer record, which a second, linearizable read finds.
   for (const wanted of [consistency, { level: 'linearizable' } as const]) {
     const found = await read(wanted);
     const headers = await table.reads.headersOf(found);
@@ -107,7 +107,7 @@ export function consistencyOf(
   );
 }
 
-/** This response is built only once, because it is the most frequent error, and the answer to most look-ups by peers. */
+/** The response for a missing key. It is built only once, because it is the most frequent error, and the answer to most look-ups by peers. */
 const notFound = problemOf('key_not_found', 'No value is stored under this key.');
 
 function sendReading(
@@ -131,7 +131,7 @@ function sendReading(
   responses.send(request, response, 200, shown.fields + typeFields[representation], shown.body());
 }
 
-/** The response to a read without conditions. */
+/** Returns the header fields and the body of the response to a successful read that has no `If-None-Match`. */
 export function plainResponse(
   key: Buffer,
   reading: Reading & { readonly found: StoredValue },

@@ -6,7 +6,7 @@ interface RehomeValues {
   readonly removeOldRecords: boolean;
 }
 
-/** `POST /rpc/rehome`. */
+/** Serves `POST /rpc/rehome`, which changes the partitioner or the number of partitions by which nodes write keys. */
 export async function rehomeKeys({ api, table, values, request, response }: Call<RehomeValues>): Promise<void> {
   const rehomed = await table.peers.rehome({
     partitioner: values.partitioner,

@@ -2,7 +2,10 @@ import type { IncomingMessage, ServerResponse } from 'node:http';
 import type { Socket } from 'node:net';
 
 const blankLine = '\r\n\r\n';
-/** node:http gets its input in pieces of about this size. It makes objects for all requests of a piece at once, which takes 50 ms for 64 KiB. */
+/**
+ * Input is passed to node:http in pieces of about this size. node:http creates the objects for all requests in a piece at once, which would block for
+ * 50 ms with 64 KiB.
+ */
 const pieceBytesMin = 8 * 1024;
 
 /**
@@ -12,7 +15,7 @@ const pieceBytesMin = 8 * 1024;
 export class RequestBorder {
   readonly #socket: Socket;
   #isWhole = false;
-  /** No byte has arrived yet, so the next one begins a request. */
+  /** Whether the connection has received no byte yet, so that the next byte begins a request. */
   #isFresh = true;
   #last: IncomingMessage | undefined;
   /** How many requests began in the last piece. */
@@ -66,8 +69,8 @@ export class RequestBorder {
     const { headers } = this.#last!;
     if (headers['transfer-encoding'] !== undefined) return;
     const bodyBytes = Number(headers['content-length'] ?? 0);
-    // If a request has no body and the piece ends in a blank line, no further request has begun: any byte other than a line break would have begun
-    // one.
+    // If the last request has no body and the piece ends in a blank line, the piece ends between two requests. Any further byte other than a line
+    // break would have begun another request.
     const endsWithHead = bodyBytes === 0 && bytes.toString('latin1', bytes.length - blankLine.length) === blankLine;
     const isOne = wasWhole && this.#begun === 1 && bytes[0] !== blankLine.charCodeAt(0);
     this.#isWhole = endsWithHead || (isOne && bytes.indexOf(blankLine) + blankLine.length + bodyBytes === bytes.length);

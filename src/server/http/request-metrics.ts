@@ -26,7 +26,10 @@ export function addDuration(durations: Durations, seconds: number): void {
   if (bucket >= 0) durations[2 + bucket]! += 1;
 }
 
-/** Counts responses. Every request passes here, so the counts are plain numbers that become metrics only on a scrape. */
+/**
+ * Counts HTTP responses and their durations. This runs for every request, so the counts are plain numbers, which are converted to metrics only on a
+ * scrape.
+ */
 export class RequestMetrics {
   readonly #counts = new Map<string, Count>();
   readonly #others: Durations[] = [];

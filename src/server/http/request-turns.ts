@@ -15,15 +15,18 @@ interface QueuedResponse {
 }
 
 /**
- * Starts a request when the responses before it on its connection have been sent. Otherwise a client that sends thousands of requests
- * at once makes the node hold all their responses in memory, and nobody else is served until they are computed.
+ * Runs the pipelined requests of a connection one at a time: each starts when the earlier responses have been sent. Otherwise a client that sends
+ * thousands of requests at once would make the node hold all their responses in memory, and block other clients until they are computed.
  */
 export class RequestTurns {
   readonly #clock: Clock;
-  /** The connection that started the last request. `#sinceMs` is when it began starting requests without yielding to others. */
+  /**
+   * The connection whose request was started last. `#sinceMs` is the time since which its requests have been started without yielding to other
+   * connections.
+   */
   #socket: Socket | undefined;
   #sinceMs = 0;
-  /** How many requests of a connection have not started. */
+  /** For each connection, the number of queued requests that have not started yet. */
   readonly #waiting = new WeakMap<Socket, number>();
 
   constructor(clock: Clock) {

@@ -18,8 +18,8 @@ export interface ResponseWriterOptions {
 export const keepAliveTimeoutMs = 65_000;
 
 /**
- * Responses have this field by default. Without it, a proxy may return an old value or an old 404 (RFC 9111, 4.2.2). Unlike `no-store`,
- * it lets a client keep a value and ask again with its ETag.
+ * The default `Cache-Control` field of responses. Without it, a proxy may return an old value or an old 404 (RFC 9111, 4.2.2). Unlike `no-store`, it
+ * lets a client keep a value and revalidate it with its ETag.
  */
 export const noCache: FieldText = 'Cache-Control: no-cache\r\n';
 /**
@@ -28,7 +28,10 @@ export const noCache: FieldText = 'Cache-Control: no-cache\r\n';
  */
 const noStore: FieldText = 'Cache-Control: no-store\r\n';
 
-/** Longer bodies are sent through node:http, whose overhead is small compared with the cost of their bytes. */
+/**
+ * The largest body that is written straight to the socket. Longer bodies go through node:http, whose overhead is small compared with the cost of
+ * their bytes.
+ */
 const lengthMax = 16 * 1024;
 const statusLines = new Map<number, string>();
 
@@ -42,7 +45,7 @@ const statusLines = new Map<number, string>();
  *
  * Clients cannot tell the two ways apart, because node:http still sends a response
  * - that must wait for earlier ones on a pipelined connection (it has no socket yet);
- * - that has more header fields;
+ * - that already has a `Connection` or CORS header, set with `setHeader`;
  * - after which the connection must close (`Connection: close`, HTTP/1.0, shutdown);
  * - whose request has a body that was not read, which node:http then discards;
  * - to a client that has not taken all of the previous one. `finish` always waits until the operating system has everything, because
@@ -122,7 +125,7 @@ function freeSocket(request: IncomingMessage, response: ServerResponse): Socket 
   if (!socket?.writable || socket.writableLength > 0) return undefined;
   const isFree =
     response.shouldKeepAlive &&
-    // `Connection` is set during shutdown, and the CORS header for web pages of allowed origins.
+    // Only node:http can send headers from `setHeader`: `Connection` during shutdown, and the CORS header for web pages of allowed origins.
     !response.hasHeader('Connection') &&
     !response.hasHeader('Access-Control-Allow-Origin') &&
     // In HTTP/1.0, a response without a length ends with its connection.

@@ -104,8 +104,8 @@ const sqlErrors = [
 ] as const;
 
 /**
- * Lists the HTTP API's paths with their methods, rights and parameters. 404, 405 with `Allow`, the refusal of unknown
- * parameters, the route in metrics and the OpenAPI document all follow from this table. HEAD is served wherever GET is.
+ * The route table: the HTTP API's paths with their methods, rights and parameters. The server derives from it the errors 404 and 405, the refusal of
+ * unknown parameters, the route label in metrics, and the OpenAPI document. HEAD is served wherever GET is.
  */
 export const routes: Readonly<Record<string, Route>> = {
   '/rpc': {
@@ -246,7 +246,7 @@ export const routes: Readonly<Record<string, Route>> = {
     POST: operation({
       id: 'queryLive',
       summary: 'Streams the results of queries: each at first, and again whenever it differs.',
-      // Each query needs the right to read its own table.
+      // Any login may send the request. The handler checks the right to read each query's table.
       needs: 'login',
       query: new Query({ table, consistency }),
       body: 'queries',
@@ -350,7 +350,7 @@ export const routes: Readonly<Record<string, Route>> = {
     POST: operation({
       id: 'mcp',
       summary: 'Answers a message of the Model Context Protocol, whose tools read tables.',
-      // Each tool needs the right to its own table.
+      // Any login may send the request. Each tool checks the rights to the table that it uses.
       needs: 'login',
       findsTables: true,
       query: new Query({}),

@@ -8,7 +8,10 @@ import type { Call } from './operation.ts';
 import { consistencyOf } from './read.ts';
 import { ageFields, formatAllPositions, positionField, sinceMember } from './session-position.ts';
 
-/** A response gets no further page once it has this many characters of JSON. Decoded values may be much larger than the stored ones. */
+/**
+ * A scan stops adding pages of the store to its response at this many characters of JSON. The limit counts JSON because decoded values may be much
+ * larger than the stored ones.
+ */
 const responseLengthMax = 16 * 1024 * 1024;
 
 interface ScanValues {
@@ -23,7 +26,10 @@ interface ScanValues {
   readonly consistency: Consistency['level'];
 }
 
-/** `GET /rpc/scan`. Each page of the store becomes JSON in a turn of its own, so that a long scan does not delay other requests. */
+/**
+ * Serves `GET /rpc/scan`. Each page of the store is converted to JSON in its own turn of the event loop, so that a long scan does not delay other
+ * requests.
+ */
 export async function scanKeys(call: Call<ScanValues>): Promise<void> {
   const { table, values, request } = call;
   const { format } = table;

@@ -8,12 +8,12 @@ const entriesMax = 4096;
 /** The maximum length of `Bitacora-Position` in a response. Many clients and proxies reject longer headers. */
 export const positionHeaderMax = 4_096;
 
-/** Returns the `@TOPIC` that ends versions and positions, or nothing without a topic. `topic` is the result of `namedTopic`. */
+/** Returns the suffix `@TOPIC` for versions and positions. Returns '' if `topic` is undefined, which means that the topic has the table's name. */
 export function topicSuffix(topic: string | undefined): string {
   return topic === undefined ? '' : `@${topic}`;
 }
 
-/** `partition:position`, as a response carries it in `Bitacora-Position`. */
+/** Formats one partition's position for `Bitacora-Position`, such as `0:42` or `0:42@TOPIC`. */
 export function formatPosition(partition: number, position: number, topic: string | undefined): string {
   return `${partition}:${position}${topicSuffix(topic)}`;
 }
@@ -39,7 +39,10 @@ export function positionField(positions: string): FieldText {
   return positions === '' || positions.length > positionHeaderMax ? '' : `Bitacora-Position: ${positions}\r\n`;
 }
 
-/** Returns the headers that tell the age of data served from a snapshot, and since when a table of records is complete. Usually there are none. */
+/**
+ * Returns the header fields on how current and complete the data is. `Bitacora-Stale-Ms` is the age of data that is served from a snapshot.
+ * `Bitacora-Complete-Since` is the time since which a table of records has all records. Usually neither applies, and the result is empty.
+ */
 export function ageFields(table: Pick<Table, 'staleMs' | 'completeSince'>, staleMs = table.staleMs): FieldText {
   const since = table.completeSince === undefined ? '' : `Bitacora-Complete-Since: ${table.completeSince}\r\n`;
   return staleMs === undefined ? since : `${since}Bitacora-Stale-Ms: ${staleMs}\r\n`;
@@ -64,7 +67,7 @@ export function parsePositions(text: string, table: TableNames): ReadonlyMap<num
   return positions;
 }
 
-/** Whether a `Bitacora-Position` that could be parsed has an entry of another topic. */
+/** Returns whether a well-formed `Bitacora-Position` header has an entry that belongs to another topic than the table's. */
 export function hasForeignPosition(text: string, table: TableNames): boolean {
   return text.split(',').some((entry) => isOtherTopic(entry.trim().split('@')[1], table));
 }

@@ -53,7 +53,10 @@ class BodyReader {
     return true;
   }
 
-  /** Reads a string whose opening quote has been passed. 0x22 is a quote and 0x5c a backslash; named constants would slow the loop down. */
+  /**
+   * Reads a JSON string whose opening quote has been consumed. Returns its bytes, or undefined if it is invalid. 0x22 is a quote and 0x5c a
+   * backslash; named constants would slow the loop down.
+   */
   text(): Buffer | undefined {
     const body = this.#body;
     this.#texts ??= Buffer.allocUnsafe(body.length);

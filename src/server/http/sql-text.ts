@@ -10,14 +10,14 @@ import { formatAllPositions } from './session-position.ts';
 
 type Cell = string | null;
 
-/** Says how the values of a type are written, by its OID. */
+/** Maps the OID of a PostgreSQL type to the way in which its values are formatted. Types that are not listed are formatted as text. */
 const kinds: Readonly<Record<number, 'boolean' | 'number' | 'json' | 'time'>> = {
   16: 'boolean',
   ...{ 20: 'number', 21: 'number', 23: 'number', 26: 'number', 700: 'number', 701: 'number', 1700: 'number' },
   ...{ 114: 'json', 3802: 'json', 1114: 'time', 1184: 'time' },
 };
 
-/** The first pattern that matches a SQLSTATE gives its code. Other states are faults of the statement. */
+/** Maps a SQLSTATE to an error code. The first matching pattern wins. A state that matches none becomes `sql_invalid`. */
 const codes: readonly (readonly [RegExp, ErrorCode])[] = [
   [/^(0A|25006|55P02)/, 'sql_unsupported'],
   [/^(53300|57P)/, 'sql_unavailable'],
@@ -25,7 +25,10 @@ const codes: readonly (readonly [RegExp, ErrorCode])[] = [
   [/^(XX|58)/, 'internal'],
 ];
 
-/** Yields the result as JSON, with one row on each line. An error after the first row ends the rows, and becomes a member. */
+/**
+ * Yields the result as JSON, with one row on each line. If an error occurs after the first rows, the list of rows is closed, and the error follows as
+ * the member `error`.
+ */
 export async function* resultJson(result: SqlResult): AsyncGenerator<string> {
   const { columns, notices } = result;
   const head = JSON.stringify({ columns: columns.map(columnJson), positions: positionsOf(result), notices });

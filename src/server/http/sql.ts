@@ -46,7 +46,7 @@ export const sqlBodyLimit: BodyLimit = {
 };
 
 const json: FieldText = 'Content-Type: application/json; charset=utf-8\r\n';
-/** These are the OIDs of json and jsonb. */
+/** The OIDs of PostgreSQL's types json and jsonb. */
 const jsonTypes = [114, 3802];
 const noticesInHeadersMax = 8;
 
@@ -100,7 +100,8 @@ async function withSqlClient(call: Call, work: (asked: Asking) => Promise<void>)
     const isOfTable = error instanceof BitacoraError && asked.onlyTable !== undefined;
     const problem = isOfTable ? tableProblem(error, request, asked.onlyTable) : sqlProblem(error);
     if (problem === undefined) throw error;
-    // CSV has no place for an error, so the client must see a broken response.
+    // If the response has begun, break the connection. CSV has no place for an error, and the client must not take a partial result for a complete
+    // one.
     if (response.headersSent) return void response.destroy();
     api.responses.send(request, response, problem.status, problem.fields, problem.body);
   } finally {

@@ -5,7 +5,7 @@ import type { Clock } from '../../runtime/clock.ts';
 const stalledTimeoutMs = 60_000;
 const checkEveryMs = 5_000;
 
-/** Parts of node:net's sockets that have no public names. */
+/** Undocumented fields of a node:net socket. */
 interface SocketWithHandle {
   /** The number of bytes that the stream has passed to its native handle. Some may still be in the handle's write queue. */
   readonly _bytesDispatched?: number;
@@ -18,8 +18,8 @@ interface Stalled {
 }
 
 /**
- * Ends connections whose client has stopped reading its response. node:http keeps them forever, and the memory of the response
- * with them. One periodic check costs less than a timer for each socket, which every request would have to reset.
+ * Closes connections whose client has stopped reading its response. node:http would keep such a connection and its response in memory forever. One
+ * periodic check costs less than a timer for each socket, which every request would have to reset.
  */
 export class StalledConnections {
   readonly #sockets: ReadonlySet<Socket>;

@@ -44,7 +44,7 @@ export function abortWhenClientLeaves(
   const stopWaiting = tables.client?.whenLoginEnds?.((error) => stream.abort(error));
   const abort = () => stream.abort();
   response.once('close', abort);
-  // TCP does not tell a client that has left from one that has only finished sending, so the stream ends for both.
+  // End the stream when the client closes its side, because TCP cannot distinguish a client that has left from one that has only finished sending.
   if (socket.readable) socket.once('end', abort);
   else abort();
   return () => {
@@ -54,7 +54,7 @@ export function abortWhenClientLeaves(
 }
 
 export function endStream(response: ServerResponse): void {
-  // A client that does not read must not delay the node's shutdown.
+  // Destroy the response if the client is not reading, so that it cannot delay the node's shutdown.
   if ((response.socket ?? response).writableNeedDrain) response.destroy();
   else response.end();
 }

@@ -13,7 +13,10 @@ export function mayFailByTopic({ headers }: IncomingMessage, table: TableNames):
   return namedTopic(table) !== undefined || (headers['if-match'] ?? headers['bitacora-position']) !== undefined;
 }
 
-/** The response for an error, with the positions or the version that the client can continue with. */
+/**
+ * Returns the response for an error of a table. Its headers have the current positions or version, if the error has them, so that the client can
+ * continue from there.
+ */
 export function tableProblem(
   error: BitacoraError,
   request: IncomingMessage,

@@ -49,15 +49,15 @@ const bookmarkEveryMs = 15_000;
 /** The minimum delay before `EventSource` reconnects. Each stream gets a random delay between this and twice this. */
 const retryMsMin = 2_000;
 
-/** How to write events. */
+/** The wire format of a watch's events: JSON lines or server-sent events. */
 interface EventFormat {
   readonly contentType: string;
   opening(): string;
   /** Formats one event. `json` must be the text of a JSON object. */
   write(name: string, id: string, json: string): string;
   /**
-   * Returns the text that ends a stream whose position `id` is no longer available. A client that resumes from `id` is told so again, and must start
-   * over.
+   * Returns the text that ends a stream when its position `id` is no longer available. A client that tries to resume from `id` learns the same, and
+   * must start over.
    */
   lost(id: string): string;
   /** Caches the first chunk of each page, because watchers of the same keys get the same page. */
@@ -83,12 +83,12 @@ const serverSentEvents: EventFormat = {
 };
 
 /**
- * The `reset` event, which tells the client to discard its entries. It has no id, so a client that disconnects before the new entries arrive gets it
- * again.
+ * The `reset` event, which tells the client to discard its entries. It has no id, so a client that disconnects before the new entries arrive gets
+ * another `reset` when it reconnects.
  */
 const reset = 'event: reset\ndata: {}\n\n';
 
-/** `GET /rpc/watch`. If the stream has to end, the client reconnects to any node and continues after its last event. */
+/** Serves `GET /rpc/watch`, which streams changes. If the stream has to end, the client reconnects to any node and continues after its last event. */
 export async function watchKeys(call: Call<WatchValues>): Promise<void> {
   const { api, table, values, request, response } = call;
   const format = acceptsEvents(request) ? serverSentEvents : lines;
@@ -126,7 +126,7 @@ export async function watchKeys(call: Call<WatchValues>): Promise<void> {
     endStream(response);
   } catch (error) {
     const code = codeOf(error);
-    // `EventSource` never reconnects after an error status, but does after the end of a stream.
+    // For a temporary error, send `EventSource` a stream that ends at once. It reconnects after the end of a stream, but never after an error status.
     const isPassing = code !== undefined && errorTable[code].status === 503 && format === serverSentEvents;
     if (code === undefined || !(response.headersSent || isPassing)) throw error;
     if (!response.headersSent) open();

@@ -5,7 +5,7 @@ import type { Metrics } from '../../runtime/metrics.ts';
 export class Watchers {
   readonly #open = new Set<AbortController>();
   #isEnding = false;
-  /** Changes sent so far. */
+  /** The number of changes that have been sent to watchers, for the metrics. */
   events = 0;
 
   constructor(metrics: Metrics) {

@@ -5,7 +5,7 @@ import { BitacoraError } from '../../runtime/errors.ts';
 export interface WebGuardOptions {
   /** `host:port` under which other nodes reach this one. */
   readonly nodeId: string;
-  /** Whether requests may be for any host name: a token protects the node, or everybody may read and write. */
+  /** Whether the `Host` header may have any name. That is the case if tokens protect the node, or if everybody may read and write anyway. */
   readonly anyHost: boolean;
   readonly allowedOrigins: readonly string[];
 }
@@ -91,7 +91,7 @@ const corsFields = {
   Vary: 'Origin',
 };
 
-/** The host of `host:port`. */
+/** Returns the host of `host:port`, in lower case. */
 function nameOf(host: string): string {
   return host.replace(/:\d*$/, '').toLowerCase();
 }

@@ -42,7 +42,7 @@ export async function putKey(call: Call<PutValues>): Promise<void> {
   if (type !== undefined && type.length > contentTypeLengthMax) {
     throw new BitacoraError('parameter_invalid', `Content-Type may have up to ${contentTypeLengthMax} characters.`);
   }
-  // A partial body would be stored as the whole value, so RFC 9110, 14.5 asks for a refusal.
+  // Refuse Content-Range, as RFC 9110, 14.5 requires, because the partial body would be stored as the whole value.
   if (request.headers['content-range'] !== undefined) {
     throw new BitacoraError('parameter_invalid', 'A write sets the whole value: send it without Content-Range.');
   }
@@ -60,7 +60,10 @@ export async function putKey(call: Call<PutValues>): Promise<void> {
   sendWritten(call, await table.writes.one(write, wait));
 }
 
-/** Serves `PATCH /rpc`. Without `ttlMs`, a patch keeps the expiry, and a request without a body removes the expiry. */
+/**
+ * Serves `PATCH /rpc`, which changes a value's fields or its expiry. Without `ttlMs`, a request with a body keeps the expiry, and a request without a
+ * body removes it.
+ */
 export async function patchKey(call: Call<Pick<PutValues, 'key' | 'wait' | 'ttlMs'>>): Promise<void> {
   const { key: text, wait, ttlMs } = call.values;
   const { table, request, body } = call;
