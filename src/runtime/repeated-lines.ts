@@ -11,7 +11,7 @@ interface Line {
 interface Kind {
   readonly line: Line;
   readonly text: string;
-  /** The tables or topics whose lines were written at once. */
+  /** The tables or topics whose log lines were written immediately, instead of being held back for merging. */
   readonly passed: Set<string>;
   /** The lines that wait, by table or topic. */
   readonly held: Map<string, string>;

@@ -13,8 +13,8 @@ export function nextTurn(): Promise<void> {
 }
 
 /**
- * Resolves in a later turn of the event loop, for queries. All queries together take one place in the queue of `nextTurn`. So another task waits for one
- * slice of one query, however many queries are running.
+ * Lets a query yield: resolves in a later turn of the event loop. All waiting queries share one place in the queue of `nextTurn`. So at most one query
+ * runs a step ahead of any other task in that queue, however many queries are waiting.
  */
 export function nextQueryTurn(): Promise<void> {
   return new Promise((resolve) => {

@@ -55,7 +55,7 @@ export interface HolderQuestion {
   readonly withValues: boolean;
   /** Asks for the keys in this range that have a value. */
   readonly range?: KeyRange | undefined;
-  /** Asks for the stored keys that each of `texts` may refer to, and for all spellings of `keys`. */
+  /** Asks the holder for its stored keys that match. `texts` are keys as a client wrote them. `keys` are encoded keys, which match in any spelling. */
   readonly meant?: { readonly texts: readonly Buffer[]; readonly keys: readonly Buffer[] } | undefined;
   /** Asks for the keys whose values match this query. Only the values in `partitions` are tested. */
   readonly query?: HolderQuery | undefined;

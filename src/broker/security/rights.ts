@@ -1,9 +1,10 @@
 /**
  * The rights that a request needs. Handlers check each topic, group and transactional id that the request names.
  *
- * `topic` is the right that the client needs for the table with the topic's name, and `any` accepts every right. `group` requires `read` for
- * every topic that the group uses. `transaction` requires `write` for every topic of the open transaction. `cluster` requires `admin` for all
- * tables.
+ * - `topic`: the client needs this right for the table that has the topic's name. The value `any` means that any one right is enough.
+ * - `group`: the client needs `read` for every topic that the group uses.
+ * - `transaction`: the client needs `write` for every topic of the open transaction.
+ * - `cluster`: the client needs `admin` for all tables.
  */
 export interface Needs {
   readonly transaction?: true;

@@ -20,7 +20,10 @@ export interface JsonType {
 /** The `convert` function for types that need no conversion for queries. */
 export const unchanged = (): boolean => true;
 
-/** Returns a function that converts the fields after a JSON reader has filled them. The function returns false to decline the row. */
+/**
+ * Returns a function that converts the fields under `root` to the form that queries compare. Call it after a JSON reader has filled the fields. It
+ * returns false if it cannot convert the row, which the slower, general decoder must then read.
+ */
 export function conversionOf(root: Field, rootType: JsonType | undefined): () => boolean {
   const stepsOf = (field: Field, type: JsonType | undefined): { field: Field; type: JsonType }[] => {
     if (type === undefined || type.convert === unchanged) return [];

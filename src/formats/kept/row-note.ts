@@ -78,7 +78,10 @@ export class NoteWriter {
     this.#passed = at + length;
   }
 
-  /** Adds the steps that turn the value `shown`, which is at position `at`, into `queried`. Neither may have space between its tokens. */
+  /**
+   * Adds steps to the note that convert one value from the JSON that reads show (`shown`) to the JSON that queries compare (`queried`). The value
+   * starts at index `at` of the row's JSON. Both texts must be compact JSON, without whitespace between tokens.
+   */
   compare(at: number, shown: string, queried: string): void {
     if (shown === queried) return;
     const first = shown[0];

@@ -24,8 +24,10 @@ export class FrameReader {
   #neededBytes = lengthBytes;
 
   /**
-   * `frameBytesMax` returns the size limit of a frame. It is called for each frame, since the limit may change with a login. Do not share `pool` with
-   * other connections, because a frame occupies a full-sized idle buffer as soon as it begins.
+   * `frameBytesMax` returns the size limit of a frame. It is called for each frame, since the limit may change with a login.
+   *
+   * Do not share `pool` with other connections. The reader takes a pooled buffer for the whole frame as soon as the frame's length arrives, so a slow
+   * peer could hold the buffers that other connections need.
    */
   constructor(frameBytesMax: () => number, pool?: BufferPool) {
     this.#frameBytesMax = frameBytesMax;

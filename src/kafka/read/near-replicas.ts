@@ -201,8 +201,10 @@ export class NearReplicas {
   }
 
   /**
-   * Compares a follower's high watermarks with the marks. Maps each mark to a fault, or to undefined if the follower is healthy. It sends a Fetch,
-   * because no other request tells consumers a follower's high watermark. If the Fetch is throttled, the marks are missing from the result.
+   * Checks whether a follower has caught up with the leader. Each of `marks` holds the leader's end of one partition. The result maps each mark to the
+   * follower's fault, or to undefined if there is none. It omits the marks that a throttle or a leader election left unchecked.
+   *
+   * The check uses a Fetch, because no other request tells consumers a follower's high watermark.
    */
   async #faultsAt(nodeId: number, marks: readonly Mark[]): Promise<Map<Mark, string | undefined>> {
     const { brokers, topic, connection: purpose } = this.#options;

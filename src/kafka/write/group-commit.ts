@@ -226,7 +226,10 @@ export class GroupCommit {
     writes.putBack(taken);
   }
 
-  /** Resends a batch that may have been appended. Returns `unknown` unless Kafka acknowledges it while one of its writes is still waiting. */
+  /**
+   * Resends a batch whose outcome is unknown, until Kafka acknowledges it. Gives up and returns `unknown` if no write waits for the batch any more, if
+   * the writer is stopping, or if Kafka rejects the batch with an error that forbids sending it again unchanged.
+   */
   async #repeat(batch: Batch, sender: BatchSender, unknown: SendOutcome & { kind: 'unknown' }): Promise<SendOutcome> {
     for (let error = unknown.error; ; ) {
       await this.#failed(error);

@@ -30,7 +30,7 @@ export interface SnapshotWriting {
   readonly dump: StoreDump;
   /** Further parts, which are written after the dump's own. */
   readonly parts?: readonly DumpPart[] | undefined;
-  /** Called after the last entry has been taken from the store. */
+  /** Returns the fields of the snapshot's summary that are known only at the end. The writer calls it after taking the last entry from the store. */
   readonly reach: () => SnapshotReach;
   readonly signal: AbortSignal;
   readonly disk?: SnapshotDisk;

@@ -19,7 +19,10 @@ export class RunMerge {
   readonly #texts: Buffer;
   readonly #lengths: Int32Array;
   readonly #lengthMax: number;
-  /** A tournament tree of the runs' current texts. Node `i` has the run that lost there, and its children are `2i` and `2i + 1`. Node 0 has the winner. */
+  /**
+   * A tournament tree (loser tree) that finds the run with the lowest current text. Element 0 holds the index of that run. Every other element `i`
+   * holds the index of the run that lost the comparison at node `i`. The children of node `i` are `2i` and `2i + 1`.
+   */
   readonly #losers: Int32Array;
   /** For each run, the code of its current text (see `#codeOf`), relative to the text that beat it. The winner's code is relative to the previous winner. */
   readonly #codes: Int32Array;

@@ -212,7 +212,10 @@ export class RowFeed {
     return { serial, rows: writer.batch, removedIds, moment: this.#isDone() ? this.#moment : undefined };
   }
 
-  /** Looks up the rows whose `shownKey` equals this text, whether or not a pass has sent them. Returns undefined if the feed has ended. */
+  /**
+   * Returns the rows whose key, as reads show it, equals `text`. It includes rows that the feed has already sent to its reader. Returns undefined if the
+   * feed has ended.
+   */
   async find(text: string): Promise<{ readonly rows: RowBatch; readonly moment: Moment } | undefined> {
     for (await this.#awaitKeys(); this.#isOpen(); await this.#awaitKeys()) {
       const { store, format } = this.#table!;

@@ -37,7 +37,7 @@ export class Block {
   /** The first `count` items are the offsets of the rows that have all needed cells. */
   readonly offsets = new Uint16Array(pageRows);
   count = 0;
-  /** The ids of the rows that have to be examined. */
+  /** The ids of the rows for which the columns lack a needed value. The query has to read these rows one by one. */
   readonly others: number[] = [];
   /** The block covers the ids from `start` up to, but not including, `end`. */
   start = 0;

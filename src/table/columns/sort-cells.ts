@@ -10,7 +10,7 @@ import { codes, sharedCodesMax } from './dictionary.ts';
 import { between } from './loops.ts';
 import type { Block } from './row-pages.ts';
 
-/** Finds the places of rows in a sort from their cells. */
+/** Computes where rows belong in a query's sort order. It uses the values cached in columns, so the rows need not be decoded again. */
 export class SortCells {
   readonly #order: Order;
   readonly #columns: readonly Column[];

@@ -35,8 +35,8 @@ export abstract class RowWrites extends Keys {
   readonly #options: RowParts;
   readonly #turns = new RowTurns();
   /**
-   * Resolves when all earlier writes with keys given as bytes have looked up their rows. Later ones wait for it, because Avro and Redis clients rely on the
-   * order of their writes.
+   * Keeps writes in order, as Avro and Redis clients expect. It applies only to writes whose keys are given as bytes. The promise resolves when all
+   * such writes so far have looked up their rows, and the next such write waits for it.
    */
   #finding: Promise<unknown> | undefined;
 

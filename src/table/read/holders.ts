@@ -229,7 +229,8 @@ export class Holders {
   }
 
   /**
-   * Returns the timeout for a question. Even after the request's deadline, it is long enough for a healthy node, so that no healthy node is reported as down.
+   * Returns how long to wait for a holder's answer: the time left until the request's deadline, but at least twice the peer timeout. Without that
+   * minimum, a late request would report a healthy holder as down. The result never exceeds `readTimeoutMs`.
    */
   #timeoutMsFor({ deadline }: Consistency): number {
     const { readTimeoutMs, peers } = this.#options;

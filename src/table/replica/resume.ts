@@ -57,7 +57,8 @@ export function refusalOf(header: SnapshotHeader, summary: SnapshotSummary, now:
     const position = header.positions[partition];
     const knownTo = summary.knownTo[partition];
     const logStart = header.logStarts[partition];
-    // If the partition now begins later, the node drops the records before that. If it begins earlier, the snapshot lacks records.
+    // Refuse the snapshot if the partition now begins at a lower offset than it did then, because the snapshot lacks those records.
+    // A higher start is fine: the node drops the records below it.
     if (logStart === undefined || logStart > earliest) {
       const reason = `partition ${partition} began at offset ${logStart} in the snapshot, and now begins at ${earliest}`;
       return { code: 'not_in_log', reason };

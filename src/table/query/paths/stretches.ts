@@ -13,7 +13,7 @@ export interface Stretch {
   readonly fixed: number;
   /** If the entries are in the order of the query's first sort field, this is their common prefix. The field's sort text follows it. */
   readonly sortedAfter: string | undefined;
-  /** Whether every entry belongs to a match, unless its value is not JSON or has changed since it was indexed. */
+  /** Whether all rows in this index range match the filter. A row must still be tested if its value is not JSON or has changed since it was indexed. */
   readonly hasOnlyMatches: boolean;
   /** Whether the first sort field is the index's last field, so that only the row's id follows its text. */
   readonly endsWithSort: boolean;
