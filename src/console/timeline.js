@@ -31,10 +31,10 @@ export class Timeline {
   problem;
   /** @type {NonNullable<import('./query.js').Page['hints']>} */
   hints = [];
-  /** The value that each color stands for, until the split changes. @type {{ split: string, owners: Map<string, string> }} */
+  /** Maps colors to values while the chart is split by the same field. @type {{ split: string, owners: Map<string, string> }} */
   colors = { split: '', owners: new Map() };
 
-  /** The first load for this address is under way. */
+  /** Whether the chart is loading for a new query. */
   isBusy = false;
   isResting = false;
   isStale = false;
@@ -61,7 +61,7 @@ function questionOf({ place, host }) {
   ]);
 }
 
-/** Whether the bars belong to an earlier address. They load after the rows. @param {import('./keys.js').KeysPage} page */
+/** Whether the chart still shows an earlier query, as it loads after the rows. @param {import('./keys.js').KeysPage} page */
 export function isOutdated(page) {
   return page.timeline.isBusy || page.timeline.question !== questionOf(page);
 }

@@ -59,7 +59,7 @@ export async function learnTypes(about, { rows, names, quotedNumbers, signal }) 
       if (event === 'put' || (event === 'synced' && !shard)) quotedNumbers.set(name, event === 'put');
       hasFound ||= event === 'put';
     } catch {
-      // The column stays text until the next load.
+      // On an error, treat the column as text until the next load.
       break;
     } finally {
       done.abort();

@@ -173,7 +173,7 @@ export class TopicTable<V, K = string> extends Openable {
     const columns = columnListOf(options.columns ?? []);
     this.#kafka = 'kafka' in options ? options.kafka : new Kafka(options);
     const { client, logger, writeTimeoutMs } = this.#kafka;
-    // Without a format, the type parameters have their defaults.
+    // The casts are safe: if the options name no format, `V` and `K` default to `Buffer` and `string`.
     this.#value = formatOf(options.value ?? (bytes as Format<unknown> as Format<V>), { topic, part: 'value', logger });
     this.#key = formatOf(options.key ?? (string as Format<unknown> as Format<K>), { topic, part: 'key', logger });
     this.#byValue = keysByValue(this.#key);

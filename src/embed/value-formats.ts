@@ -64,7 +64,7 @@ const queried = new WeakMap<object, StoredFormat>();
 export function queriedAs<T>(format: Format<T>, buildsAtStart: boolean): StoredFormat {
   const known = queried.get(format);
   if (known !== undefined) return known;
-  // An index or column would miss the values that it reads before `prepare` has made them decodable.
+  // Indexes and columns are built at the start, possibly before `prepare` has fetched what decoding needs. They would then lack some values.
   if (buildsAtStart && format.prepare !== undefined) {
     throw new BitacoraError(
       'parameter_invalid',

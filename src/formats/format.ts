@@ -55,7 +55,7 @@ export interface Format {
   edit?(stored: Bytes, change: (json: string) => string): Buffer;
   /** Returns the headers that a written record needs to name its key's schema. Returns undefined unless the table has keys without framing. */
   keyHeaders?(likeness: () => Promise<Likeness>): Promise<IdHeaders> | undefined;
-  /** Whether `bytesOf` uses a `Likeness` to write a value like the stored ones. */
+  /** Whether `bytesOf` needs examples of stored values (a `Likeness`) to choose the type and framing of a new value. */
   readonly followsStored?: boolean;
   /** Decodes values for queries. If it is absent, queries read each stored value as JSON. */
   readonly documents?: Documents | undefined;
@@ -85,7 +85,7 @@ export interface ShownPart extends Omit<Document, 'isTyped'> {
 export interface Documents {
   /** Whether this value's stored bytes already are the JSON that queries see. `firstByte` is -1 or NaN for an empty value. */
   isAsStored(firstByte: number, contentType: string | undefined): boolean;
-  /** Whether reads show the stored bytes unchanged, even if queries see a converted form. Without this method, use `isAsStored`. */
+  /** Whether responses contain this value's stored bytes unchanged. Queries may still see a converted form. Without this method, use `isAsStored`. */
   showsStored?(firstByte: number, contentType: string | undefined): boolean;
   /** Returns the JSON that a read shows, or undefined if the value cannot be decoded, or its schema has not been fetched yet. */
   shown(latin1: string, contentType: string | undefined): string | undefined;
@@ -105,7 +105,10 @@ export interface Documents {
     contentType: string | undefined,
     parts: number,
   ): Document | undefined;
-  /** Returns a field reader for the values that need decoding (`isAsStored` is false), or undefined if there is none. See docs/adr/0049-field-readers.md. */
+  /**
+   * Returns a fast reader that decodes only the fields under `root`, or undefined if the format has none. Use it only for values for which
+   * `isAsStored` is false. See docs/adr/0049-field-readers.md.
+   */
   fieldReader?(root: Field): FieldReader | undefined;
 }
 
@@ -134,7 +137,10 @@ export type RecordKind = 'row' | 'deletion' | 'other';
 /** Recognizes values that delete their key although they are not tombstones, such as Debezium's delete events. */
 export interface Deletions {
   readonly format: Format;
-  /** Returns the kind of a value. The kind `other` deletes the key too. If the value names a schema, call the format's `prepare` first. */
+  /**
+   * Says whether a value is a row, a deletion or another record, such as a heartbeat. Both of the latter delete the key. If the value names a schema,
+   * call the format's `prepare` first.
+   */
   kindOf(value: Buffer, contentType: string | undefined): RecordKind;
 }
 

@@ -99,7 +99,10 @@ function schemaWithTimes(
   return { root, resolve: (each) => byUri[String(each.__absolute_ref__ ?? each.$ref)] };
 }
 
-/** Adds Connect's logical types to a codec. Decimals are written as the schema says, unless the stored value has them in base64. */
+/**
+ * Wraps a codec so that it converts Connect's logical types, such as decimals and dates. It writes decimals in the form that the schema declares. If
+ * the value being replaced has them in base64, it writes base64 instead.
+ */
 function withConnectTypes(
   codec: Codec,
   converter: Converter | undefined,
@@ -128,7 +131,7 @@ function withConnectTypes(
       const text = jsonText(Buffer.from(json)).trim();
       const stored = (isNumeric: boolean): string =>
         converter(text, (type, each, path) => type.store(each, path, { isNumeric, key }), '');
-      // The schema declares a decimal as a number, even where the converter writes base64. Older converters declare it as text.
+      // Validate with decimals in base64, as older converters declare them, and then as numbers. Newer ones declare numbers even if they write base64.
       const checked = attempt(() => codec.write(stored(false), { key })) ?? codec.write(stored(true), { key });
       return like !== undefined && attempt(() => hasBase64(like.bytes)) ? Buffer.from(stored(false)) : checked;
     },

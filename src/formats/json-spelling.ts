@@ -45,7 +45,7 @@ const examples = new ExampleCache<readonly [Example, Style]>();
 /** The spelling of keys that are JSON without a schema. */
 export const jsonSpelling: Spelling = {
   takesAnything: true,
-  // Short JSON needs no round trip to validate it, because it cannot exceed the depth limit.
+  // JSON this short cannot exceed the depth limit, so a look-up can use it as it is, without encoding and decoding it as a check.
   keeps: (json) => json.length <= 200,
   read: (key) => {
     const text = key.toString('latin1');

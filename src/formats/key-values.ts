@@ -29,13 +29,13 @@ type FieldKinds = 'strings' | 'others' | 'both';
  * saw the schemas.
  */
 export interface Meanings {
-  /** The matches for the text as a whole key. The literal value comes first, and then the values in which a schema has filled in missing fields. */
+  /** The keys that the text may mean if it is a whole key. The text as written comes first, then the keys in which a schema has filled in missing fields. */
   readonly exact: readonly string[];
   /** The matches for the text as the value of a key's only field. For example, `42` may stand for `{"id":42}`. */
   readonly short: readonly string[];
 }
 
-/** One JSON value that a client's text may stand for. `values` holds the key values that result from encoding it with each known spelling. */
+/** One way to interpret a client's text as a key. `json` is the interpretation, and `values` has the key that it becomes in each known spelling. */
 interface Reading {
   readonly json: string;
   readonly isShort: boolean;
@@ -45,7 +45,10 @@ interface Reading {
 /** Endings to try on a truncated JSON key, such as `{"id":`, to make it valid JSON. */
 const jsonEndings = ['', '}', '"}', '0}', '":0}', ':0}', '"":0}'].flatMap((ending) => [ending, `${ending}}`]);
 
-/** A quick test for JSON that may have no sort text. It matches an escape that may be half of a surrogate pair, or an exponent of five or more digits. */
+/**
+ * A quick test for JSON keys that may be impossible to compare by value. It matches an escape that may be half of a surrogate pair, or an exponent of
+ * five or more digits.
+ */
 const signsOfNoValue = /\\ud|\d[eE][-+]?\d{5,}[",}\]]/;
 
 /** Limit how many spellings, and how many field names of one-field keys, are remembered, because each look-up tries all of them. */
@@ -65,7 +68,10 @@ export class KeyValues {
   readonly #spellings: Spellings;
   readonly #mayBeMongo: boolean;
   readonly #seen = new Map<Spelling, Seen>();
-  /** Caches parsed example keys. A newly learned field order does not invalidate the cache, because `spell` uses the parsed form only for one-field keys. */
+  /**
+   * Caches the parsed form of the stored keys that `spell` imitates. The cache stays valid when the order of fields changes, because `spell` uses it
+   * only for keys with one field.
+   */
   readonly #examples = new ExampleCache<SortedValue | undefined>();
   #hasStrings = false;
   #hasOthers = false;
@@ -76,7 +82,7 @@ export class KeyValues {
     this.#format = format;
     this.#spellings = spellings;
     spellings.onChange = () => {
-      // What was learned is discarded, because it may come from a schema that has changed.
+      // Forget the spellings and field orders learned from stored keys, because they may come from a schema that has changed.
       this.clear();
       this.onChange?.();
     };
@@ -130,7 +136,7 @@ export class KeyValues {
     try {
       const { shapeCount } = this.orders;
       const value = sortedValue(spelling.read(key), this.orders, learns);
-      // A new set of fields was learned. A client's text with these fields is now compared in this key's field order, and so may match more keys.
+      // This key is the first with its set of fields, so it defines their order. A client's text with these fields may now match more keys.
       if (this.orders.shapeCount > shapeCount) this.lessons += 1;
       if (learns) this.#learn(spelling, key, value);
       return keySortText(value);
@@ -141,7 +147,7 @@ export class KeyValues {
 
   /** Returns the JSON members that show a key in a response. If the table also has keys that are not strings, a string such as `"42"` keeps its quotes. */
   members(latin1: string): string {
-    // Calling `of` also lets the spellings notice a schema that has arrived since the last call.
+    // A key that begins with byte 0 or 1 names a schema. Pass it to `of` even if the result is unused, so that a newly fetched schema is noticed.
     const key = latin1.charCodeAt(0) < 2 || this.isMixed ? Buffer.from(latin1, 'latin1') : undefined;
     const spelling = key && this.#spellings.of(key);
     if (key === undefined || !this.isMixed) return this.#shown(latin1);
@@ -208,7 +214,7 @@ export class KeyValues {
     const jsons = isShort
       ? this.#jsonCandidates(text, 'field', isStringText(parts[0]!)).map((json) => recordOf(shape.names[0]!, json))
       : this.#jsonCandidates(text, 'key');
-    // MongoDB's extended JSON, such as `{"$oid":…}`, is tried as a document's id too, even if no stored document has that id.
+    // Text such as `{"$oid":…}` may be the id of a MongoDB document. So also try it as Debezium's key `{"id":TEXT}`, even if no such key is stored yet.
     if (this.#mayBeMongo && !isShort && text.includes('"$'))
       jsons.push(...idTextsOf(text.toString()).map((id) => recordOf('id', JSON.stringify(id))));
     for (const json of jsons) {
@@ -292,8 +298,8 @@ export class KeyValues {
   }
 
   /**
-   * Converts the times in a partial key, which is its first fields or the first field's value, to comparable form. An example key supplies the
-   * other fields.
+   * Normalizes the times in a range's bound, so that they compare correctly with those in stored keys. The bound may have only a key's first fields,
+   * or the first field's value. It is completed from a stored key, encoded, and decoded again.
    */
   #withComparableTimes(json: string): string | undefined {
     for (const [spelling, { example }] of /\d[-:]\d|infinity/i.test(json) ? this.#seen : []) {
@@ -311,8 +317,8 @@ export class KeyValues {
   }
 
   /**
-   * Returns the JSON values that a client's text may stand for. Those that take the text as a whole key come before those that take it as a key's
-   * only field.
+   * Returns the JSON values that a client's text may stand for as a key. The text as the whole key, such as `42`, comes first. The text as the value
+   * of a key's only field, such as `{"id":42}`, comes after that.
    */
   #readingsOf(bytes: Buffer): Reading[] {
     if (!isUtf8(bytes)) return [];
@@ -332,7 +338,7 @@ export class KeyValues {
       const kind = startsRecord(json) ? 'hasRecords' : 'hasOthers';
       for (const [spelling, seen] of this.#seen) if (seen[kind]) add(spelling, seen.example, json, false);
     }
-    // An object that already fits as a whole key is not also tried as a key's only field. That attempt would throw, which costs more than the look-up.
+    // If the text is an object that fits as a whole key, do not also try `{"FIELD":TEXT}`. That attempt would throw, which costs more than the look-up.
     const isRecord = readings.length > 0 && startsRecord(text);
     if (isRecord && !(this.#mayBeMongo && text.includes('"$'))) return readings;
     const exact = readings.splice(0);
@@ -346,7 +352,7 @@ export class KeyValues {
         }
       }
     }
-    // `{"id":42}` is shorter than `{"id":"42"}`, and so comes first.
+    // Put shorter JSON first, so that `{"id":42}` is preferred to `{"id":"42"}`.
     readings.sort((a, b) => a.json.length - b.json.length || (a.json < b.json ? -1 : 1));
     // A MongoDB id of type double is tried last, so that it cannot shadow an id of another type.
     const double = this.#mayBeMongo ? doubleIdOf(text) : undefined;
@@ -382,7 +388,10 @@ function learnField(fields: Seen['onlyFields'], name: string, isString: boolean)
   return fields.has(name);
 }
 
-/** Whether this text is exactly how a node shows some key that is not a string. The plain texts `1.1` and `1.10` must stay two different keys. */
+/**
+ * Whether a plain-text key may count as the JSON value that it spells, such as a number. That requires exactly the form in which a node shows the
+ * value, so that the texts `1.1` and `1.10` stay two different keys.
+ */
 function isShownJson(text: string): boolean {
   if (text.startsWith('"') || nestsTooDeep(text) || !isJson(text) || compact(text) !== text) return false;
   return attempt(() => jsonSpelling.write(text, Buffer.from(text), true).toString()) === text;

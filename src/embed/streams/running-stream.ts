@@ -144,7 +144,8 @@ export class RunningStream extends Openable {
       this.#table = await openTable({ kafka, topic: target, value: results, createWithPartitions: partitions });
       const between = client.topic(topic);
       this.#tidying = setInterval(() => void this.#tidy(topic), tidyEveryMs).unref();
-      // An existing repartition topic keeps its number of partitions. So partitions that are added to the table later stay empty.
+      // The internal topic that regroups records by key is created with the table's number of partitions, and never grows. So partitions that are
+      // added to the table later stay empty.
       route.partitions = await this.#create(topic, await this.#partitionsOf(target), maxMessageBytes);
       await this.#checkPosition(route, isNew);
       this.#stages.set(topic, {

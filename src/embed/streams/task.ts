@@ -62,7 +62,7 @@ const uncommittedBytesMax = 32 * 1024 * 1024;
 const errorLengthMax = 1_000;
 /** The wait before a retry after another process has fenced this one. Usually the consumer group reassigns the partition before this time is over. */
 const fencedPauseMs = 15_000;
-/** The delay before a position is committed that has only skipped offsets without records, such as transaction markers. A new record commits it sooner. */
+/** When the reader skips offsets without records, such as transaction markers, its position is committed after this delay, or with the next record. */
 const gapCommitMs = 1_000;
 
 /** Processes one partition of a stream. The results of each record are committed exactly once, even if processes fail or take over from each other. */
@@ -72,7 +72,10 @@ export class Task {
   readonly #options: TaskOptions;
   readonly #deadLetters: Outbox;
   #wake = new AbortController();
-  /** Whether the consumer group has assigned the partition to this process again since the writer's last `begin` or commit. */
+  /**
+   * Whether the consumer group has assigned the partition to this process again since the writer's last `begin` or commit. If so, the task retries
+   * soon after being fenced, instead of waiting for `fencedPauseMs`.
+   */
   #isConfirmed = false;
   #fail: (error: unknown) => void = () => {};
   #hasFailed = false;
@@ -97,7 +100,7 @@ export class Task {
     this.#deadLetters = new Outbox(options.deadLetterTopic);
   }
 
-  /** Ends the pause before a retry, because the group has confirmed that this process has the partition. */
+  /** Called when the consumer group confirms that this process has the partition. If the task is waiting to retry, it stops waiting. */
   wake(): void {
     this.#isConfirmed = true;
     this.#wake.abort('woken');
@@ -126,7 +129,8 @@ export class Task {
         this.#isStuck = fault instanceof RecordError;
         this.reason = wasFenced ? `another process has ${name}` : fault.message;
         logger.warn(`${this.reason}${wasFenced ? '' : '; trying again'}`);
-        // Retry soon if the group has confirmed the partition. While this process was frozen, the partition may have moved to another process and back.
+        // After being fenced, wait long, because another process probably has the partition. But retry soon if the group has assigned it here again:
+        // it may have moved away and back while this process was frozen.
         const waitMs = wasFenced && !this.#isConfirmed ? fencedPauseMs : this.#backoff.nextMs();
         await pause(clock, waitMs, AbortSignal.any([signal, this.#wake.signal]));
       }
@@ -141,7 +145,7 @@ export class Task {
     await work.begin();
     this.#deadLetters.clear();
     [this.#uncommitted, this.#uncommittedBytes] = [0, 0];
-    // If the task resumes at a record that has failed, it will probably fail again. So keep `reason`, and the stream is not ready until a commit succeeds.
+    // A task that resumes at a failed record will probably fail again. So it keeps `reason`, which marks the stream as not ready until a commit succeeds.
     if (!this.#isStuck || offset !== this.committed) this.reason = undefined;
     this.position = offset;
     this.committed = offset;
@@ -198,7 +202,7 @@ export class Task {
     },
     onGap: (_partition, nextOffset) => {
       this.position = nextOffset;
-      // Commit the gap soon, or the group would show a lag until the next record arrives.
+      // Commit the position after the skipped offsets soon. Otherwise the consumer group would show a lag until the next record arrives.
       this.#cancelGapCommit();
       this.#cancelGapCommit = this.#options.clock.after(gapCommitMs, () => this.#commitGap());
     },
@@ -257,7 +261,7 @@ export class Task {
       do {
         const [count, deadLetters, readUpTo] = [this.#uncommitted, this.#deadLetters.size, this.position!];
         [this.#uncommitted, this.#uncommittedBytes] = [0, 0];
-        // Both calls take their records synchronously, so the records match `readUpTo`.
+        // Both calls collect their records before any `await`, so the commit has the results of exactly the input up to `readUpTo`.
         const written = await Promise.all([work.written(), this.#deadLetters.take()]).catch((error: unknown) => {
           throw recordError(error, `what follows from partition ${partition} of "${topic}" cannot be written`);
         });

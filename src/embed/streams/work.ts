@@ -132,7 +132,7 @@ export interface FoldOptions {
   readonly keepsFailedResults: boolean;
 }
 
-/** Beyond these limits, the results are committed and the cache is cleared. They can then be read from the table. */
+/** Limit the results that a `Fold` caches in memory. Beyond either limit, it commits them and clears the cache, and later reads them from the table. */
 const [resultsMax, resultBytesMax] = [500_000, 128 * 1024 * 1024];
 
 /** Reduces the values of each key to one result in the table. Each input partition writes to the table's partition with the same number. */

@@ -28,7 +28,7 @@ import type { Layout, Type } from './type.ts';
 
 /** One step of the field reader: it says how to read one Avro value, and which field receives it. If `field` is undefined, the value is only validated. */
 class Step {
-  /** How the value is read. `whole` writes the complete JSON of an array or object into the field. `unknown` leaves the row to the plain decoder. */
+  /** How the value is read. `whole` stores the complete JSON of an array or object in the field. `unknown` leaves the row to the general decoder. */
   readonly kind: Layout['kind'] | 'whole' | 'unknown';
   readonly type: Type;
   readonly field: Field | undefined;
@@ -37,7 +37,7 @@ class Step {
   readonly time: NumberedTime | undefined;
   /** The JSON of each possible value, if the type is a null, a boolean or an enum. */
   readonly constants: readonly Buffer[];
-  /** The most characters that field names, enum symbols and a decimal's zeros add to the JSON of the value. */
+  /** An upper bound on the JSON characters that come from the schema instead of the value's bytes: field names, enum symbols and a decimal's zeros. */
   readonly jsonLength: number;
   /** The steps for the nested values. They are made only when a row needs them, since a type may contain itself. */
   inner: readonly Step[] | undefined;
@@ -90,9 +90,12 @@ function innerOf(step: Step): readonly Step[] {
   return step.inner;
 }
 
-/** The current row's remaining budget of values and of JSON characters. A row that exceeds either is declined, because the plain decoder might refuse it. */
+/**
+ * How many more values and JSON characters the current row may have. A row that exceeds either limit is left to the slower, general decoder, which
+ * might refuse it.
+ */
 const left = { values: 0, jsonLength: 0 };
-/** The most JSON that one byte of a row can become, apart from `Step.jsonLength`. A time is the worst case. */
+/** One byte of Avro decodes to at most this many characters of JSON; a time comes closest. Names, symbols and zeros count apart, in `Step.jsonLength`. */
 const jsonPerByteMax = 32;
 const jsonPerValueMax = 4;
 /** The largest scale that this reader accepts in a variable-scale decimal. A larger scale could produce more JSON than `jsonPerByteMax` allows for. */
@@ -108,7 +111,10 @@ export function avroReader(type: Type, root: Field): FieldReader {
   };
 }
 
-/** Reads one value for each step, and does so `times` times. Returns the position after the values, or -1 to decline the row. */
+/**
+ * Reads the sequence of values that `steps` describes, `times` times in a row. Returns the position after the last value, or -1 if the general
+ * decoder must read the row.
+ */
 function run(steps: readonly Step[], times: number, bytes: Buffer, start: number, end: number, level: number): number {
   let at = start;
   const view = viewOf(bytes);
@@ -197,7 +203,7 @@ function readOther(step: Step, bytes: Buffer, start: number, end: number, level:
   return at;
 }
 
-/** Reads the blocks of items that make up an array or a map. Returns the position after them, or -1 to decline the row. */
+/** Reads the blocks of items that make up an array or a map. Returns the position after them, or -1 if the general decoder must read the row. */
 function readBlocks(item: readonly Step[], bytes: Buffer, start: number, end: number, level: number): number {
   for (let at = start; ; ) {
     at = afterVarint(bytes, at, end, true);

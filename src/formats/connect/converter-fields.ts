@@ -4,8 +4,8 @@ import type { Envelope, Envelopes } from './envelopes.ts';
 import { conversionOf, isNoText } from './typed-fields.ts';
 
 /**
- * Returns a field reader for the output of Connect's `JsonConverter`. It declines a row whose schema is not cached. The plain decoder then reads
- * that row and caches the schema.
+ * Returns a field reader for the output of Connect's `JsonConverter`. A row whose schema is not cached is left to the slower, general decoder, which
+ * caches the schema for later rows.
  */
 export function converterReader(root: Field, envelopes: Envelopes): FieldReader {
   const readPayload = jsonReader(root);
@@ -19,7 +19,7 @@ export function converterReader(root: Field, envelopes: Envelopes): FieldReader 
   };
 }
 
-/** Returns a field reader for JSON without Connect's `schema` and `payload` envelope. The reader declines any value that might have an envelope. */
+/** Returns a field reader for JSON without Connect's `schema` and `payload` envelope. A value that might have one is left to the general decoder. */
 function bareReader(root: Field): FieldReader {
   const schema = root.child('schema') ?? new Field('schema', []);
   const value = root.alias(root.children && [...new Set([...root.children, schema])]);

@@ -3,7 +3,10 @@ import { openBrace, quote } from '../json/bytes.ts';
 import { holdsPlaceholder, placeholderText } from '../query/placeholders.ts';
 import { kindOfOp, signNames } from './change-events.ts';
 
-/** Returns a reader that fills these fields from a whole stored value. The reader must set `holds.members` on each object that it enters. */
+/**
+ * Creates a reader that fills the fields under `root` from a stored value. If the reader fills an object's children, it must set that object's
+ * `holds` to `holds.members`.
+ */
 export type ReaderOf = (root: Field) => FieldReader | undefined;
 
 const nullJson = Buffer.from('null');
@@ -11,7 +14,7 @@ const nullJson = Buffer.from('null');
 /** Returns a field reader for the row in a Debezium value. The row is the member `after` of a change event, or else the value itself. */
 export function rowReader(root: Field, readerOf: ReaderOf): FieldReader | undefined {
   const columns = root.children;
-  // Debezium's placeholder for an hstore is an object with a member of this name. A path to that member is left to the plain decoder.
+  // Debezium writes an unavailable hstore as an object with a member named `placeholderText`. Only the general decoder handles a path to that member.
   if (columns === undefined || columns.some((column) => column.child(placeholderText))) return undefined;
   let first = eventReader(root, readerOf);
   let second = unwrappedReader(root, readerOf);

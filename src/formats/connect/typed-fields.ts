@@ -44,7 +44,7 @@ export function conversionOf(root: Field, rootType: JsonType | undefined): () =>
   };
 }
 
-/** Converts a field by the slower `show`. Returns false if the plain decoder refuses the value. */
+/** Converts a field to the form that queries see with `type.show`, which is slower than `type.convert`. Returns false if `show` throws. */
 function convertPlainly(field: Field, type: JsonType): boolean {
   const { bytes, start, end } = field.json;
   const json = attempt(() => Buffer.from(type.show(bytes.toString('utf8', start, end), 'queried')));
@@ -67,8 +67,8 @@ export function convertTimeText(field: Field): boolean {
 const finiteSecondsMax = 9e9;
 
 /**
- * Converts a field's numeric time in place to the form that queries see. Returns false if the slow path is needed. The seconds and their fraction are
- * parsed separately, since a double cannot hold all the nanoseconds.
+ * Converts a field that holds a time as a number to the form that queries see, in place. Returns false if the caller must use the slower `show`.
+ * Whole seconds and their fraction are parsed separately, since a double cannot hold all the nanoseconds.
  */
 export function convertTime(field: Field, { form, digits }: NumberedTime): boolean {
   const { bytes, start, end } = field.json;

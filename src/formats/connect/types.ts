@@ -23,8 +23,9 @@ export interface StoreAs {
 /** A type in a Kafka Connect schema. Its methods take and return values as valid JSON text, so that numbers keep all their digits. */
 export interface ConnectType extends JsonType {
   /**
-   * Says how `show` treats a value. `given` is never changed. A `number` may get quotes in responses. `timeText` is a time stored as text, and a
-   * `TimeForm` is a time stored as a number. A `struct` is converted member by member. It is undefined for other types.
+   * Says what `show` does to values of this type, so that callers can take a shortcut. `given` means no change. `number` means a number that may get
+   * quotes in responses. `timeText` means a time stored as text, and a `TimeForm` a time stored as a number. `struct` means that each member is
+   * converted by its own type. It is undefined for other types.
    */
   readonly shownAs?: 'given' | 'number' | 'timeText' | TimeForm | 'struct' | undefined;
   /** Converts a value from the JSON that clients see to the JSON that Connect stores in a payload. Throws a `MismatchError`. */
@@ -60,10 +61,10 @@ export function connectType(given: unknown): ConnectType {
       if (json !== 'null') return type.store(json, path, as);
       if (schema.optional === true) return json;
       const fallback = schema.default ?? mismatch(path, 'there', json);
-      // A null in a key is not replaced by the default. The key would then name another row, and a range with this bound would
+      // In a key, keep the null instead of using the default. With the default, the key would name another row. As the bound of a range, it would
       // skip the rows below the default.
       if (as?.key !== undefined) return json;
-      // The default is written out, because Connect does not fill it in with `replace.null.with.default=false`.
+      // Write the default in place of the null, because Connect does not substitute it if `replace.null.with.default` is false.
       return schema.type !== 'string' && isUnsafeInteger(fallback) ? fallback : JSON.stringify(fallback);
     },
   };

@@ -22,7 +22,7 @@ export function encodedFormat(part: Part, name: EncodingName, misfit: Misfit): F
   const read = (latin1: string, view: View): string => decode(encoding, Buffer.from(latin1, 'latin1'), view);
   const write = (json: string): Buffer => {
     const bytes = encoding.write(json);
-    // A write must not store what reads would refuse.
+    // Decode the result as a check. This throws if the value could not be read back, so that it is never stored.
     decode(encoding, bytes, shownView);
     return bytes;
   };

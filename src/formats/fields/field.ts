@@ -8,20 +8,23 @@ import { scratch } from './scratch.ts';
  */
 export type FieldReader = (bytes: Buffer, start: number, end: number, contentType: string | undefined) => boolean;
 
-/** The kinds of content that a field can hold after a row was read. `members` means an object whose members were read one by one. */
+/**
+ * The states of `Field.holds`, which says what a reader has stored in the field. `members` means that the value is an object, and its wanted members
+ * are in the field's children.
+ */
 export const holds = { nothing: 0, number: 1, json: 2, members: 3 } as const;
 
 /**
- * A label is the bytes of a JSON object from the end of one value to the start of the next, such as `,"name":`. Most rows have the same labels. A
- * label is compared as doubles of eight bytes, or as two integers if it is shorter. That is safe because only 0 has two bit patterns as a double,
- * and JSON has no zero bytes.
+ * Lets the JSON reader recognize a member without parsing its name. A label is the bytes between two values, such as `,"name":`, and most rows repeat
+ * the same labels. For speed, the bytes are compared eight at a time as doubles, or as two integers if there are fewer than eight. Equal doubles mean
+ * equal bytes, because the only exception is 0 and -0, and JSON has no zero bytes.
  */
 export interface Label {
   length: number;
-  /** The index of the member among the field's children. It is negative if the member is not wanted, or if its name cannot be matched byte by byte. */
+  /** The index of the child field that receives the member's value. It is negative if the member is not wanted, or if its name has an escape or a dot. */
   index: number;
   first: number;
-  /** The label's last word, which may overlap the words before it. */
+  /** The label's last eight bytes as a double, or its last four as an integer if it is short. They may overlap `first` and `middle`. */
   last: number;
   readonly middle: number[];
 }
@@ -44,7 +47,7 @@ export class Field {
   number = Number.NaN;
   /** The value's JSON. The document ends exactly where the value ends. */
   readonly json: Document = documentOf(noBytes);
-  /** The labels that the JSON reader saw in this field's last object. They let it match the next row's names quickly. */
+  /** The member names that the JSON reader last saw in this field's object, as raw bytes. They let it match the next row's names quickly. */
   readonly labels: Label[] = [];
   readonly #aliases: Field[] = [];
 
@@ -59,7 +62,10 @@ export class Field {
     return this.children?.find((child) => child.name === name);
   }
 
-  /** Returns a field with the same name and other children, for a reader that wraps another. `release` on this field also releases the alias. */
+  /**
+   * Returns a second field of the same name with different `children`, so that a wrapping reader can ask for other members. Calling `release` on this
+   * field also releases the second one.
+   */
   alias(children: readonly Field[] | undefined): Field {
     this.#aliases.push(new Field(this.name, children));
     return this.#aliases.at(-1)!;

@@ -17,10 +17,10 @@ const levelsMax = depthMax - 8;
 
 const labelBytesMax = 56;
 const labelsMax = 128;
-/** Objects that are nested deeper than this get no cached labels. That limits the memory for queries with many long paths. */
+/** Member names are cached only for objects up to this depth. That limits the memory for queries with many long paths. */
 const labelLevelsMax = 4;
 const noLabels: readonly Label[] = [];
-/** `childNamed` returns this if a name has an escape or a dot, so that only `Path` can tell whether it matches. */
+/** `childNamed` returns this for a member name with an escape or a dot. Comparing bytes cannot tell whether a query's path refers to such a member. */
 const unclear = -2;
 
 const noBytes = Buffer.alloc(0);
@@ -112,7 +112,7 @@ function readObject(
       if (children !== undefined && depth <= labelLevelsMax) noteLabel(field!.labels, member, index, words, first, at);
     }
     let child = index < 0 ? undefined : children?.[index];
-    // Decoders disagree on which of two members with the same name counts, so such an object is given to the field whole.
+    // If a name occurs twice or has an escape or a dot, store the whole object in the field. Decoders disagree on which of two equal names counts.
     if (index === unclear || (child !== undefined && child.holds !== holds.nothing)) child = children = undefined;
     let byte = bytes[at]!;
     if (byte <= 0x20) {
@@ -147,10 +147,13 @@ function hasLabel(words: DataView, at: number, end: number, label: Label): boole
   return true;
 }
 
-/** Caches the bytes in `[start, end)` as the label of the object's member at position `member`. `index` is the matching child field's index. */
+/**
+ * Caches a member's label (the bytes before its value, such as `,"name":`), so that the next row can be matched without parsing the name. `member` is
+ * the member's position in its object, and `index` is the index of the child field that receives its value.
+ */
 function noteLabel(labels: Label[], member: number, index: number, words: DataView, start: number, end: number): void {
   if (member >= labelsMax) return;
-  // A new label matches nothing, since NaN equals no number.
+  // Start with NaN, which equals nothing, so that the cache entry matches no bytes until it is filled in below.
   if (member === labels.length) labels.push({ length: 4, index, first: Number.NaN, last: Number.NaN, middle: [] });
   const label = labels[member]!;
   if (end - start > labelBytesMax) return;
@@ -182,7 +185,7 @@ function childNamed(children: readonly Field[], bytes: Buffer, start: number, en
 /** Reads a number. If the number is an unwanted integer, its digits are skipped four at a time. */
 function readNumber(field: Field | undefined, bytes: Buffer, words: DataView, start: number, end: number): number {
   if (field === undefined && bytes[start]! > 0x30) {
-    // Most unwanted numbers are positive integers, and those of change events are long.
+    // This pays off because most skipped numbers are positive integers, and in change events they have many digits.
     for (let at = start; at + 4 <= end; at += 4) {
       const word = words.getInt32(at, true) ^ 0x30303030;
       const stops = (word | (word + 0x76767676)) & 0x80808080;

@@ -17,20 +17,23 @@ export class RowFields {
   readonly #documents: Format['documents'];
   readonly #types: Format['types'];
   readonly #root: Field;
-  /** For each path, the fields from the root to the one that has its value. */
+  /** For each path, the fields along it in the tree: from the root down to the field that receives its value. */
   readonly #chains: readonly (readonly Field[])[];
-  /** For each path, the field that holds its final value. The entry is undefined if `Path` must always search inside a field or convert the value. */
+  /**
+   * A shortcut from each path to the field that receives exactly its value. It is undefined if the value lies inside a field that is read whole, or
+   * if the setting `types` has to convert it.
+   */
   readonly #leaves: readonly (Field | undefined)[];
   readonly #asStored: FieldReader;
   readonly #decoding: FieldReader | undefined;
   readonly #reached: Reached;
   /**
-   * The successes of `decoded` minus its failures, starting at 2. Below 0, `decoded` stops trying, because the readers of some formats cannot
-   * produce whole rows.
+   * Lets `decoded` give up on a format whose reader cannot produce whole rows. Each success adds 1 and each failure subtracts 1. Below 0, `decoded`
+   * stops trying.
    */
   #credit = 2;
 
-  /** If `root` has no children, the instance reads whole rows for `decoded`. */
+  /** To read whole rows with `decoded`, pass a `root` without children. */
   constructor(format: Format, paths: readonly Path[], root = fieldTree(paths.map(({ parts }) => parts))) {
     this.paths = paths;
     this.#documents = format.documents;

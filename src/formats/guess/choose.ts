@@ -23,7 +23,7 @@ const formats: Readonly<Record<Exclude<Kind, EncodingName | FileFormatName>, For
   Avro: 'registry',
   Protobuf: 'registry',
   'JSON Schema': 'registry',
-  // `auto` needs no registry, and decodes the bytes as soon as a registry is set.
+  // The schema could not be found. `auto` works without a registry, and decodes such bytes as soon as one is configured.
   'unknown schema': 'auto',
   binary: 'bytes',
 };
@@ -60,7 +60,7 @@ function countKinds(part: Part, findings: readonly Finding[]): (readonly [Kind, 
   const counts = new Map<Kind, number>();
   for (const finding of findings) {
     let kind = finding.kind === 'scalar' ? scalarKind : finding.kind;
-    // Debezium also writes heartbeats, and random bytes may begin like a framing.
+    // In a topic of Debezium, count other Connect records, such as heartbeats, as Debezium's. Count bytes that resemble a schema id by chance as binary.
     if (found.has('Debezium') && kind === 'Connect') kind = 'Debezium';
     if (found.has('binary') && kind === 'unknown schema' && isChance(finding, findings)) kind = 'binary';
     counts.set(kind, (counts.get(kind) ?? 0) + 1);

@@ -12,7 +12,7 @@ export interface GuessedTypes {
   readonly notes: readonly string[];
 }
 
-/** The guess for one field: a type, a note, or both. */
+/** The guess for one field: a type, a remark for the user, or both. */
 interface Verdict {
   readonly type?: TypeName;
   readonly note?: string;

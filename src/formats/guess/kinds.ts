@@ -53,7 +53,7 @@ export async function findKinds(source: Source, all: readonly Bytes[]): Promise<
   const findings = await withEncodings(source.part, all, plain);
   const hasSize = (_: unknown, i: number): boolean => all[i]!.latin1.length === size;
   const number = size && numberFinding(source.part, all.filter(hasSize), findings.filter(hasSize));
-  // Plausible numbers are not tried against the schema files, because their zero bytes would fit many schemas by chance.
+  // If the samples look like numbers of ordinary size, do not try the schema files. Their many zero bytes would fit many schemas by chance.
   const typed = number && number.problem !== enormous ? findings : await withTypes(source, all, findings);
   return typed.map((finding, i) => {
     if (!number || !hasSize(finding, i)) return finding;

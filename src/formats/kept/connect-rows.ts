@@ -42,8 +42,8 @@ interface Column {
 type Columns = readonly Column[];
 
 /**
- * The columns of one schema: `after` for the row in a change event, `whole` for a payload that is the row. Undefined means that the fast path does
- * not apply.
+ * Says how to convert the rows of one schema. `after` has the columns of the row inside a change event, and `whole` those of a payload that is itself
+ * the row. If one is undefined, such records go to the table's slower format instead.
  */
 interface Plan {
   readonly after: Columns | undefined;
@@ -83,7 +83,7 @@ export class ConnectRows {
     return after === 'null' ? undefined : this.#rowOf(after, envelope, 'after');
   }
 
-  /** Reads a record whose whole payload is the row. It also caches the record's envelope. */
+  /** Returns the row of a record whose payload is itself the row, not a change event. It also caches the record's schema for later records. */
   #readWhole(bytes: Buffer): KeptRow | undefined {
     const { envelope, payload } = attempt(() => this.#envelopes.open(bytes)) ?? {};
     if (!payload?.startsWith('{') || (this.#isDebezium && attempt(() => rowOf(payload)) !== payload)) return undefined;
@@ -139,7 +139,7 @@ export class ConnectRows {
       const { schema } = envelope;
       const json = jsonColumnsOf(schema, [], this.#isDebezium);
       const fields = fieldsOf(schema);
-      // The fast path needs `op` and `source` to have their usual types. With other types, they might not mark a change event.
+      // Treat the schema as that of a change event only if `op` is a string and `source` is a struct. Otherwise they might be columns of a plain row.
       const isUsual = fields?.get('op')?.type === 'string' && fieldsOf(fields.get('source')) !== undefined;
       const after = isUsual ? this.#columnsOf(fields!.get('after'), json) : undefined;
       plan = { after, whole: this.#columnsOf(schema, json) };
@@ -168,8 +168,8 @@ function fieldsOf(schema: unknown): Map<string, Readonly<Record<string, unknown>
 }
 
 /**
- * Chooses the rule that converts a shown value for queries, from the value's type alone. Returns `none` if no conversion is needed. Returns undefined
- * if the caller must compute the JSON for queries and compare it.
+ * Chooses, by a value's type, the rule that turns its JSON in responses (`shown`) into the JSON that queries compare. Returns `none` if both are the
+ * same. Returns undefined if the type does not tell; the caller must then compute the second JSON and find the differences.
  */
 function ruleOf({ shownAs }: ConnectType, given: string, shown: string): Rule | 'none' | undefined {
   if (given === 'null' || shownAs === 'given') return 'none';

@@ -11,8 +11,8 @@ export const keptFieldsMax = 200;
 /** The version of the rules that turn a record into a stored row. Increase it whenever they change. Snapshots and peers with another version are not used. */
 const rulesVersion = 1;
 /**
- * The version of the rules for nested paths in `keepFields`, such as `a.b`. Increase it whenever they change. Snapshots with another version are
- * not used, but peers are.
+ * The version of the rules for nested paths in `keepFields`, such as `a.b`. Increase it whenever they change. A node does not load a snapshot that
+ * has another version. Unlike `rulesVersion`, this version is not compared between peers.
  */
 const pathsVersion = 3;
 const keepsRows = 'KEEP=rows';

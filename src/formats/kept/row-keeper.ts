@@ -49,7 +49,7 @@ export class RowKeeper implements Keeper {
   rowOf(bytes: Buffer, contentType: string | undefined): KeptRow | Exclude<RecordKind, 'row'> {
     // An error in the fast path falls back to the slow path. If it were thrown, the node could not read any later record.
     const usual = isFramed(bytes[0], contentType) ? undefined : attempt(() => this.#fastPath?.read(bytes));
-    // A row that may have one of Debezium's placeholders takes the slow path, because only that path hides placeholders from queries.
+    // Debezium writes a placeholder for a value that it does not have. Only the slow path hides those from queries, so use it if the row may have one.
     const isUnusual = this.#deletions && typeof usual === 'object' && mayHavePlaceholder(usual.value.toString());
     return usual === undefined || isUnusual ? this.decode(bytes, contentType) : usual;
   }

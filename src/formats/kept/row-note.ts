@@ -18,7 +18,7 @@ export const noteMark = '\0';
 
 type Note = `${typeof noteMark}${string}`;
 
-/** The letter of the rule for each of `timeForms`, in the same order. */
+/** The letters that name the time conversions in `rules`: one for each entry of `timeForms`, in the same order. */
 const timeRules = 'dlzcy';
 const pointAndNanos = '.000000000';
 const usualZonedTime =
@@ -91,7 +91,7 @@ export class NoteWriter {
     else if (!this.#compareParts(at, shown, queried)) this.#text(at, shown.length, queried);
   }
 
-  /** Adds the steps for two arrays or objects, item by item or member by member. Returns false, and adds nothing, if their shapes differ. */
+  /** Records the edits that turn the array or object `shown` into `queried`, part by part. Returns false, and records nothing, if their shapes differ. */
   #compareParts(at: number, shown: string, queried: string): boolean {
     if (shown[0] !== queried[0]) return false;
     if (shown[0] === '[') return this.#compareItems(at, shown, queried);
@@ -109,7 +109,10 @@ export class NoteWriter {
     return true;
   }
 
-  /** Adds the steps for two objects, or returns false if their members do not match. `queried` may have extra members: the fields that Protobuf leaves out. */
+  /**
+   * Records the edits that turn the object `shown` into `queried`. Returns false unless `queried` has all members of `shown`, in the same order. It
+   * may have extra members, which are the fields that Protobuf leaves out.
+   */
   #compareMembers(start: number, shown: string, queried: string): boolean {
     const [members, others] = [labelled(shown), labelled(queried)];
     let found = 0;
@@ -129,7 +132,9 @@ export class NoteWriter {
     return true;
   }
 
-  /** Adds a step with literal text, for a change that no rule makes. The sign `=` replaces a value, and `+` inserts. */
+  /**
+   * Records an edit that none of the `rules` can make. It replaces the value at `at` with `text` (written as `=`), or inserts `text` if `length` is 0 (`+`).
+   */
   #text(at: number, length: number, text: string): void {
     this.#steps += `${at - this.#passed}${length === 0 ? '+' : '='}${text.length}:${text}`;
     this.#passed = at + length;
@@ -186,7 +191,7 @@ export function isNote(contentType: string | undefined): contentType is Note {
   return contentType !== undefined && contentType.charCodeAt(0) === 0;
 }
 
-/** Returns the content type that clients see, given the stored content type or note. */
+/** Returns the content type that clients see. With `keep: rows`, `stored` may be a note (see above), which has a content type only for undecodable bytes. */
 export function shownType(stored: string | undefined): string | undefined {
   if (!isNote(stored)) return stored;
   const end = stored[1] === '!' ? stored.indexOf(noteMark, 1) : -1;

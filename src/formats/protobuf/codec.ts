@@ -28,7 +28,7 @@ interface Message {
 }
 
 type Members = Readonly<Record<string, unknown>>;
-/** A message as the library encodes it. */
+/** A message as an object of its fields, in the form that the Protobuf library's encoder takes. */
 type Fields = Record<string, unknown>;
 
 /** Turns the ProtoJSON value of a message into JSON text. */
@@ -42,7 +42,7 @@ interface File {
 
 /** A codec for Protobuf. The methods of `Codec` take bytes that begin with the indexes of their message, as in Confluent's framing. */
 export interface ProtobufCodec extends Codec {
-  /** Returns a codec for the one message of this name. Its bytes have no indexes. */
+  /** Returns a codec for just the message with this name. It takes bytes without the leading indexes by which Confluent's framing names a message. */
   only(name: string): Codec;
 }
 
@@ -173,7 +173,7 @@ function withoutIndexes(codec: Codec, type: Protobuf.Type, indexes: Uint8Array):
     },
     queried: (bytes) => {
       const json = codec.queried!(indexed(bytes));
-      // If the JSON has only defaults, `read` may refuse the value. Calling it throws then, so that queries do not see the value either.
+      // Unrelated bytes may decode to nothing but defaults. `read` throws for those, so call it to hide from queries what reads refuse.
       if (json === defaults) read(bytes);
       return json;
     },
@@ -197,7 +197,7 @@ function indexBytes(indexes: readonly number[]): Uint8Array {
 export function outlineOf(schema: string): { readonly names: readonly string[]; readonly imports: readonly string[] } {
   const root = new (protobuf().Root)();
   const { package: name, messages, imports } = addFile(root, schema);
-  // A descriptor also lists the entries of each map as a message.
+  // Leave out the helper message that a descriptor lists for each map field. `root` has no type of that name.
   const names = placesOf(messages, name, []).flatMap(([each]) => (root.lookup(each) === null ? [] : each));
   return { names, imports };
 }
@@ -302,7 +302,7 @@ function checkNumber(type: string, value: unknown, path: string): void {
     const bits = type === 'float' ? 32 : 64;
     if (!fitsFloat(text, bits)) throw roundingError(text, bits, path);
   } else if (/^([su]?int|s?fixed)(32|64)$/.test(type)) {
-    // The library reads plain digits in a string exactly, and every other form as a double.
+    // The library parses an integer exactly only from a string of digits. Any other form passes through a double, which may round it.
     const isPlain = typeof value === 'string' && /^[+-]?\d+$/.test(text);
     if (!isPlain && !isSameNumber(text, Number(text).toFixed(0))) {
       throw new Error(`the number in "${path}" would be rounded: write it as a whole number without an exponent`);

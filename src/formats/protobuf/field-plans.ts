@@ -5,21 +5,24 @@ import { defaultOf, nameOf } from './comparable.ts';
 import { isConnectType } from './connect-types.ts';
 import { type Protobuf, protobuf } from './library.ts';
 
-/** The parts of a codec that plans need. */
+/** The settings and functions of a codec that the field reader needs. */
 export interface PlanOptions {
   readonly isConnect: boolean;
   /** Decodes a message with the plain decoder, and returns the JSON that queries see. Throws if the decoder refuses the bytes. */
   jsonOf(type: Protobuf.Type, bytes: Buffer): string;
 }
 
-/** Says how a message is read. With `plain`, only the plain decoder can make its JSON. With `unknown`, only the plain decoder can even check it. */
+/**
+ * Says how the fast field reader handles a type of message. For `plain`, it validates the message, but the general decoder must make the JSON. For
+ * `unknown`, it leaves the whole row to the general decoder.
+ */
 type Form = 'members' | 'wrapper' | 'time' | 'decimal' | 'plain' | 'unknown';
 
 export const wires = { varint: 0, fixed64: 1, delimited: 2, fixed32: 5 } as const;
 
 /**
- * The ranges that the field reader accepts in some well-known fields, by full name. It declines other values, because the plain decoder may refuse
- * them or turn them into a long text.
+ * The lowest and highest values that the fast field reader accepts in some well-known fields, by full name. A row with another value is left to the
+ * general decoder, which may refuse the value or turn it into a long text.
  */
 const ranges: readonly (readonly [name: RegExp, min: number, max: number])[] = [
   [/^\.google\.protobuf\.Timestamp\.seconds$/, -62_135_596_800, 253_402_300_799],
@@ -45,11 +48,14 @@ export class Step {
   isRepeated = false;
   isMap = false;
   /**
-   * The bit that marks this field, or its `oneof`, as seen in a message. It is 0 if the field is not tracked. A message that has a tracked field
-   * twice is declined, since the second value would replace or extend the first.
+   * Detects a field that occurs twice in a message. It is the bit for this field, or for its `oneof`, in the mask of fields seen, or 0 if repeats are
+   * not checked. A repeat leaves the row to the general decoder, since the second value would replace or extend the first.
    */
   bit = 0;
-  /** The field's tag if it is an unwanted text or varint without a limited range, and otherwise -1. `readMessage` skips such fields inline. */
+  /**
+   * Lets `readMessage` skip the field quickly. It is the field's tag for a string or varint that the query does not need and that has no range to
+   * check. Otherwise it is -1.
+   */
   skippedTag = -1;
   field: Field | undefined = undefined;
   /** The plan for a nested message. It is made only when a row needs it, since a message may contain itself. */
@@ -152,7 +158,7 @@ function fieldFor(declared: Protobuf.Field, field: Field, { form, parts }: Plan)
 
 interface Symbols extends Pick<Step, 'symbols'> {
   readonly longest: number;
-  /** Whether an option gives a symbol another name in JSON. */
+  /** Whether the schema uses an option to rename one of the enum's symbols in JSON. */
   readonly hasOwnJson: boolean;
 }
 
@@ -179,7 +185,7 @@ function stepOf(declared: Protobuf.Field, field: Field | undefined, { form, type
   if (resolvedType instanceof protobuf().Enum) {
     const { symbols, longest, hasOwnJson } = getOrAdd(knownEnums, resolvedType, () => enumOf(resolvedType));
     const isNull = field !== undefined && resolvedType.fullName === '.google.protobuf.NullValue';
-    // If the enum's first symbol is not number 0, the library and the plain decoder disagree on the default. The field is then left to the plain decoder.
+    // If the enum's first symbol is not number 0, the library's default differs from the one that our general decoder gives. So that decoder must read it.
     const hasOddDefault = !declared.hasPresence && !repeated && !map && declared.typeDefault !== 0;
     step.symbols = symbols;
     step.jsonLength += longest;

@@ -28,9 +28,9 @@ import type { Protobuf } from './library.ts';
 const unknownSteps = ['int64', 'sfixed64', 'bytes', '', '', 'sfixed32', '', ''].map((type) => new Step(type));
 /** A field takes at least two bytes, so a row of up to this size stays within the plain decoder's limit on fields. */
 const rowBytesMax = 2 * valuesMax;
-/** No byte of a row becomes more JSON than this, apart from `Step.jsonLength`. */
+/** One byte of Protobuf decodes to at most this many characters of JSON. Field names and enum symbols count apart, in `Step.jsonLength`. */
 const jsonPerByteMax = 24;
-/** How much more JSON the current row may produce. A row over the limit is declined, because the plain decoder might refuse it. */
+/** How much more JSON the current row may produce. A row over the limit is left to the slower, general decoder, which might refuse it. */
 const left = { jsonLength: 0 };
 
 /** Returns a field reader for messages of this type, or undefined if the type needs the plain decoder. The bytes must not begin with message indexes. */
@@ -55,7 +55,8 @@ function readMessage(plan: Plan, bytes: Buffer, start: number, end: number, leve
   const view = viewOf(bytes);
   let bits = 0;
   let jsonLength = 0;
-  // The plain decoder refuses unframed bytes in which it finds no field to show. `shownId` stays 0 until such a field is seen.
+  // The general decoder refuses non-empty, unframed bytes without any field to show, so this reader must not accept them. `shownId` is 0 until such a
+  // field is seen.
   let shownId = level === 0 && start < end ? 0 : -1;
   for (let at = start; at < end; ) {
     const first = at;
@@ -115,7 +116,7 @@ function readItems(step: Step, parent: Plan, bytes: Buffer, start: number, end: 
   }
   const json = plainJson(parent, bytes, start, at);
   if (json === undefined) return -1;
-  // The plain decoder's JSON also has the defaults of all other fields, so all of it counts as work.
+  // Count the whole JSON as work, not only the wanted field, because the general decoder has also written the defaults of all other fields.
   scratch.plainBytes += json.length;
   putJson(field, new Map(membersOf(json)).get(field.name)!);
   return at;
@@ -178,7 +179,7 @@ function fixedAt({ kind, wire, isUnsigned }: Step, view: DataView, at: number): 
   return view.getInt32(at + 4, true) * 4_294_967_296 + view.getUint32(at, true);
 }
 
-/** Reads a nested message into `field`, or only validates it if there is no field. Returns false to decline the row. */
+/** Reads a nested message into `field`, or only validates it if there is no field. Returns false if the general decoder must read the row. */
 function readInner(
   plan: Plan,
   field: Field | undefined,

@@ -22,18 +22,21 @@ export class Constant {
   /** The constant's sort text. */
   readonly text: string;
   /**
-   * The constant as a number or as MongoDB's ObjectId, such as 5 for "5". It is used for values that a schema has decoded to that type. It is
-   * undefined if the constant looks like neither.
+   * The number or MongoDB ObjectId that the constant may also stand for, such as 5 for "5". A value that a schema has decoded to that type is
+   * compared with this instead. It is undefined if the constant looks like neither.
    */
   readonly typed: Constant | undefined;
-  /** The constant as a time in each form, indexed by the mark that `timeMarkAt` returns. The list is empty if the constant is not a time. */
+  /**
+   * The constant converted to each of `timeForms`, so that it can be compared with a time of any form. The index is the result of `timeMarkAt` for
+   * that time. The list is empty if the constant is not a time.
+   */
   readonly times: readonly (Meaning | undefined)[];
   /** The constant's time in ms since 1970, as `momentOf` computes it. It is NaN unless the constant is the text of a time with a date. */
   readonly moment: number;
   /** The double that is nearest to the constant, or NaN if the constant is not a number. */
   readonly nearest: number;
   readonly #isShort: boolean;
-  /** Caches `times` as constants. Each is made when a value first needs it, since a filter may list thousands of times. */
+  /** Caches a `Constant` for each entry of `times`. Each is made only when a comparison needs it, since a filter may list thousands of times. */
   #timeConstants: Constant[] | undefined;
   readonly #string: string | undefined;
   /** The UTF-8 of `#string`. It is made at the first comparison, because a query that an index answers does not need it. */
@@ -92,7 +95,7 @@ export class Constant {
     if (kind !== this.kind) return Number.NaN;
     if (kind === kinds.number) {
       const number = shortNumberAt(document, at);
-      // Different doubles decide the order. Equal doubles prove equality only if the constant is short, because rounding may make two numbers equal.
+      // Compare as doubles if they differ. If they are equal, trust that only for a constant of up to 15 digits, because a longer one may have been rounded.
       if (number === this.nearest ? this.#isShort : !Number.isNaN(number)) return number - this.nearest;
     } else if (kind === kinds.string) {
       this.#bytes ??= Buffer.from(this.#string!);
@@ -115,8 +118,8 @@ function timeOf(text: string, isBound: boolean): Time | undefined {
 }
 
 /**
- * Returns the time's sort text in each form, indexed by mark. A form has undefined if it is not comparable: a time of day and a time with a date never
- * are.
+ * Converts a time to each of `timeForms`, for `Constant.times`. An entry is undefined if the time cannot be compared with that form: a time of day
+ * cannot be compared with a time that has a date.
  */
 function inEachForm({ form: own, nanos }: Time): (Meaning | undefined)[] {
   const meanings = timeForms.map((form) =>

@@ -4,14 +4,14 @@ import { closeBrace, type Document, documentOf, isValid, openBrace, skipSpace } 
 import { rowParts } from '../records/record-row.ts';
 import type { Projection } from './projection.ts';
 
-/** Says why a value has no document. `lacking` means that its schema has not been fetched yet, which the format's `prepare` does. */
+/** Says why a stored value cannot be read as JSON. `lacking` means that its schema has not been fetched yet; call the format's `prepare` to fetch it. */
 export type NoDocument = 'not JSON' | 'lacking';
 
 const noBytes = Buffer.alloc(0);
 
-/** Makes documents of the stored values of a table. */
+/** Turns a table's stored values into the JSON that queries read, and decodes them if the format requires it. */
 export class DocumentReader {
-  /** The `rowParts` that the caller is going to look at. */
+  /** A bit mask of `rowParts` that says which parts of a row the caller needs. The other parts may be left undecoded. */
   parts: number = rowParts.all;
   readonly #format: Format;
   readonly #document: Document;
@@ -26,7 +26,10 @@ export class DocumentReader {
     return this.#format.documents !== undefined;
   }
 
-  /** Reads a stored value as a document, which is valid until the next call. The JSON is not fully checked, so `isJson` must confirm a match. */
+  /**
+   * Returns a stored value as JSON for queries. The result is valid until the next call. For speed, its syntax is not fully checked, so the caller
+   * must call `isJson` before it accepts the row as a match.
+   */
   read(bytes: Buffer, start: number, end: number, contentType: string | undefined): Document | NoDocument {
     const { documents } = this.#format;
     if (documents !== undefined && !documents.isAsStored(start < end ? bytes[start]! : -1, contentType)) {
@@ -46,8 +49,8 @@ export class DocumentReader {
   }
 
   /**
-   * Whether a value that `read` accepted earlier is certain to give valid JSON now. It decodes nothing, so it returns false if the value's schema
-   * could be missing.
+   * Checks, without decoding, that `read` would still give valid JSON for a value that it accepted earlier. Returns false if that is uncertain,
+   * because the value needs a schema that could be missing now.
    */
   staysDocument(bytes: Buffer, start: number, end: number, contentType: string | undefined): boolean {
     const { documents, lacksSchema } = this.#format;

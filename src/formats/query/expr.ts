@@ -18,17 +18,17 @@ export interface Test {
   readonly path: Path;
   readonly visit: Visitor;
   /**
-   * The test's numeric constants, each rounded to a double. With one constant, the test's result for numbers changes only at that double. With
-   * several constants, no other number passes.
+   * The test's numeric constants, each rounded to a double. They let a caller decide many numbers without calling `visit`. With one constant, all
+   * numbers below it get the same result, and so do all above it. With several constants, any number that is not listed fails.
    */
   readonly numbers: readonly number[];
   /** The folded text of a `$contains`. A text passes the test exactly if it contains this one after folding. */
   readonly sought?: string;
-  /** An extra check that matches a time by its text in responses, as `$prefix` and `$contains` do. The test holds if either this or `visit` returns true. */
+  /** Lets `$prefix` and `$contains` match a time by the text that responses show for it. The test passes if either this or `visit` returns true. */
   readonly onTimes?: (document: Document, row: ShownRow) => boolean;
-  /** If this range is set, a time passes exactly if its moment is in the range. Plain text counts as a time only with `readsText`. */
+  /** If set, a time passes the test exactly if it is in this range. A string that only looks like a time counts as one only if `readsText` is set. */
   readonly times?: (Moments & { readonly readsText?: boolean }) | undefined;
-  /** Whether the test must read the row as reads show it, because the field's type converts every value before queries see it. */
+  /** Set if the test must run on the row as responses show it. The setting `types` converts this field for queries, which changes the digits to match. */
   readonly isOfShownRow?: true;
   /** The condition by which an index can serve the test, if there is one. */
   readonly condition?: Condition | undefined;
@@ -36,13 +36,16 @@ export interface Test {
   readonly isExact?: boolean;
 }
 
-/** The moments from `low` to `high`, as `momentAt` gives them. */
+/** A range of times from `low` to `high`, in ms since 1970 as `momentAt` returns them. */
 export interface Moments {
   readonly low: number;
   readonly high: number;
 }
 
-/** Returns the range of moments after `boundMs` if `isAbove` is set, and otherwise before it. `includes` adds the bound, which must be a whole ms. */
+/**
+ * Returns the range of times after `boundMs` if `isAbove` is set, and otherwise before it. With `includes`, the range has the bound too. `boundMs`
+ * must be an integer.
+ */
 export function timesBeyond(boundMs: number, isAbove: boolean, includes: boolean): Moments {
   const gap = includes ? 0 : 0.5;
   return isAbove
@@ -60,7 +63,7 @@ export type TextRange = readonly [from: string, to: string];
 export interface Condition {
   readonly path: Path;
   readonly ranges: readonly TextRange[];
-  /** Narrower ranges that may replace `ranges` if the field has no times. */
+  /** Narrower ranges that an index can scan instead of `ranges` if none of the field's values is a time. */
   readonly rangesWithoutTimes?: readonly TextRange[];
   /** The sort texts of the values, if each range covers exactly one value. */
   readonly points?: readonly string[] | undefined;
@@ -85,7 +88,7 @@ export function hasSearch(expr: Expr): boolean {
   return expr.op === 'search' || (expr.op !== 'test' && expr.args.some(hasSearch));
 }
 
-/** Whether `holds` may need the row as reads show it. */
+/** Whether `holds` may need its argument `row`, which is the row as responses show it. */
 export function needsShownRow(expr: Expr): boolean {
   return (
     expr.op === 'search' ||
@@ -130,7 +133,10 @@ export function holds(expr: Expr, document: Document, row?: ShownRow): boolean {
   return expr.op !== 'or';
 }
 
-/** Returns whether the document matches. It awaits `pause` with the size in bytes of each piece of work. The document must not change meanwhile. */
+/**
+ * Works like `holds`, but lets other requests run in between. Before each piece of work, it awaits `pause` with the number of bytes to scan. The
+ * document must not change meanwhile.
+ */
 export async function holdsInSteps(
   expr: Expr,
   document: Document,

@@ -34,7 +34,7 @@ export interface FieldFilter {
 
 export const filterLimits = { bytes: 65_536, depth: 16, operators: 200, inValues: 1_000 } as const;
 
-/** Conditions may search this many bytes in all before other requests get a turn. That takes a few milliseconds, or tens if array items are tiny. */
+/** A filter yields to other requests after scanning this many bytes, summed over its conditions. That takes a few ms, or tens if array items are tiny. */
 export const searchBytesPerTurn = 512 * 1024;
 
 const known =
@@ -60,7 +60,7 @@ export class Filter implements Clause {
   readonly nowMs: number;
   /** Whether the filter has a `$now` constant. Such a filter cannot be used until `at` has given it the current time. */
   isRelative = false;
-  /** In a filter that `Filter.both` has made, the second of its two parts. It has the same time and types as the whole. */
+  /** If this filter was made by `Filter.both(a, b)`, this is `b`, with the same `nowMs` and field types as this filter. */
   second: Filter | undefined;
   readonly #parse: (filter: Filter) => Expr;
   readonly #types: FieldTypes | undefined;
@@ -150,7 +150,7 @@ export class Filter implements Clause {
     return Math.max(1, this.#operators + 3 * this.#searches);
   }
 
-  /** Returns the `row` argument for `matches`, or undefined if the filter needs none, as most do. */
+  /** Returns the row as responses show it, which `matches` needs for operators such as `$search`. Returns undefined if this filter does not need it. */
   rowOf(format: RowFormat, key: Buffer, value: Bytes): ShownRow | undefined {
     return this.needsShownRow ? ShownRow.of(format, key.toString('latin1'), value) : undefined;
   }
@@ -201,7 +201,7 @@ export class Filter implements Clause {
     if (!json.startsWith('"')) throw invalid(`${operator} takes text.`);
     // `constantOf` throws if the text has half of a surrogate pair.
     constantOf(json);
-    // Searches count extra in `passes`, because folding takes longer than a comparison.
+    // Count text searches separately for the cost estimate in `passes`. Normalizing case and accents makes them slower than comparisons.
     this.#searches += 1;
     const text = folded(JSON.parse(json) as string);
     if (text.length > soughtLengthMax) throw invalid(`${operator} takes up to ${soughtLengthMax} characters.`);
@@ -215,7 +215,7 @@ export class Filter implements Clause {
 
   #field(path: Path, json: string, depth: number): Expr {
     const operators = operatorsIn(json) ?? [['$eq', json]];
-    // After $eq and $ne, every object is a plain value, also one with a member named $now.
+    // `{"$now":…}` stands for a relative time, except as the operand of `$eq` or `$ne`, which compare it as an ordinary object.
     const tests = operators.map(([name, value]) =>
       name === '$now' || (name !== '$eq' && name !== '$ne' && isRelative(value))
         ? this.#relative(path, name, value)

@@ -68,7 +68,7 @@ function foldedCharacter(given: string): string {
 export function isBoundary(text: string, at: number): boolean {
   continuation.lastIndex = at;
   if (continuation.test(text)) return false;
-  // A match may end before an Indic vowel sign, since a word's ending may begin with one. It may not end inside a sign that folding has decomposed.
+  // A match may end before a mark such as an Indic vowel sign, which can begin a word's suffix. It may not split two marks that compose into one sign.
   mark.lastIndex = at;
   return !mark.test(text) || text.slice(at - 1, at + 1).normalize('NFC').length !== 1;
 }

@@ -39,7 +39,7 @@ export interface Includable {
 export interface PlannedInclude<T> extends Omit<Include, 'link' | 'include'> {
   readonly link: Link;
   readonly source: T;
-  /** The fields of the index that finds the rows of `on`. */
+  /** For a join with `on`, the fields of the included table's index that is used to find the matching rows. */
   readonly index: readonly string[] | undefined;
   readonly include: readonly PlannedInclude<T>[];
 }

@@ -35,7 +35,7 @@ export class NamedView {
   readonly hasClaims: boolean;
   /** Lists the fields that the view's own filter names. */
   readonly tested: readonly string[];
-  /** Lists the tested fields that the filter compares with a claim. */
+  /** Lists the fields that the view's filter compares with a claim of the client's login. */
   readonly claimed: readonly string[];
   /** Cuts a row to the fields that clients see. */
   readonly shown: Projection;
@@ -137,8 +137,9 @@ export class BoundView {
   }
 
   /**
-   * Returns the filter and the fields with which the table answers a client's query. `inner` lists the query's paths that lead inside a shown field.
-   * If there are any, `filter.second` is the client's own filter. Throws `parameter_invalid` if the query names a field that the view hides.
+   * Restricts a client's query to this view, and returns the filter and the fields to run it with. Throws `parameter_invalid` if the query names a
+   * field that the view hides. `inner` lists the query's paths that lead inside a field of the view, such as `address.zip`. If there are any,
+   * `filter.second` is the client's own filter.
    */
   narrow({ filter, grouping, order, fields }: Query): Pick<Query, 'filter' | 'fields'> & { inner: readonly Path[] } {
     const { definition } = this;
@@ -149,7 +150,7 @@ export class BoundView {
     ];
     const inner = paths.filter(({ name }) => !names.includes(name));
     const innerFields = fields?.names.filter((name) => !names.includes(name)) ?? [];
-    // A name such as `a..b` is one member, and does not lie inside `a`.
+    // Refuse a path unless it leads inside a field of the view. `a..b` does not lead inside `a`, because it is not split at its dots.
     const hidden = [...inner, ...innerFields.map(Path.of)].find(
       ({ name, parts }) => parts.length === 1 || !definition.shows(name),
     );
@@ -173,9 +174,9 @@ export class BoundView {
   }
 
   /**
-   * Returns a document in which a query's `inner` paths cannot find a hidden member. If the view shows `address`, the path `address.zip`
-   * would also find a top-level member that is named "address.zip", so a row that may have one is cut first.
-   * The result may lack the fields that the view's own filter tests.
+   * Keeps a query from reading a hidden member whose name has a dot. If the view shows `address`, the path `address.zip` would also find a hidden
+   * top-level member named "address.zip". So a row that may have such a member is first reduced to the view's fields. `inner` lists the query's paths
+   * that lead inside those fields. The result may lack the fields that the view's own filter tests.
    */
   withoutDotted(document: Document, inner: readonly Path[]): Document {
     const bytes = document.bytes.subarray(document.start, document.end);

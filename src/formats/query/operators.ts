@@ -43,7 +43,7 @@ export function oneOf(path: Path, constants: readonly Constant[]): Test {
       if (time !== undefined) timeTexts[mark] = (timeTexts[mark] ?? new Set()).add(time.text);
   }
   const present = new Set(meanings.map(({ kind }) => kind));
-  // `shortNumberAt` returns NaN for long numbers. They pass this first check, because only their sort texts tell them apart.
+  // A quick check that rules out most numbers. It lists NaN, which `shortNumberAt` returns for a long number, so that those reach the exact check.
   const listedNumbers = new Set([Number.NaN, ...numbers]);
   const lengthMax = Math.max(0, ...points.map(({ length }) => length)) + 1;
   const isListed: Visitor = (document, at) => {
@@ -58,7 +58,7 @@ export function oneOf(path: Path, constants: readonly Constant[]): Test {
 }
 
 export function compared(path: Path, constant: Constant, isAbove: boolean, includes: boolean): Test {
-  // The constant may have several meanings. For each kind, keep the bound that admits the most values.
+  // A constant such as "5" may stand for a text, a number or a time. For each kind of value, scan the index from the bound that admits the most.
   const bounds = new Map<Kind, string>();
   for (const { text, kind } of constant.meanings) {
     const bound = isAbove === includes ? text : successor(text);
@@ -71,7 +71,7 @@ export function compared(path: Path, constant: Constant, isAbove: boolean, inclu
     return order === 0 ? includes : isAbove ? order > 0 : order < 0;
   };
   const condition = constant.kind === kinds.array ? undefined : { path, ranges };
-  // Only a range of numbers is exact. A range of texts also covers the index entries of times, which compare only with times.
+  // An index alone can decide only a range of numbers. A range of texts also finds times in the index, which may fail the test and must be checked.
   const isExact = constant.kind === kinds.number;
   const times = Number.isInteger(constant.moment) ? timesBeyond(constant.moment, isAbove, includes) : undefined;
   return { op: 'test', path, visit: holds, numbers: numbersIn(constant.meanings), times, condition, isExact };
@@ -89,7 +89,7 @@ export function comparedAsTime(path: Path, constant: Constant, isAbove: boolean,
 
 export function prefixed(path: Path, { kind, text }: Constant, type?: FieldType): Test {
   if (kind !== kinds.string) throw invalid('$prefix takes text.');
-  // Drop the two characters that end the sort text of a string.
+  // Drop the two-character terminator of the encoded string, so that the rest is a prefix of longer encoded strings.
   const start = text.slice(0, -2);
   const begins: Visitor = (document, at) => isText(document, at) && textAt(document, at).startsWith(start);
   if (isNumeric(type)) {
@@ -102,7 +102,7 @@ export function prefixed(path: Path, { kind, text }: Constant, type?: FieldType)
   const condition: Condition = { path, ranges, rangesWithoutTimes: [[start, successor(start)]] };
   const test: Test = { op: 'test', path, visit: begins, numbers: [], condition, isExact: true };
   if (!/^.([-:\d]|$)/.test(start)) return test;
-  // An index holds times in UTC. A time counts only if it is within the index ranges, so that results are the same with and without an index.
+  // An index finds times by their UTC text. Require that text to be in the scanned ranges, so that results are the same with and without an index.
   const compared: Visitor = (document, at) =>
     isTime(document, at) && starts.some((each) => textAt(document, at).startsWith(each));
   return { ...test, isExact: false, onTimes: onTimes(path, compared, begins) };
@@ -132,7 +132,10 @@ export function containing(path: Path, sought: string, type?: FieldType): Test {
   return timeCharacters.test(sought) ? { ...test, onTimes: onTimes(path, isTime, shown) } : test;
 }
 
-/** Makes a test's `onTimes` check. The check passes if `compared` accepts a time in the field, and `shown` accepts the field as responses show it. */
+/**
+ * Returns a check that matches a time by the text that responses show for it. The field must pass two visitors: `compared` gets it in the form that
+ * queries compare, and `shown` gets it as responses show it.
+ */
 function onTimes(path: Path, compared: Visitor, shown: Visitor): NonNullable<Test['onTimes']> {
   // Responses show MongoDB's dates as objects, such as {"$date":0}. Such a date is matched by its ISO 8601 text in UTC instead.
   const isObject: Visitor = (document, at) => kindAt(document, at) === kinds.object;

@@ -8,7 +8,7 @@ const fieldsMax = 8;
 export class SortField {
   readonly path: Path;
   readonly isDescending: boolean;
-  /** Finds the sort text in a document with arrays. It is made when the path first meets an array. */
+  /** The slower way to find the value to sort by, for a path that leads through an array. It is created when the first such row is seen. */
   #texts: ((document: Document) => string[]) | undefined;
   #found = '';
 
@@ -50,7 +50,7 @@ export interface Place {
 /** The order of a result: by the sort fields, and then by the bytes of the key. */
 export class Order {
   readonly fields: readonly SortField[];
-  /** Finds the sort texts of all fields together. It is set only if two paths have the same first part, and so may lead into the same array. */
+  /** Reads the values of all sort fields together, for fields that may lie in the same array. It is set only if two paths begin with the same name. */
   readonly #shared: ((document: Document) => string[]) | undefined;
 
   /** A name that begins with `-` sorts in descending order. Throws `parameter_invalid`. */
@@ -81,7 +81,7 @@ export class Order {
     return { text: text + key, first: texts[0] ?? '' };
   }
 
-  /** Encodes a place as the text that clients pass in `after`. */
+  /** Encodes a position in the sort order as the cursor that clients pass in `after` to get the next page. */
   format({ text, first }: Place): string {
     return `1.${this.#mark}.${first.length}.${Buffer.from(text, 'latin1').toString('base64url')}`;
   }

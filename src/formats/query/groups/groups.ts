@@ -21,8 +21,8 @@ interface Level {
   readonly idOfValue: Map<string, number>;
   readonly values: string[];
   /**
-   * Maps a pair to the id of its combination. A pair packs two ids as `before * idEnd + id`: a combination of the preceding fields, and a value of
-   * this field.
+   * Gives an id to each combination of values in the fields up to this one. The map's key packs two ids as `before * idEnd + id`. `before` identifies
+   * the combination in the preceding fields, and `id` the value in this field.
    */
   readonly idOfPair: Map<number, number>;
   readonly pairs: number[];
@@ -85,7 +85,9 @@ export class Groups {
     }
   }
 
-  /** Returns the operand that a row adds to a member of `values`. If there is none, it notes the kind of the skipped value and returns undefined. */
+  /**
+   * Returns the value that a row adds to one aggregate, such as a sum. If the row's value is unusable, it records its kind for a hint and returns undefined.
+   */
   operandOf(member: number, reached: Reached): Operand | undefined {
     const aggregate = this.grouping.values[member]!;
     const operand = operandOf(aggregate, reached);
@@ -98,7 +100,7 @@ export class Groups {
     this.#grow(this.totals[member]!.add(group, operand));
   }
 
-  /** Returns the ids of the distinct values that a filter would see in one row's field of `by`. */
+  /** Returns the ids of the values by which one field of `by` groups a row. As in a filter, the items of an array count separately. Each id occurs once. */
   idsOf(field: number, reached: Reached): number[] {
     const ids = new Set<number>();
     this.grouping.by[field]!.someFrom(reached, (document, at, isSpread) => {
@@ -118,7 +120,7 @@ export class Groups {
     return text === undefined ? this.idOfUnranged(field, unrangedKindOf(document, at)) : this.idOf(field, text);
   }
 
-  /** Returns the id of `null`, and notes the kind of a value that is in no range of the field's `every`. */
+  /** Handles a value that the field's `every` cannot place in any range. It records the value's kind for a hint, and returns the id of `null` in its place. */
   idOfUnranged(field: number, kind: string | undefined): number {
     if (kind !== undefined) this.passedOver[this.totals.length + field]!.add(kind);
     return this.idOf(field, nullValue);
@@ -137,7 +139,10 @@ export class Groups {
     return values.push(text) - 1;
   }
 
-  /** Returns the id for the combination `before` of the preceding fields together with the value `id`. For the last field, this is the id of the group. */
+  /**
+   * Extends a combination of values by one field, and returns the id of the result. `before` identifies the values of the preceding fields, and `id`
+   * the value of this field. After the last field, the result is the id of the group.
+   */
   combined(field: number, before: number, id: number): number {
     if (field === 0) return id;
     const { idOfPair, pairs } = this.#levels[field]!;
@@ -149,7 +154,7 @@ export class Groups {
     const combination = pairs.push(pair) - 1;
     if (field < this.#levels.length - 1) return combination;
     this.#addGroup();
-    // Count the values again for each group: groups share them here, but each gets its own copy when it is sorted or serialized.
+    // Count the group's values toward the memory limit. Groups share them here, but each gets its own copy when it is sorted or serialized.
     for (let each = 0; each <= field; each += 1) this.#grow(this.textOf(combination, each).length);
     return combination;
   }

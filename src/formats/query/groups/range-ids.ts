@@ -1,7 +1,10 @@
 import type { Ranges } from './ranges.ts';
 
 const slotsMax = 1 << 20;
-/** Limits the window of `RangeIds` for sparse data. On each side of its center, it reaches at most this many times the total width of the known ranges. */
+/**
+ * Keeps the look-up table of `RangeIds` small if the values lie far apart. On each side of its center, the table covers at most this many times the
+ * total width of the ranges seen so far.
+ */
 const sparsenessMax = 64;
 /** One range takes about this many bytes in the lists and the map of `RangeIds`. */
 const rangeBytes = 64;
@@ -11,9 +14,9 @@ const rangeBytes = 64;
  * the *window*, into equal slots. A slot that lies wholly inside a range holds that range's id.
  */
 export class RangeIds {
-  /** For each slot, the id of its range plus 1, or 0 if the slot has no known range. */
+  /** A look-up table from values to ranges. Each slot covers a short interval of values, and holds its range's id plus 1, or 0 if that is not known. */
   slots = new Int32Array(0);
-  /** The point at which the window begins. */
+  /** The number or time at which the first slot begins. */
   base = 0;
   readonly slotsPerPoint: number;
   readonly #ranges: Ranges;
@@ -24,7 +27,10 @@ export class RangeIds {
   readonly #ends: number[] = [];
   /** Counts the points that fell outside of the window since it last moved. */
   #windowMisses = 0;
-  /** Caches the last point whose range has bounds that doubles cannot represent. Many rows may share that point, such as the largest double for "no limit". */
+  /**
+   * Caches the last value whose range's bounds are not exact doubles, together with that range's id. The slots cannot cache such a range, yet many
+   * rows may have the same extreme value, such as the largest double for "no limit".
+   */
   #inexact = { point: Number.NaN, id: 0 };
 
   constructor(ranges: Ranges, idOfText: (text: string) => number) {
@@ -42,7 +48,7 @@ export class RangeIds {
     const { slots } = this;
     const slot = this.#slotOf(point);
     const isInside = slot > 0 && slot < slots.length - 1;
-    // A slot in which two ranges meet is empty, so the neighboring slots are tried too.
+    // A slot that straddles two ranges holds no id, so the ranges of the neighboring slots are tried too.
     for (let near = slot - 1; isInside && near <= slot + 1; near += 1) {
       const id = slots[near]! - 1;
       if (id >= 0 && point >= this.#starts[id]! && point < this.#ends[id]!) return id;
@@ -64,7 +70,7 @@ export class RangeIds {
   }
 
   #add(id: number, start: number, end: number): number {
-    // The skipped ids belong to null and to dates, which have no bounds here.
+    // Pad the lists with NaN up to this id. The ids in between belong to groups without numeric bounds, such as null or a date without a time of day.
     while (this.#starts.length <= id) for (const bounds of [this.#starts, this.#ends]) bounds.push(Number.NaN);
     this.#starts[id] = start;
     this.#ends[id] = end;
@@ -74,8 +80,8 @@ export class RangeIds {
   }
 
   /**
-   * Writes the id into the slots that lie wholly inside its range. `#slotOf` is monotonic, so rounding cannot map a point of another range to these
-   * slots.
+   * Stores the range's id in each slot that lies wholly inside the range. Rounding cannot send a value of another range to such a slot, because
+   * `#slotOf` never gives a larger value a lower slot.
    */
   #fill(id: number): void {
     const first = Math.max(0, this.#slotOf(this.#starts[id]! - this.#ranges.grain) + 1);
@@ -83,7 +89,10 @@ export class RangeIds {
     if (end > first) this.slots.fill(id + 1, first, end);
   }
 
-  /** Centers the window on `start`. The window reaches twice as far as the known ranges do, within the limits on its size. */
+  /**
+   * Rebuilds `slots` so that they cover an interval around `start`. The interval extends twice as far as the farthest range seen so far, unless
+   * `slotsMax` or `sparsenessMax` limits it.
+   */
   #moveTo(start: number): void {
     const { slotsPerRange, grain } = this.#ranges;
     const reachMax = Math.min(slotsMax / 2, sparsenessMax * slotsPerRange * this.#idOfStart.size);
@@ -91,7 +100,7 @@ export class RangeIds {
     for (const other of this.#idOfStart.keys()) reach = Math.max(reach, Math.abs(other - start) * this.slotsPerPoint);
     reach = Math.min(reachMax, Math.ceil(2 * reach));
     this.slots = new Int32Array(2 * reach);
-    // With this base, most ranges begin where a slot begins.
+    // Align the slots with the ranges, so that few slots straddle two ranges.
     this.base = start - reach / this.slotsPerPoint - grain / 2;
     this.#windowMisses = 0;
     for (const id of this.#idOfStart.values()) this.#fill(id);

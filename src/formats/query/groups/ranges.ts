@@ -11,28 +11,30 @@ import { valueTextOf, valueTextOfTime } from './value-texts.ts';
 
 /** The range of one group. */
 export interface Range {
-  /** Makes the value text of the range's start. */
+  /** Returns the start of the range, encoded as in value-texts.ts. */
   readonly text: () => string;
   /** The range has the points from `start` up to, but not including, `end`. Both are NaN if doubles cannot represent the bounds exactly. */
   readonly start: number;
   readonly end: number;
 }
 
-/** The `every` of an item in `by`. It divides *points* into ranges: the moments of times, or numbers as doubles. */
+/** Divides times or numbers into ranges for a query that groups with `every`. A *point* is a value as a double: a number, or a time in ms since 1970. */
 export interface Ranges {
-  /** The members of the item other than `field`. */
+  /** The settings `every` and `zone` from the query's item in `by`. */
   readonly members: { readonly every: string | number; readonly zone?: string | undefined };
   readonly areTimes: boolean;
   /** The usual distance from the start of one range to the start of the next. */
   readonly width: number;
-  /** `RangeIds` cuts a usual range into this many slots. */
+  /** How many slots of the look-up table in `RangeIds` cover one range of the usual width. */
   readonly slotsPerRange: number;
-  /** The smallest possible distance between two different points. */
+  /** The smallest possible difference between two results of `pointAt`: 0.5 ms for times, and 0 for numbers. */
   readonly grain: number;
-  /** Returns the value as a point, or NaN if it cannot be one. */
+  /** Returns the value as a double that locates its range: the number itself, or a time in ms. Returns NaN if there is none; call `textAt` then. */
   pointAt(document: Document, at: number): number;
   around(point: number): Range;
-  /** For a value that `pointAt` refuses, returns the value text of its range's start. Returns undefined if the value is in no range. */
+  /**
+   * The slow path for a value for which `pointAt` returns NaN. Returns the start of its range, encoded as in value-texts.ts, or undefined if it has no range.
+   */
   textAt(document: Document, at: number): string | undefined;
 }
 
@@ -74,7 +76,7 @@ class TimeRanges implements Ranges {
   constructor(members: Ranges['members'], span: Span, zone: Zone) {
     this.members = members;
     this.width = span.ms;
-    // With 48 slots, a day has one for each half hour. Clock changes are mostly multiples of that, so later ranges still begin at a slot's boundary.
+    // 48 slots divide a day into half hours. Clocks mostly change by multiples of that, so days still begin at a slot's boundary after a change.
     this.slotsPerRange = span.ms > 3_600_000 ? 48 : 4;
     this.#span = span;
     this.#zone = zone;
@@ -141,7 +143,7 @@ class NumberRanges implements Ranges {
     return valueTextOf(`${this.#startOf(text)}e${-this.#scale}`);
   }
 
-  /** Returns the start of the range that contains the number, multiplied by `10 ** #scale`. */
+  /** Returns the start of the range that contains the number. The result is multiplied by `10 ** #scale` to make it an integer. */
   #startOf(text: string): bigint {
     const { isNegative, digits, exponent } = partsOf(text);
     const length = Math.max(0, exponent + this.#scale);

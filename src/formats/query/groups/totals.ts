@@ -14,7 +14,7 @@ import { nullValue, valueTextOf, wholeValue } from './value-texts.ts';
  */
 export type Operand = number | string;
 
-/** Pairs rows with groups: the row at `offsets[i]` of a column's page counts in the group `groups[i]`. */
+/** Assigns a batch of rows to their groups. The row whose value is at index `offsets[i]` in a column's page belongs to the group `groups[i]`. */
 export interface Pairs {
   readonly offsets: Uint16Array;
   readonly groups: Int32Array;
@@ -27,7 +27,9 @@ export interface Totals {
   addGroup(group: number): void;
   /** Adds an operand to a group's total, and returns by how many bytes the totals have grown. */
   add(group: number, operand: Operand): number;
-  /** Adds the number at each pair's offset to the pair's group. It skips cells whose code is not 0, because they hold no double. */
+  /**
+   * Adds a batch of rows from a column: each row's entry in `numbers` goes to its group. A row whose entry in `codes` is not 0 has no double, and is skipped.
+   */
   addAll(pairs: Pairs, numbers: Float64Array, codes: Uint32Array): void;
   /** Serializes a group's total, so that another node can `merge` it. */
   stateOf(group: number): string;
@@ -72,13 +74,13 @@ interface Addend {
   readonly text: string;
   readonly units: bigint;
   readonly scale: number;
-  /** Whether the number has so few digits that a double can hold it exactly as whole units. */
+  /** Whether the number has at most 15 significant digits and 15 decimal places, so that a double can hold `units` exactly. */
   readonly isShort: boolean;
   /** Is positive or negative infinity if the number is too large for an exact sum, and otherwise 0. */
   readonly infinite: number;
 }
 
-/** Caches the last parsed number, because a row adds the same number to each of its groups, which may be thousands. */
+/** Caches the last parsed number. A row that is grouped by an array may belong to thousands of groups, and adds the same number to each. */
 let lastAddend = addendOf('0');
 
 function addendOf(text: string): Addend {
@@ -105,13 +107,13 @@ class Rest {
   }
 }
 
-/** Adds a number to the sum whose cells begin at `at`. Returns false, and adds nothing, if the result would not be exact. */
+/** Adds a number to the sum at `cells[at]`, which is kept as an integer, such as cents. Returns false, and adds nothing, if it would not be exact. */
 function addUnits(cells: Float64Array, at: number, number: number): boolean {
   const power = cells[at + 1]!;
   const count = cells[at + 2]!;
   const units = Math.floor(number * power + 0.5);
   const sum = cells[at]! + units;
-  // Doubles represent all numbers of up to 15 digits distinctly. Within that limit, `units` is exactly the decimal that the row has.
+  // Accept only an exact result. Below 1e15, different decimals are different doubles, so `units / power` is then exactly the row's number.
   if (!(units / power === number && Math.abs(units) < 1e15 && Math.abs(sum) < 9e15)) return false;
   cells[at] = sum;
   cells[at + 2] = count + 1;
@@ -121,7 +123,10 @@ function addUnits(cells: Float64Array, at: number, number: number): boolean {
 /** Adds decimals exactly. Most fit into a double as whole units, such as cents; the others go into a BigInt. */
 class Sums implements Totals {
   readonly #isAverage: boolean;
-  /** Holds three numbers for each group: the sum in units, the number of units that make 1, and the count of addends. */
+  /**
+   * Holds three numbers for each group: the sum as an integer, the power of ten to divide it by, and how many values were added. For example, a sum
+   * of 12.50 from three values is 1250, 100 and 3.
+   */
   #cells: Float64Array = new Float64Array(0);
   readonly #rests = new Map<number, Rest>();
 
@@ -204,7 +209,7 @@ class Sums implements Totals {
     return valueTextOf(Number.isFinite(Number(exact)) ? Number(exact) : exact);
   }
 
-  /** Moves the units of the group's double into its `Rest`, and returns that `Rest`, which then holds the whole sum. */
+  /** Moves the part of the group's sum that is kept in a double into its bigint part. Returns the bigint part, which is then the whole sum. */
   #flushToRest(group: number): Rest {
     const [cells, at] = [this.#cells, 3 * group];
     const rest = getOrAdd(this.#rests, group, () => new Rest());
@@ -217,9 +222,9 @@ class Sums implements Totals {
 class Extremes implements Totals {
   /** Is 1 for `$max` and -1 for `$min`. */
   readonly #sign: number;
-  /** For each group, the extreme among its doubles, multiplied by `#sign`. */
+  /** For each group, the maximum or minimum of those values that are exact doubles. It is multiplied by `#sign`, so that larger is always better. */
   #numbers: Float64Array = new Float64Array(0);
-  /** For each group, the value text of the extreme among its other values, or an empty text if it has none. */
+  /** For each group, the maximum or minimum of the values that are not in `#numbers`, encoded as in value-texts.ts. It is empty if there are none. */
   readonly #texts: string[] = [];
 
   constructor(isMax: boolean) {

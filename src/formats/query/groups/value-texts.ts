@@ -6,13 +6,13 @@ import type { Path, Reached } from '../path.ts';
 import { nullText, textAt, timeMarkAt } from '../value-text.ts';
 import { groupLimits } from './limits.ts';
 
-// Groups keep values as *value texts*: a sort text, and a last character that marks a time. Their JSON is made from that, so it does not
-// depend on which row came first, or how that row spells the value.
+// Groups keep values as *value texts*: the value's sortable encoding, plus a character that says which form of time it is, if any. A response's JSON
+// is made from this text, so it does not depend on which row came first, or how that row spells the value.
 
 const noMark = '\x00';
 const zonedMark = String.fromCharCode(timeForms.indexOf('zoned') + 1);
 export const nullValue = nullText + noMark;
-/** `numberText` gives numbers beyond its range this exponent. */
+/** The exponent with which `numberText` encodes a number that is too large for it. Such a number stands for infinity. */
 const infiniteExponent = 32_001;
 
 /** Returns the value text of the value at `at`. The text of a value longer than `groupLimits.valueBytes` may be cut after that limit. */
@@ -49,8 +49,8 @@ export function jsonOfValue(text: string): string {
 }
 
 /**
- * Returns the double nearest to the number with this sort text. Other kinds give an infinity on the side where they sort. Returns undefined if the text
- * may have been cut.
+ * Decodes a number's sortable encoding to the nearest double. Any other value gives -Infinity if it sorts before all numbers, and Infinity if it
+ * sorts after them. Returns undefined if the text may have been truncated.
  */
 export function nearestOf(text: string): number | undefined {
   if (text < tags.below) return Number.NEGATIVE_INFINITY;

@@ -84,7 +84,7 @@ export class FieldCheck {
   readonly #mayBeUnset: boolean;
   /** A text constant that seems to contain a second condition, such as `bikes price<5`. */
   readonly #joined: { readonly text: string; readonly separator: string; readonly field: string } | undefined;
-  /** The comparisons for which no value has been of the right kind. */
+  /** The filter's comparisons that no sampled value could have matched so far, because the values were of another kind, such as text instead of numbers. */
   #unmet: readonly Comparison[];
   #isPresent = false;
   /** Names the kinds of values that were seen in the field, such as "numbers". */
@@ -119,12 +119,12 @@ export class FieldCheck {
     }
   }
 
-  /** Whether more values may change the hint. */
+  /** Whether the caller should go on sampling, because more values may change the hint. */
   get isOpen(): boolean {
     return this.#isPresent ? this.#unmet.length > 0 : this.#needsField;
   }
 
-  /** Whether the hint may need the names of other fields. */
+  /** Whether the caller should collect the field names in the sample. The hint uses them to suggest a name, or to recognize a second condition in a text. */
   get needsNames(): boolean {
     return !this.#isPresent || this.#joined !== undefined;
   }

@@ -34,7 +34,7 @@ export function unfitCheck({ name: field }: Path, type: FieldType): TypeCheck {
 /** Returns a larger epoch unit in which the stored number would be a time of this century, or undefined if there is none. */
 function largerUnitOf({ name }: FieldType, moment: number): string | undefined {
   const own = epochDigits.get(name) ?? 0;
-  // A time on a whole minute is probably intended, for example as a birthday in 1970.
+  // A number read in too small a unit rarely lands on a whole minute. Such a time is probably correct, for example a birthday in 1970.
   if (moment % 60_000 === 0) return undefined;
   for (const [other, digits] of epochDigits) {
     const seconds = moment * 10 ** (own - digits - 3);
