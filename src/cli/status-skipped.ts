@@ -9,7 +9,7 @@ export function parseSkipped(skipped: unknown): NodeSkipped | undefined {
     unknown
   >;
   if (typeof summary !== 'string' || typeof advice !== 'string') return undefined;
-  // `withoutKey` also counts the records that report a table's truncation. They are subtracted, because they are not lost rows.
+  // Add up the rows that were lost. `withoutKey` includes the records that only announce a table's truncation. Those are not rows, so subtract them.
   const counts = [withoutKey, keyTooLong, headersTooLong, -Number(truncations)].filter(
     Number.isSafeInteger,
   ) as number[];
@@ -21,8 +21,8 @@ export function parseSkipped(skipped: unknown): NodeSkipped | undefined {
 }
 
 /**
- * Reports the records that nodes have skipped. They are a problem if they leave a table empty. Otherwise they only get a note, since nobody can
- * remove them from the topic.
+ * Reports the records that nodes have skipped. If a table is empty because of them, they are listed in `problems`. Otherwise they are only listed in
+ * `notes`, because the user cannot remove them from the topic.
  */
 export function skippedIn(nodes: readonly NodeState[]): { readonly problems: Problem[]; readonly notes: string[] } {
   const all = nodes.flatMap(({ id, served = [] }) => served.map((table) => ({ id, ...table })));

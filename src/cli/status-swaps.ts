@@ -50,8 +50,8 @@ export function parseTables(text: string): NodeTable[] {
 }
 
 /**
- * Returns the swaps that the nodes report. Tables are compared within each cluster, because other clusters on the same Kafka may have tables of the
- * same name. Nodes that the user has named and that have no heartbeat in Kafka count as one cluster.
+ * Returns the tables that are being swapped, or that nodes serve from different topics. Only nodes of the same cluster are compared, because another
+ * cluster may have a table of the same name. Nodes whose cluster is unknown, because they have no heartbeat in Kafka, are treated as one cluster.
  */
 export function swapsOf(nodes: readonly NodeState[]): Swap[] {
   const groups = new Map<string, (NodeTable & { readonly id: string })[]>();

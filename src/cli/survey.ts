@@ -77,7 +77,7 @@ export function byOwnIds(asked: readonly NodeState[]): NodeState[] {
     const there = typeof own?.health === 'object' ? own.health : undefined;
     if (there !== undefined && there.instance !== health.instance) continue;
     nodes.delete(address);
-    // Keep the user's address too, because the id may be a name that only the other nodes can reach, as in containers.
+    // Remember the address that the user gave, besides the node's id. The id may be a host name that only other nodes can reach, as in containers.
     if (there === undefined) nodes.set(id, { ...own, ...node, id, address, heardMs: own?.heardMs });
   }
   return [...nodes.keys()].sort().map((id) => nodes.get(id)!);

@@ -10,7 +10,10 @@ const waitingBytesMax = 256 * 1024 * 1024;
 const callBytesMax = (64 * 1024 + 128) * 1024;
 const attemptTimeoutMsMax = 3_000;
 const checkEveryMsMax = 1_000;
-/** How often one call may restart the session. Once is not enough: a node that has not yet noticed a recreated topic can return an old position again. */
+/**
+ * The most times that one call resets the session's positions and is sent again, after a node did not recognize them. One reset may not be enough: a node
+ * that has not yet noticed that the topic was recreated can give the client an old position again.
+ */
 const restartsMax = 5;
 
 export interface CallQueueOptions {
@@ -62,7 +65,10 @@ export class CallQueue {
     });
   }
 
-  /** Queues a call, and resolves with the node's response or rejects with a `DatabaseError`. If `signal` aborts, a read rejects with `closed` at once. */
+  /**
+   * Queues a call, and resolves with the node's response or rejects with a `DatabaseError`. If `signal` aborts, a read immediately rejects with the code
+   * `closed`.
+   */
   call(options: CallOptions, signal?: AbortSignal): Promise<unknown> {
     const refusal = this.#refusalOf(options);
     if (refusal !== undefined) return Promise.reject(refusal);
@@ -144,7 +150,7 @@ export class CallQueue {
           this.#options.positions.restart(error.ends, call.topicChanges);
           this.#enqueue(call);
         } else {
-          // The next read, on any node, must not be older than the value that made the condition false.
+          // A failed conditional write reports the key's current version. Add it to the session, so that no later read returns an older value, on any node.
           const { current } = error as Partial<DatabaseError>;
           if (current !== undefined)
             this.#options.positions.saw(current.partition, current.offset + 1, current.topic ?? null);

@@ -36,7 +36,7 @@ export class Call {
   refusals = 0;
   /** How often the call was sent again because the session had to be restarted. */
   restarts = 0;
-  /** The session's `topicChanges` when the call was last queued. */
+  /** How many topic changes the session had seen when the call was last queued. If the call fails, positions that changed topic later are not reset. */
   topicChanges = 0;
   /** The connection on which the call was last sent, and its serial there. */
   sent: { readonly node: { forget(call: Call): void }; readonly serial: number } | undefined;
@@ -70,9 +70,9 @@ interface Place {
 }
 
 /**
- * A doubly linked list of calls. A Set would be the largest cost of a call: under constant adds and deletes, V8 keeps the Set's old hash tables in
- * memory until a full garbage collection.
- * A removed place clears its links, because it would otherwise keep all later places in memory.
+ * A doubly linked list of calls. It is used instead of a Set for speed: under constant adds and deletes, V8 keeps a Set's old hash tables in memory until
+ * a full garbage collection, which would be the largest cost of a call. A removed list element clears its links, so that it does not keep the later
+ * elements in memory.
  */
 export class CallList implements Iterable<Call> {
   #first: Place | undefined;
@@ -174,9 +174,9 @@ export const pendingCallsMax = 1_000;
 /**
  * The unanswered calls of a connection, by serial number. This class assigns the serials. A serial's low bits are the call's index in an array.
  *
- * A Map would be simpler, but costs more than everything else about a call. V8 replaces its table after a number of deletions, and
- * each old table refers to the next one: once one of them is in the old generation, all later ones stay in memory with their
- * calls until the next full collection. That took a fifth of the time (`npm run bench -- avro`).
+ * A Map would be simpler, but it took a fifth of the client's time (`npm run bench -- avro`). V8 replaces a Map's hash table after a number of deletions,
+ * and each old table points to the next. When one of them reaches the heap's old generation, all later tables and their calls stay in memory until the
+ * next full garbage collection.
  */
 export class PendingCalls {
   readonly #calls: (Call | undefined)[] = new Array(slots).fill(undefined);
@@ -195,7 +195,7 @@ export class PendingCalls {
     return taken.sort((a, b) => ageOf(b) - ageOf(a)).map((slot) => this.#calls[slot]!);
   }
 
-  /** Returns a serial whose slot is free. Serials wrap to 0 after 2^31 - 1. */
+  /** Returns the serial number for the next call. It skips numbers whose index in the array is still in use, and wraps to 0 after 2^31 - 1. */
   nextSerial(): number {
     do this.#serial = (this.#serial + 1) & 0x7fff_ffff;
     while (this.#calls[this.#serial % slots] !== undefined);

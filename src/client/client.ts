@@ -75,7 +75,7 @@ export { DatabaseError } from './errors.ts';
 export type * from './types.ts';
 export type { Change, MatchChange, WatchOptions } from './watches.ts';
 
-/** The types of included rows: `Related` if the user has declared it, and otherwise a type that allows any name. */
+/** The types of the rows that `include` can add to a result. They are `Related` if the user has given that type, and otherwise any name is allowed. */
 type Declared<Related> = unknown extends Related ? AnyRelated : Related;
 
 const defaultTimeoutMs = 15_000;

@@ -142,7 +142,10 @@ export class NodeConnection {
     return this.#pending.calls;
   }
 
-  /** Removes calls from the list and sends them until the connection is full. Skips blocked calls. Returns the size of the keys and values it removed. */
+  /**
+   * Sends calls from the list until the connection can take no more, and removes them from the list. Calls for which `isBlocked` is true stay in the
+   * list. Returns the total size of the keys and values of the removed calls.
+   */
   sendFrom(calls: CallList, isBlocked: (call: Call) => boolean): number {
     let bytes = 0;
     this.#outbox.open();
@@ -267,7 +270,7 @@ export class NodeConnection {
       return;
     }
     callMetadata().pass(walk);
-    // If the node refuses the token, the first call gets that error.
+    // With a token, an error here may mean that the node refuses the token. Ignore it, because the first call gets the same error and reports it.
     if (walk.byte() !== 0 && this.#token === undefined) throw new MalformedError('an error in the handshake');
     if (serverProtocol === null && match === 'CLIENT') throw new MalformedError('no protocol in the handshake');
     settle();
@@ -275,7 +278,7 @@ export class NodeConnection {
 
   #takeResponse(serial: number, walk: Walk): void {
     const call = this.#pending.get(serial);
-    // No call waits for the response to a ping, or to a call that was given up.
+    // Ignore the response if it answers a ping, or a call that the client no longer waits for.
     if (call === undefined) return;
     callMetadata().pass(walk);
     const isError = walk.byte() !== 0;
@@ -302,7 +305,7 @@ export class NodeConnection {
         prefix: Buffer.concat([Buffer.from([0]), text.toBuffer(message)]),
         requestType: ours.requestType,
         responses: new CheckedType(ours.responseType, theirs.responseType),
-        // Errors are read with the node's schema, because `errorOf` also understands error types that this version does not know.
+        // Decode errors with the node's own schema, which may have error types that this client does not know. `errorOf` can convert those too.
         errors: new CheckedType(theirs.errorType),
         takesTable:
           'fields' in theirs.requestType &&
@@ -342,7 +345,8 @@ export class NodeConnection {
     const { bytesRead: read, bytesWritten, writableLength } = this.#socket;
     const flushed = bytesWritten - writableLength;
     const { read: readBefore, flushed: flushedBefore, hadBacklog } = this.#checked;
-    // The kernel accepts bytes even for a dead node. So flushed bytes count as a sign of life only if the kernel's buffer was full before.
+    // The node is alive if it has sent bytes, or has made room in a send buffer that was full. Other sent bytes prove nothing, because the kernel accepts
+    // them even for a dead node.
     const isAlive = read !== readBefore || (hadBacklog && flushed > flushedBefore);
     this.#silentChecks = isAlive ? 0 : this.#silentChecks + 1;
     this.#checked = { read, flushed, hadBacklog: writableLength > 0 };

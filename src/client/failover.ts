@@ -53,8 +53,8 @@ export class Failover {
   }
 
   /**
-   * Whether the client may switch nodes. That needs another node which it has not left within `returnAfterMs`. Without this limit, the client would
-   * reconnect constantly if all nodes refuse some calls.
+   * Whether the client may switch to another node. It may not if it has already switched away from every other node within the last `returnAfterMs`.
+   * Without this limit, the client would reconnect constantly if all nodes refuse some calls.
    */
   get mayLeave(): boolean {
     const nowMs = systemClock.monotonicMs();

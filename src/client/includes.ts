@@ -13,7 +13,7 @@ export function includeText(include: unknown): string {
   return isNames(include) ? include.join(',') || '{}' : includeJson(include, 'include', 1);
 }
 
-/** Warns if `include` is passed to a method that accepts unknown options and returns no related rows. */
+/** Warns that `method` ignores the option `include`, if the caller has passed it. The caller would otherwise not learn why related rows are missing. */
 export function warnOfInclude(method: string, options: unknown): void {
   warnOfOption(method, options, 'include', 'it returns bytes. Use query, or get of the web client');
 }

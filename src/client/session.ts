@@ -9,7 +9,7 @@ interface SeenPosition {
   position: number;
   /** The position's topic, or '' if the topic has the table's name. */
   topic: string;
-  /** The value of `topicChanges` when this position last moved to another topic. */
+  /** When this position last switched to another topic, measured by the counter `SessionPositions.topicChanges`. It is 0 if it never did. */
   since: number;
 }
 
@@ -43,15 +43,16 @@ export class SessionPositions {
   }
 
   /**
-   * Resets positions to `ends`, the current ends of partitions that were recreated, truncated or swapped. `topicChanges` is the value that the getter
-   * of that name had before the failed call was sent.
+   * Resets the session after a node has refused its positions, because the topic was recreated, truncated or swapped. `ends` has the current ends of the
+   * affected partitions. Pass as `topicChanges` the value that `this.topicChanges` had before the refused call was sent.
    */
   restart(ends: readonly PositionData[], topicChanges: number): void {
     for (const { partition, position, topic } of ends) {
       const known = this.#byPartition.get(partition);
-      // Skip a position that moved to another topic after the call was sent. It did not cause the failure, and may be newer than `ends`.
+      // Keep a position that has switched to another topic since the refused call was sent. The node did not refuse that one, and it may be newer than
+      // `ends`.
       if (known === undefined || known.since > topicChanges) continue;
-      // Use the partition's end and not 0, so that reads still include the client's own latest writes.
+      // Reset the position to the partition's end. Resetting it to 0 would let later reads miss the client's own latest writes.
       if (known.topic !== (topic ?? '')) this.#move(known, Math.max(0, position), topic);
       else known.position = Math.max(0, Math.min(known.position, position));
     }
@@ -65,8 +66,8 @@ export class SessionPositions {
   }
 
   /**
-   * Returns the positions to send with a read. The array is not a copy, so encode it at once. Throws a `DatabaseError` if the client has seen more than
-   * `partitionsMax` partitions, because reads of the others could return older data.
+   * Returns the positions to send with a read. The array is not a copy and changes later, so encode it immediately. Throws a `DatabaseError` if the
+   * client has seen more than `partitionsMax` partitions, because a read of an untracked partition could return older data.
    */
   data(): readonly PositionData[] {
     if (!this.#hasOverflowed) return this.#list;
@@ -78,9 +79,9 @@ export class SessionPositions {
 /** Identifies one write call, which may have several keys, in a `WriteOrder`. */
 export interface Ticket {
   readonly number: number;
-  /** The keys in latin1, which can represent any bytes. */
+  /** The keys that the call writes, as latin1 strings, which can represent any bytes. */
   readonly names: readonly string[];
-  /** Whether the write is in progress at a node that the client has left. */
+  /** Whether the write is still unanswered at a node from which the client has switched away. */
   isLeft: boolean;
 }
 
@@ -90,9 +91,9 @@ export interface Ticket {
  * its keys wait, because they could overtake it at the next node.
  */
 export class WriteOrder {
-  /** The number of each key's latest write in progress. */
+  /** For each key, the `Ticket.number` of its latest write that is still in progress. */
   readonly #latest = new Map<string, number>();
-  /** How many writes of each key are in progress at nodes that the client has left. */
+  /** For each key, how many writes are still unanswered at nodes from which the client has switched away. */
   readonly #left = new Map<string, number>();
   #count = 0;
 
@@ -112,13 +113,16 @@ export class WriteOrder {
     return this.#left.size > 0 && names.some((name) => this.#left.has(name));
   }
 
-  /** Records that the client has left the node to which the write was sent. */
+  /** Records that the client has switched away from the node that got this write. Later writes of the same keys must now wait for it. */
   leave(ticket: Ticket): void {
     ticket.isLeft = true;
     for (const name of ticket.names) this.#left.set(name, (this.#left.get(name) ?? 0) + 1);
   }
 
-  /** Undoes `leave`, after the write has finished or was refused at the old node. Returns whether other writes may be unblocked. */
+  /**
+   * Stops this write from blocking later writes of its keys. Call it when the write has finished, or the old node has refused it. Returns true if it was
+   * blocking its keys, so that the caller can send the writes that waited.
+   */
   rejoin(ticket: Ticket): boolean {
     if (!ticket.isLeft) return false;
     ticket.isLeft = false;
@@ -130,7 +134,7 @@ export class WriteOrder {
     return true;
   }
 
-  /** Forgets a write that has its outcome. Returns whether other writes may be unblocked. */
+  /** Forgets a write that has succeeded or failed. Returns true if it was blocking its keys, so that the caller can send the writes that waited. */
   end(ticket: Ticket): boolean {
     for (const name of ticket.names) if (this.#latest.get(name) === ticket.number) this.#latest.delete(name);
     return this.rejoin(ticket);

@@ -23,7 +23,7 @@ export interface ConnectOptions {
 export interface Version {
   readonly partition: number;
   readonly offset: number;
-  /** The topic is part of the version. It is present only if its name differs from the table's. */
+  /** The topic that holds the record. It belongs to the version, like `partition` and `offset`. It is left out if the topic has the table's name. */
   readonly topic?: string;
   readonly timestampMs: number;
   readonly expiresAtMs: number | undefined;
@@ -131,7 +131,7 @@ export interface ManyWriteOptions extends Pick<WriteOptions, 'wait'> {
 export interface Written {
   readonly partition: number;
   readonly offset: number;
-  /** The topic is part of the version. It is present only if its name differs from the table's. */
+  /** The topic that holds the record. It belongs to the version, like `partition` and `offset`. It is left out if the topic has the table's name. */
   readonly topic?: string;
   readonly timestampMs: number;
   /** Whether reads at the node see the write already. */

@@ -75,7 +75,7 @@ export class Watches {
     const watch = new AbortController();
     const changes = this.#changes(options, watch);
     const end = changes.return.bind(changes);
-    // Abort the pending call on `return`. A plain generator would end only after the next change.
+    // Make `return`, which `break` calls, abort the pending request. Otherwise the generator would not end until the next change arrives.
     changes.return = (value) => {
       watch.abort();
       return end(value);
@@ -111,7 +111,7 @@ export class Watches {
     signal: AbortSignal,
   ): AsyncGenerator<MatchChange, void> {
     const bytes = request.prefix.length + (request.key?.length ?? 0) + (request.where?.length ?? 0);
-    // A filter uses its own message, which older nodes refuse. They would silently ignore a new parameter of `watch`.
+    // A watch with a filter uses a separate Avro message, so that older nodes refuse it. They would silently ignore a filter passed to `watch`.
     const message = request.where === undefined ? 'watch' : 'watchMatches';
     const backoff = new Backoff(retryFirstMs, retryCapMs);
     let position: string | null = null;

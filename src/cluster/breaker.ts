@@ -30,13 +30,16 @@ export class Breaker {
     this.#isTrying = false;
   }
 
-  /** Allows a trial request at once, because the peer has passed a health check. Only a successful trial closes the breaker. */
+  /**
+   * Ends the pause early, so that a trial request may be sent now. Call it when the peer has passed a health check. The breaker stays open until a trial
+   * request succeeds.
+   */
   revived(nowMs: number): void {
     this.#openUntilMs = Math.min(this.#openUntilMs, nowMs);
   }
 
   failed(nowMs: number, sentAtMs = nowMs): void {
-    // A request from before the breaker opened says nothing new.
+    // While the breaker is open, count only the failure of the trial request. Other failures are those of requests that were sent before it opened.
     if (this.#openMs > 0 && (!this.#isTrying || sentAtMs < this.#openUntilMs)) return;
     this.#failures += 1;
     this.#isTrying = false;

@@ -20,7 +20,7 @@ export interface ClusterOptions {
   readonly valueBytesMax: number;
   /** Whether nodes speak TLS. */
   readonly tls?: boolean;
-  /** CLUSTER_SECRET. */
+  /** The value of CLUSTER_SECRET, with which requests to peers are signed. */
   readonly secret?: string | undefined;
   /** The partitions that this node keeps, or undefined if it keeps whole tables. */
   readonly shard?: Shard | undefined;
@@ -33,7 +33,7 @@ export interface ClusterOptions {
 export interface Member {
   readonly id: string;
   readonly url: string;
-  /** The state that the node last reported, or its `Reach` if it failed the last health check. */
+  /** The state that the node last reported. If the node is not known to be reachable, this is `unreachable`, `misaddressed` or `unknown` instead. */
   readonly state: string;
   readonly ready: boolean;
   readonly partitions: readonly PartitionStatus[];
@@ -54,7 +54,7 @@ export interface Standing {
   readonly topic: string;
   /** The topic that the node is going to switch to. */
   readonly next: string | undefined;
-  /** Whether the node responds, accepts writes, and would stop accepting them if it heard of a swap. */
+  /** Whether the node is reachable and accepts writes to the table. It is false for a node that is too old to stop its writes for a swap. */
   readonly takesWrites: boolean;
 }
 
@@ -92,7 +92,10 @@ export class Cluster implements Service, Peers {
   /** Caches the holders of each topic until the next health report, because every read needs them. */
   readonly #holders = new Map<string, readonly Peer[]>();
   #isRunning = false;
-  /** A node waits for the registry only once, so that an unavailable registry does not delay later writes. */
+  /**
+   * Whether this node has already waited for the registry's list of members. It waits only once, so that an unavailable registry does not delay later
+   * writes.
+   */
   #hasWaitedForList = false;
   #saidFull = false;
   #saidUnauthorized = false;
@@ -149,7 +152,7 @@ export class Cluster implements Service, Peers {
     const { self, clock, logger } = this.#options;
     try {
       const { node, instance, state } = await askHealth(singleRequests(this.ownUrl, clock));
-      // A node that is shutting down makes way for the one that replaces it.
+      // All is well if this process has answered. A node that is shutting down is no conflict either, because this node may be its replacement.
       if (instance === self.instance || state === 'draining') return;
       if (node === self.id) throw new FatalError(takenMessage(self.id));
       throw new FatalError(
@@ -186,8 +189,8 @@ export class Cluster implements Service, Peers {
       (peer) => peer.canWrite(topic, partition) && this.#hasSameShardTotal(peer),
     );
     const ready = serving.filter(({ health }) => health?.ready);
-    // If no peer is ready, the lagging peers are candidates. Otherwise, when all nodes lag, each would rank only itself and take the partition from the
-    // others.
+    // Prefer ready peers as owners, but fall back to lagging ones if none is ready. Without the fallback, when all nodes lag, each would see itself as the
+    // only candidate and take the partition from the others.
     const able = ready.length > 0 ? ready : serving;
     const own = (this.#options.shard?.holds(partition) ?? true) ? (['self'] as const) : [];
     if (able.length === 0) return own;
@@ -226,7 +229,7 @@ export class Cluster implements Service, Peers {
     const standings: Standing[] = [];
     for (const peer of this.#peers.values()) {
       const { id, health, reach } = peer;
-      // A node in PEERS stays a member even when it is gone for good.
+      // With PEERS, treat an unreachable node as gone. That list is fixed, so it still names nodes that will never return.
       const isGone = reach !== 'reachable' && this.#options.membership.registry === 'list';
       if (health === undefined || isGone || !this.#hasSameShardTotal(peer)) continue;
       const table = health.named?.get(name);
@@ -244,7 +247,7 @@ export class Cluster implements Service, Peers {
     return standings;
   }
 
-  /** The other nodes that serve the topic as this table, whatever their SHARD is. */
+  /** Returns the ids of the other nodes that serve the table `name` from `topic`, whatever their SHARD is. */
   serving(name: string, topic: string): readonly string[] {
     return [...this.#peers.values()]
       .filter(({ health }) => health?.named?.get(name)?.topic === topic)
@@ -266,7 +269,10 @@ export class Cluster implements Service, Peers {
     return this.#options.membership.refusal !== undefined;
   }
 
-  /** The ids of registered nodes whose table states are unknown or outdated. Such a node does not respond, or is ignored for another total in SHARD. */
+  /**
+   * The ids of the registered nodes for which this node has no current state of tables. Such a node either does not respond, or is ignored because its
+   * SHARD divides the tables into a different number of shards.
+   */
   get unheard(): readonly string[] {
     if (this.#options.membership.registry === 'list') return [];
     return [...this.#peers.values()]
@@ -285,7 +291,7 @@ export class Cluster implements Service, Peers {
 
   get whyIsolated(): string | undefined {
     const { registry, isRegistered, refusal } = this.#options.membership;
-    // The nodes in PEERS may not have been started yet.
+    // With PEERS, reaching no peer is not a sign of a fault, because the listed nodes may not have been started yet.
     if (registry === 'list') return undefined;
     if (!isRegistered) return refusal ?? `it has not been able to announce itself through ${registries[registry]}`;
     const peers = [...this.#peers.values()];
@@ -293,7 +299,10 @@ export class Cluster implements Service, Peers {
     return `node ${peers[0]!.id} has announced itself, but cannot be reached; check its NODENAME and the network`;
   }
 
-  /** Explains to users that a peer is ignored because its SHARD has another total. It is undefined if there is no such peer. */
+  /**
+   * A message for users that says that a peer is ignored, because its SHARD divides the tables into a different number of shards. It is undefined if
+   * there is no such peer.
+   */
   get objection(): string | undefined {
     const stranger = [...this.#peers.values()].find((peer) => !this.#hasSameShardTotal(peer));
     if (stranger === undefined) return undefined;

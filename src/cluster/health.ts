@@ -7,7 +7,7 @@ export interface Health {
   readonly instance: string;
   readonly state: string;
   readonly ready: boolean;
-  /** Why the node is not ready, or what its reads do not show. */
+  /** Why the node is not ready. A ready node may use it to warn that its reads may lack some records. */
   readonly reason: string | undefined;
   readonly lagMs: number;
   /** Whether Kafka responded to the node's last request. */
@@ -21,7 +21,7 @@ export interface Health {
   readonly readOnly: boolean;
   /** The topics that the node can be asked about. */
   readonly tables: ReadonlySet<string>;
-  /** The node's tables, by name. An old node does not report this map. Its tables have the names of their topics. */
+  /** The node's tables, by name. Nodes of older releases do not report this map, because each of their tables has the name of its topic. */
   readonly named?: ReadonlyMap<string, NamedTable> | undefined;
   /** The partitions that the node keeps, or undefined if it keeps whole tables. */
   readonly shard: Shard | undefined;

@@ -12,7 +12,10 @@ type Copy = HolderAnswer['copies'][number][number];
 const lineEnd = 0x0a;
 const rangeBounds = ['prefix', 'from', 'to', 'after'] as const;
 const pageEntriesMax = 500;
-/** The most keys that one answer covers. Nodes ask for fewer at a time, and an answer may always leave out the last keys. */
+/**
+ * The most keys that a holder looks up for one request. It ignores the rest, which is safe because a response may always omit the last keys. Nodes
+ * normally ask for fewer.
+ */
 const answeredKeysMax = 5_000;
 
 export function encodeQuestion(question: HolderQuestion): Buffer {
@@ -123,7 +126,10 @@ export function encodeHeld({
   return Buffer.concat([Buffer.from(`${JSON.stringify(head)}\n`), ...values]);
 }
 
-/** Parses a holder's response. Returns undefined if the holder cannot be asked now, or if the response does not answer the question. */
+/**
+ * Parses a holder's response into its answer or its error. Returns undefined if the response is malformed, does not match the request, or says that the
+ * holder cannot serve requests from this node now.
+ */
 export function parseHeld(raw: RawAnswer, question: HolderQuestion): HolderAnswer | BitacoraError | undefined {
   const { status, body } = raw;
   const end = body.indexOf(lineEnd);
@@ -140,7 +146,7 @@ export function parseHeld(raw: RawAnswer, question: HolderQuestion): HolderAnswe
   }
 }
 
-/** Returns the holder's error if it is about the question, and undefined for others, such as a refused signature. */
+/** Returns the holder's error if it concerns the read itself. Returns undefined for other errors, such as a refused signature. */
 function errorOf({ code, detail }: Fields, { status, headers }: RawAnswer): BitacoraError | undefined {
   if (![409, 422, 501, 503].includes(status)) return undefined;
   if (!isText(code) || !Object.hasOwn(errorTable, code) || !isText(detail)) return undefined;

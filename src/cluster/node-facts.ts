@@ -18,9 +18,9 @@ export interface NodeFacts {
   readonly tables: Readonly<Record<string, Partitioning>>;
   /** The state of ownership for each topic, including topics with one partition. Nodes of release 0.1.0 do not report it. */
   readonly ownership?: Readonly<Record<string, Partial<Ownership>>> | undefined;
-  /** The settings that would show a topic's records as rows, by topic. */
+  /** The format settings to recommend, such as `VALUE_FORMAT=debezium`, for each topic whose records come from Kafka Connect or Debezium. */
   readonly betterFormats?: Readonly<Record<string, string>> | undefined;
-  /** The ratio of the size of values to the size of their rows, for each topic where `keep: rows` would save memory. */
+  /** For each topic where `keep: rows` would save memory: how many times larger the stored values are than the rows inside them. */
   readonly envelopeRatios?: Readonly<Record<string, number>> | undefined;
   /** The partitions and offsets of some split keys, by topic. */
   readonly splitExamples?: Readonly<Record<string, readonly SplitKey[]>> | undefined;

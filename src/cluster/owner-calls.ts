@@ -30,7 +30,7 @@ export const writeProtocol = 2;
 /** The bytes that a response may use for each outcome. The longest error fits. */
 const outcomeBytesMax = 2_048;
 const writesMax = 10_000;
-/** The most calls in one request. This is twice as many as a node sends at once. */
+/** The most calls that a node accepts in one request. This is twice as many as a node puts into one. */
 const callsMax = 2_000;
 
 type Fields = Readonly<Record<string, unknown>>;
@@ -149,8 +149,8 @@ export function encodeOutcomes({ calls }: OwnerCall, outcomes: readonly CallOutc
 }
 
 /**
- * Returns the size limit of the response. The limit includes `requestBytes`, because outcomes repeat their keys. It also allows for a value in each
- * result.
+ * Returns the size limit of the owner's response to a request of `requestBytes` bytes. The response may repeat every key of the request, and the result
+ * of each operation may contain a value.
  */
 export function outcomesBytesMax({ calls }: OwnerCall, requestBytes: number, valueBytesMax: number): number {
   const results = calls.filter(({ name }) => name !== writeName).length;

@@ -35,8 +35,8 @@ export function answerFields(peeked: Peeked): string {
 }
 
 /**
- * Returns the header line with a row's note, or an empty string if it has none. Throws if the note is too long, because a truncated note would make the
- * peer compare the row wrongly.
+ * Returns the header line with the metadata that a table with `keep: rows` stores for a row, or an empty string if there is none. Throws if the metadata
+ * is too long, because the peer would compare the row wrongly if it were truncated.
  */
 function noteField(stored: string | undefined): string {
   if (!isNote(stored)) return '';
@@ -66,7 +66,7 @@ export interface RawAnswer {
 
 /** Why an answer cannot be used. */
 export type Refusal =
-  /** The peer cannot tell: it returned a server error such as 503, does not serve this table, or keeps the table's records in another form. */
+  /** The peer cannot answer: it returned a server error such as 503, does not serve this table, or stores the topic's records in a different form. */
   | 'unavailable'
   /** The peer does not accept this node's signature, or got none. */
   | 'unauthorized'

@@ -105,13 +105,13 @@ export class PeerHttp {
         keepAliveTimeout: idleTimeoutMs,
         keepAliveMaxTimeout: idleTimeoutMs,
         maxHeaderSize: headerBytesMax,
-        // Each exchange has its own deadline.
+        // Turn off undici's timeouts, because this class times each request itself.
         headersTimeout: 0,
         bodyTimeout: 0,
       });
   }
 
-  /** Rejects with a `PeerRequestError`. */
+  /** Sends a request and resolves with its response, whatever the status. Rejects with a `PeerRequestError`. */
   send(request: PeerRequest): Promise<RawAnswer> {
     if (!isTracing()) return this.#send(request);
     const [route = ''] = request.path.split('?');
@@ -137,7 +137,7 @@ export class PeerHttp {
         const expire = (): void => {
           const at = this.#waiting.indexOf(exchange);
           if (at >= 0) this.#waiting.splice(at, 1);
-          // A request that was never sent says nothing about the peer.
+          // If the request timed out while it was still in this node's queue, report `overloaded`, so that the peer is not blamed.
           const fault = at >= 0 ? 'overloaded' : 'timeout';
           exchange.fail(new PeerRequestError(fault, `no response within ${timeoutMs} ms`, { isSent: exchange.isSent }));
         };
@@ -157,7 +157,7 @@ export class PeerHttp {
     });
   }
 
-  /** Ends every connection, and fails what is under way. */
+  /** Closes all connections, and rejects the requests that are queued or in progress. */
   async close(): Promise<void> {
     this.#isClosed = true;
     for (const exchange of this.#waiting.splice(0)) {
@@ -206,10 +206,10 @@ function afterTimeout(clock: Clock, timeoutMs: number, callback: () => void): ()
 
 const closedMessage = 'the connections to the peer are closed';
 
-/** One request and its response. It counts as one of the connections until undici is done with it. */
+/** One request and its response. It counts toward the limit of concurrent requests until undici has finished it, even if it has already timed out. */
 class Exchange implements Dispatcher.DispatchHandler {
   readonly request: PeerRequest;
-  /** The deadline by the monotonic clock, if the request found no free connection. */
+  /** The request's deadline on the monotonic clock. It is set only if the request had to wait for a free connection. */
   waitsUntilMs: number | undefined;
   onSettled: () => void = () => {};
   onEnd: () => void = () => {};

@@ -49,17 +49,17 @@ export interface PeerOptions {
 /** Each kind of request has its own connections to a peer and its own queue, so that it never waits behind a slower kind. */
 type Lane = 'health' | 'lookups' | 'batches' | 'writes' | 'scans' | 'queries';
 
-/** A request for more keys than this uses the lane `batches`. Queries and scans fetch their values in such batches. */
+/** A request for more keys than this uses the connections for batches, so that it does not delay small look-ups. Queries and scans send such requests. */
 const lookupKeysMax = 8;
 export const healthEveryMs = 2_000;
 const healthTimeoutMsMin = 1_000;
-/** `checkEarly` does nothing for this long after a health check, however many requests wait for the peer. */
+/** The shortest pause between one health check and an early one. It keeps many waiting requests from flooding the peer with checks. */
 const healthPauseMsMin = 100;
 /** Extra time to receive an error that the peer sends at the deadline, such as `write_outcome_unknown` or `query_too_slow`. */
 const answerGraceMs = 1_000;
-/** The response to a look-up may always be this large, so that the JSON error of a "not found" fits. */
+/** The lowest size limit for the response to a look-up. Even if values must be smaller than this, the JSON error for a missing key has to fit. */
 const problemBytesMax = 16 * 1024;
-/** The size limit of a holder's response, not counting one more value. It covers the values and the metadata of a thousand keys. */
+/** The room in a holder's response for the values and metadata of a thousand keys. The response's size limit is this plus the largest allowed value. */
 const heldBytesMax = 16 * 1024 * 1024;
 const groupsBytesMax = 64 * 1024 * 1024;
 /** An empty shard, which stands in until the peer has reported which partitions it keeps. */
@@ -160,10 +160,10 @@ export class Peer implements AskedPeer, Holder {
     } catch (error) {
       const { fault = 'failed', head } = error instanceof PeerRequestError ? error : {};
       onOutcome(fault);
-      // If a node has sent a value that is too large for this one, the peer still works, so the breaker counts a success.
+      // A response that is too large still counts as a success for the breaker if its headers are valid. The peer works, and only its value is too large.
       const isNode = head !== undefined && typeof parseAnswer({ ...head, body: empty }, { topic }) === 'object';
       if (isNode) breaker.succeeded();
-      // A full queue at this node is no failure of the peer.
+      // Do not count this node's own full queue as a failure of the peer. A trial request of an open breaker is the exception, because the trial has to end.
       else if (fault !== 'overloaded' || breaker.isOpen) breaker.failed(clock.monotonicMs(), sentAtMs);
       return undefined;
     }
@@ -261,7 +261,7 @@ export class Peer implements AskedPeer, Holder {
     await Promise.allSettled(this.#writes.values());
   }
 
-  /** Ends every connection, and fails what is under way. */
+  /** Stops the health checks, closes all connections, and fails the requests in progress. */
   async close(): Promise<void> {
     this.#isClosed = true;
     this.#cancelCheck();

@@ -230,7 +230,7 @@ export async function watch(query, { signal, onEvents, onProblem, onOpen }) {
     } catch (error) {
       if (signal.aborted) return;
       if (error instanceof ApiError) {
-        // A table that was closed may be opened again, with any topic.
+        // Start over if the position is invalid or the table was closed: it may reopen with another topic.
         const isLost = error.code === 'table_unknown' || (id !== '' && [409, 410].includes(error.status));
         if (isLost) [id, hasMissed] = ['', true];
         if (!isLost || error.code === 'table_unknown') onProblem(error);

@@ -173,7 +173,7 @@ function open() {
   const hasTable = app.explore?.visit(named.name, named.place.table) !== false;
   const { name, place } = route();
   if (name !== session.name) scrollTo(0, 0);
-  // A pending change of the prefix would navigate back to the old page.
+  // Cancel a pending change of the prefix, which would navigate back to the old page.
   if (name !== session.name || place.table !== session.shown) clearTimeout(app.host.prefixTimer);
   session.name = name;
   session.shown = name === 'keys' || name === 'changes' ? place.table : '';
@@ -349,8 +349,8 @@ async function poll() {
     if (metrics !== undefined) await refreshQueries(session.queries, metrics, options);
   } catch (error) {
     const silence = new Error(app.explore?.silence ?? 'The node does not respond. Trying again every two seconds.');
-    // Without a login, only this path reveals the mode: `explore` redirects it to the console, and a node does not.
-    // With credentials, a browser without TLS would open its own window for the password.
+    // Find out whether the server is `bitacora explore`: only that redirects this path to the console.
+    // Omit credentials, or a browser without TLS would prompt for a password.
     if (error instanceof ApiError && error.status === 401)
       await fetch(nodeUrl('/explore/enter'), { ...options, credentials: 'omit' })
         .then(
@@ -363,7 +363,7 @@ async function poll() {
     app.problem = error instanceof ApiError ? error : silence;
     if (needsLogin()) session.status = undefined;
     if (needsLogin() && app.explore?.borrowToken()) return;
-    // The last status must not keep showing as healthy.
+    // The poll failed, so stop showing the tables and nodes as healthy.
     for (const each of [...(session.status?.tables ?? []), ...(session.status?.members ?? [])]) each.state = 'outdated';
   }
   const lacksPage = !hasOverview() && session.shown === '' && session.name !== 'sql';

@@ -175,7 +175,7 @@ function histogramView(field, { ranges, min, max, average = Number.NaN }, { filt
       h('span.readout', text),
     );
   });
-  // The average is a double, which cannot tell long integers apart.
+  // Hide a huge average, because a double has too few digits for it.
   const mean =
     Math.abs(average) < 1e15 &&
     String(Math.abs(average) < 1e3 ? Number(average.toPrecision(4)) : Number(average.toFixed(1)));

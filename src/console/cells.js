@@ -25,13 +25,13 @@ function addCells(cells, fields, above) {
     const path = [...above, member];
     const name = path.join('.');
     const inner = json.startsWith('{"') && path.length < depthMax && name !== recordKey ? membersOf(json) : undefined;
-    // MongoDB's {"$oid":…} is one value, and a filter cannot name an empty member.
+    // Do not split MongoDB's {"$oid":…}, which is one value, or an object with an empty name, which no filter can address.
     const isParent =
       inner !== undefined &&
       inner.size <= membersMax &&
       ![member, ...inner.keys()].includes('') &&
       !json.startsWith('{"$');
-    // As in a filter, a path wins over a field with a dot in its name.
+    // As in a filter, the nested field a.b wins over a field named "a.b".
     if (path.length > (cells.get(name)?.path.length ?? 0)) cells.set(name, { json, path, isParent });
     if (isParent) addCells(cells, inner, path);
   }

@@ -46,7 +46,7 @@ export class ChangesPage {
 function follow(page) {
   const { host, place } = page;
   const { signal } = page.leave;
-  // A record has no earlier version.
+  // A table of records has no earlier versions to compare with.
   const isRecords = () => host.table()?.rows === 'records';
   let hasRead = false;
   void watch(`table=${place.table}&prefix=${place.prefix}`, {

@@ -49,7 +49,7 @@ export function addSample(traffic, text) {
       buckets.set(bound, (buckets.get(bound) ?? 0) + value);
     }
   }
-  // Add only increases, because a table's counter ends when it is closed and restarts after a swap.
+  // Add only increases, because closing or swapping a table resets its counter.
   for (const kind of /** @type {const} */ (['writes', 'queries'])) {
     for (const [labels, value] of ofTables[kind]) sample[kind] += Math.max(0, value - (before[kind].get(labels) ?? 0));
   }

@@ -25,7 +25,10 @@ export function shownColumns(all, fields, lead) {
   return [...new Set(names)].filter((name) => name !== lead?.time).slice(0, columnsMax);
 }
 
-/** Orders columns: the split's field and a record's key first, its partition, offset and headers last. @param {string[]} all @param {Lead} lead */
+/**
+ * Orders columns: first the field that colors the histogram and the record's key, last its partition, offset and headers.
+ * @param {string[]} all @param {Lead} lead
+ */
 function choices(all, lead) {
   if (lead === undefined) return all;
   const rank = (/** @type {string} */ name) => {

@@ -10,7 +10,7 @@ export function quotedName(field) {
 /**
  * @param {string} field
  * @param {string} json
- * @param {boolean} mayHaveTwin whether the field may also hold the value as text. `=500` would match "500" too, so `=[500]` is written
+ * @param {boolean} mayHaveTwin whether the field may hold both 500 and "500". `=500` matches both, so the exact form `=[500]` is used
  * @param {string} [sign]
  */
 export function valueCondition(field, json, mayHaveTwin, sign = '=') {

@@ -146,7 +146,7 @@ export function copyButton(title) {
       await navigator.clipboard.writeText(source.textContent ?? '');
       target.textContent = 'Copied';
     } catch {
-      // Browsers do not let a page without TLS copy.
+      // Without TLS there is no clipboard, so select the text instead.
       getSelection()?.selectAllChildren(source);
       target.textContent = 'Selected for you to copy';
     }

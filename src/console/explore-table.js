@@ -121,7 +121,7 @@ async function ask(at, choices) {
     if (isUnknown && choices === undefined) return ask(at, { ...choicesOf(at.topic), ...addressedSettings() });
     at.problem = /** @type {Error} */ (error);
   }
-  // A refused change leaves the table as it was.
+  // If the node refused new settings, keep showing the open table.
   [at.phase, at.sinceMs, at.pending] = [at.opening ? 'reading' : 'refused', performance.now(), undefined];
   writeAddress(at);
   at.host.pollSoon();

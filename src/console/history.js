@@ -30,7 +30,7 @@ export function openHistory(panel, news) {
   return search(panel.history);
 }
 
-/** Reloads the history, unless the user is confirming a restore, which is conditional on the listed version. @param {KeyPanel} panel */
+/** Reloads the history. Does nothing while the user confirms a restore, which must fail if the key has changed since. @param {KeyPanel} panel */
 export function refreshHistory(panel) {
   const { history } = panel;
   if (history && history.chosen === undefined) void openHistory(panel, { message: history.message ?? '' });

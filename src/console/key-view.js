@@ -74,7 +74,7 @@ function valueDetail(panel, { entry, forms, headers }) {
     Size: isStored && bytes(forms.bytes.length),
     Schema: isStored && (schema ? `${schema.type} ${schema.id ?? ''}` : 'none'),
   });
-  // Not editable with `auto` and a schema: the node would store plain JSON if the schema is not of the topic's subject.
+  // With the format `auto`, a value with a schema is not editable: the node might save it as plain JSON, if the schema is of another subject.
   const canEdit = (forms.json ?? forms.text) !== undefined && !(schema && table?.format.value === 'auto');
   return [
     task === undefined
@@ -146,7 +146,7 @@ function editor(panel, current) {
     event.preventDefault();
     const data = new FormData(/** @type {HTMLFormElement} */ (event.target));
     const given = (/** @type {string} */ name) => String(data.get(name) ?? '');
-    // A form ends lines in CRLF.
+    // Forms turn line ends into CRLF. Undo that, unless the old value had CRLF.
     const hasCrlf = based?.forms.text?.includes('\r\n');
     const written = hasCrlf ? given('value') : given('value').replaceAll('\r\n', '\n');
     const isJson = parses(written);

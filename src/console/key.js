@@ -31,7 +31,7 @@ export class KeyPanel {
 
   /** The key's value: undefined while loading, and null if there is none. @type {Found | null | undefined} */
   found;
-  /** The entry of a key that does not fit the format. @type {import('./api.js').Entry | undefined} */
+  /** The entry, if its key cannot be decoded in the table's key format. @type {import('./api.js').Entry | undefined} */
   misfit;
   /** @type {import('./related.js').Related[]} */
   related = [];
@@ -212,7 +212,7 @@ export async function write(panel, current, over) {
     if (mine === undefined) {
       await request(panel.path(key), { method: 'DELETE', headers });
     } else {
-      // A value that is written without an expiry never expires, so the old one has to be sent again.
+      // If the user kept the expiry, send it again. Otherwise the new value would never expire.
       const isSame = mine.seconds === seconds && based?.entry.expiresAt !== undefined;
       const ttlMs = isSame ? Number(based.entry.expiresAt) - Date.now() : Number(mine.seconds) * 1000;
       const expiry = mine.seconds === '' ? '' : `&ttlMs=${Math.max(1, Math.round(ttlMs))}`;

@@ -144,7 +144,7 @@ function rowsView(page, table, list, all) {
     host.render();
   };
   const openInSql = () => location.assign(addressOf('sql', { ...place, every: page.timeline.chart?.step.text ?? '' }));
-  // Skip the histogram's hint if the rows have one about the same field.
+  // Skip the histogram's hint if the rows' query gave a hint about the same field.
   const fields = hints.map(({ field }) => field);
   const chartHint = page.timeline.hints.find(({ field }) => field && !fields.includes(field));
   const shownHints = [...hints, ...(chartHint ? [chartHint] : [])].filter((hint) => !undecodedNote([hint]));

@@ -64,7 +64,7 @@ export class KeysPage {
   isBuilding = false;
   /** Whether the table has changed since the last load began. */
   isStale = false;
-  /** This is true during a load and the pause after it. Changes then only set `isStale`. */
+  /** Whether a load or the pause after it is under way. Changes to the table cause no reload until it ends. */
   isResting = false;
   isClosed = false;
   loading = new AbortController();
@@ -108,7 +108,7 @@ export class KeysPage {
     return shownColumns([...this.columns.keys()], this.place.fields, this.lead);
   }
 
-  /** Whether the address selects all rows. Sorting leaves out non-JSON values, but no records, which are always JSON. */
+  /** Whether the address selects all rows. A sort drops non-JSON values, but a table of records has none. */
   get isWholeTable() {
     const { place } = this;
     // The node's status does not count the rows of a view.
@@ -230,7 +230,7 @@ export async function load(page, isUpdate = false) {
   }
   let startMs = performance.now();
   [page.isStale, page.isResting, page.isBuilding] = [false, true, false];
-  // Columns are built only once, so their time does not count toward the pause.
+  // Restart the timing while the node builds columns, so that this one-time work does not lengthen the pause between loads.
   const waitForColumns = (/** @type {boolean} */ isForRows) => {
     if (signal.aborted) return;
     [startMs, page.isBuilding] = [performance.now(), isForRows];
@@ -261,7 +261,7 @@ export async function load(page, isUpdate = false) {
       );
     }
     if (place.after === '' && found.next === undefined) page.total = found.rows.length;
-    // The node's status has the count of a whole table.
+    // A whole table needs no count query: the node's status has its count.
     else if (page.isWholeTable) page.total = undefined;
     // If the count failed, do not retry it on each change.
     else if (page.showsRows && !(isUpdate && page.total instanceof Error)) {
@@ -289,7 +289,7 @@ export async function load(page, isUpdate = false) {
     page.isResting = false;
     if (page.isStale && page.live !== undefined) void load(page, true);
   }, restMs);
-  // Poll too, because a view's live query covers only this page, while counts and bars cover all.
+  // Poll if the range is relative, or if a view has several pages: its live query misses changes to the other pages, which affect the counts.
   if (followsClock(place) || (page.isView && (place.after !== '' || page.list?.next !== undefined)))
     void pause(Math.max(restMs, clockEveryMs), signal).then(() =>
       signal.aborted ? undefined : page.live && load(page, true),
@@ -301,7 +301,7 @@ export async function load(page, isUpdate = false) {
 /** Starts or stops the watch, as the page needs it. @param {KeysPage} page */
 export function follow(page) {
   const { host, problem } = page;
-  // The node would refuse the same request again.
+  // Do not watch after the node has refused a request, because it would refuse again.
   const isRefused = problem !== undefined && !(problem instanceof TypeError);
   const isWanted = !page.isClosed && host.isLive && page.showsRows && noRightNote(host.table()) === undefined;
   const queryOf = () =>

@@ -19,7 +19,7 @@ export const buildingNote =
 const attemptsMax = 30;
 export const timeAdvice = 'Write a time such as 2026-03-01 14:30, now or now-2h.';
 
-/** Whether the address needs a query. Otherwise a scan is used, which also returns non-JSON values. @param {Search} search */
+/** Whether the rows are filtered or sorted, and so need a query. Otherwise a scan is used, which also returns non-JSON values. @param {Search} search */
 export function isQuery(search) {
   return isNarrowed(search) || search.sort !== '';
 }
@@ -101,7 +101,7 @@ function rangeFilters(search, { table, zone }) {
 export function watchParameters(search, context) {
   const json = whereOf(search, context);
   const where = encodeURIComponent(json);
-  // A long filter does not fit into a URL, and a watch refuses relative times.
+  // Watch without the filter if it is too long for a URL, or has a relative time, which a watch refuses.
   const isFiltered = search.filter !== '' && where.length <= 4_000 && !json.includes('"$now"');
   return `table=${search.table}&prefix=${search.prefix}${isFiltered ? `&where=${where}` : ''}`;
 }

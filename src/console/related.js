@@ -88,7 +88,7 @@ async function whereOf(table, name, signal) {
 function searchOf({ relation: { table, key, on, sort }, values = [], where }, tables) {
   if (typeof key === 'string') {
     const [value = ''] = values;
-    // Only keys in JSON keep the quotes of a string.
+    // Remove a string's quotes, unless the table's keys are JSON.
     const isText = value[0] === '"' && tables.find((each) => each.table === table)?.format.key !== 'json';
     return `key=${encodeURIComponent(isText ? JSON.parse(value) : value.replace(/\.0+$/, ''))}`;
   }

@@ -69,7 +69,7 @@ async function share(zone, explore) {
   };
   const texts = [fix(keyText(place.from)), fix(keyText(place.to)), withFixedTimes(keyText(place.filter), fix)];
   const [from = '', to = '', filter = ''] = texts.map(encodeURIComponent);
-  // Chats end a link at some of these characters, and shells differ in how they quote others.
+  // Escape the characters that would break the link in a chat or a shell.
   const [relative = '', fixed = ''] = [place, { ...place, from, to, filter }].map((each) =>
     addressOf(page, each).replace(/[!'()*\\]/g, (sign) => `%${sign.charCodeAt(0).toString(16).toUpperCase()}`),
   );

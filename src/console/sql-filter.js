@@ -168,7 +168,7 @@ class Writer {
   /** @param {Source} source @param {string[]} all */
   oneOf(source, all) {
     if (source.type === 'json') return all.length === 0 ? 'false' : this.inJson(source, all, '==');
-    // The filter bar turns `a=5` into `[5,"5"]`. Only a text column needs the string.
+    // The filter `a=5` matches both 5 and "5". Drop the "5" unless the column is text.
     const isTwin = (/** @type {string} */ json) => json.startsWith('"') && all.includes(json.slice(1, -1));
     const own = all.filter((json) => json !== 'null' && (source.type === 'text' || !isTwin(json)));
     const constants = [...new Set(own.flatMap((json) => this.constant(source, json) ?? []))];
@@ -206,7 +206,7 @@ class Writer {
   time(source, json) {
     const [, sign, amount, unit = ''] = /^\{"\$now":"([-+]?)(\d+)(\w+)"\}$/.exec(json) ?? [];
     if (amount !== undefined) {
-      // In a filter, a day has 24 hours and months are counted in UTC.
+      // Add days and longer units in UTC, as a filter does.
       const isInUtc = !hasZone(source) || /^(d|w|mo|y)$/.test(unit);
       const shift = Number(amount) === 0 ? '' : ` ${sign || '+'} interval '${amount} ${unitNames[unit]}'`;
       const now = `now()${isInUtc ? " at time zone 'UTC'" : ''}${shift}`;

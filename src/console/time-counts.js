@@ -35,7 +35,7 @@ function countedStep({ amount, unit }) {
   return /** @type {Step} */ (steps.find(({ text }) => text === part));
 }
 
-/** Returns the steps that the user may choose: those whose groups fit the limit even with a split. @param {Span} span */
+/** Returns the bar lengths that the user may choose. They stay within the limit on groups even if bars are split by a field. @param {Span} span */
 export function stepsWithin({ from, to }) {
   const ranges = (/** @type {Step} */ { ms }) => (to - from) / ms;
   return steps.filter(
@@ -81,7 +81,7 @@ async function readCounts(search, { field, every, zone, split, also, withEnds },
   return groups.map((group) => {
     const ms = (/** @type {string} */ name) => Number(timeOf(group.get(name) ?? '', options.table?.types?.[field])?.ms);
     const [from, min, max] = [ms(field), ms(`${mark}min`), ms(`${mark}max`)];
-    // `min` and `max` are not times if a row has a list of times.
+    // If a row has a list of times, `min` and `max` are NaN, so assume a whole month.
     const span = min <= max ? { from: min, to: max + 1000 } : { from, to: from + 31 * dayMs };
     const hasDates = isDate(group.get(`${mark}min`) ?? '');
     return { from, span, hasDates, rows: Number(group.get(`${mark}rows`)), json: group.get(split ?? '') ?? 'null' };
@@ -111,7 +111,7 @@ export async function readExtent(search, field, options) {
   }
   const few = Math.max(1, outliers.share * sum(timed));
   const kept = [...clusters];
-  // Drop only a few rows at each end, because sparse rows over many years are not outliers.
+  // Drop the outliers at each end, but only if some cluster is large. Rows that are all sparse have no outliers.
   if (clusters.some(({ rows }) => rows > few)) {
     for (let left = few - Number(kept[0]?.rows); left >= 0; left -= Number(kept[0]?.rows)) kept.shift();
     for (let left = few - Number(kept.at(-1)?.rows); left >= 0; left -= Number(kept.at(-1)?.rows)) kept.pop();

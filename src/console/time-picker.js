@@ -78,7 +78,7 @@ export function rangePicker(page, field) {
   const input = (/** @type {string} */ title, /** @type {string} */ value, /** @type {string} */ placeholder) =>
     h('label', title, h('input', { ...verbatim, value, placeholder }));
   const known = to === (from && 'now') && Object.hasOwn(usual, from) ? usual[from] : undefined;
-  // Offsets tell the ends apart when the clocks change between them.
+  // Shorten the times, but keep their UTC offsets if those differ.
   const short = (/** @type {string} */ text) =>
     from.slice(-6) !== to.slice(-6) && zone.name !== 'UTC'
       ? text

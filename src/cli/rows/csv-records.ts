@@ -74,8 +74,8 @@ export async function findHeader(start: string, options: RowOptions): Promise<He
     const readings = candidates.map((delimiter): Header => {
       const [spaced = []] = parseSpaced(start.slice(offset), delimiter, 1).records;
       const later = withoutBlankEnd(spaced).slice(1);
-      // With --columns, the line is a row of data, whose leading spaces may be part of the cells. They count as padding only if some cell has a space
-      // before its opening quote.
+      // Decide whether the spaces after delimiters are only padding. With --columns, this line is data and not a header, so its spaces may belong to the
+      // cells. They then count as padding only if some cell has a space before its opening quote.
       const isShown =
         options.columns === undefined || (quotes !== 'none' && later.some((cell) => /^ +".*" *$/.test(cell)));
       const isSpaced = isShown && later.length > 0 && later.every((cell) => cell.startsWith(' '));
@@ -98,10 +98,11 @@ export async function findHeader(start: string, options: RowOptions): Promise<He
     const names = isDumpHeader(cells) ? cells.map((cell) => headingOf(cell).name) : cells;
     return keys.every((key) => indexOfColumn(names, key) >= 0);
   });
-  // A match with several cells is preferred, because a title line may consist of just the name of the key column.
+  // Of the lines that name the key columns, prefer one with several cells. A line with only the key column's name may be a title above the header.
   const header = matches.find(({ cells }) => cells.length > 1 || isDumpHeader(cells)) ?? matches[0];
   if (header !== undefined) {
-    // If the two lines above the match are at least as wide, the match is a row of data that has the column's name by chance.
+    // Reject this line as the header if the two lines above it have at least as many cells. It is then a row of data that contains the column's name by
+    // chance.
     const above = lines.slice(0, header.line - 1).slice(-2);
     const isWide = (readings: readonly Header[]): boolean =>
       readings.some(({ delimiter, cells }) => delimiter === header.delimiter && cells.length >= header.cells.length);
@@ -129,7 +130,7 @@ function headerByShape(lines: readonly (readonly Header[])[]): Header {
   const first = filled[0]![0]!;
   if (usual.length < 2 || usual.length * 3 < filled.length) return first;
   const used = Math.max(...usual.map(({ cells }) => cells.length));
-  // A line that lacks only one name still counts as the header, so that it is reported as a fault and not skipped as a title.
+  // Accept a header that has one cell too few. The user then gets an error about it. Otherwise the line would be silently skipped as a title.
   const isHeader = ({ delimiter, cells, width }: Header): boolean =>
     delimiter === usual[0]!.delimiter && cells.length > 1 && width >= used - 1 && filledCount(cells) * 2 >= used;
   return filled.flat().find(isHeader) ?? first;

@@ -56,7 +56,8 @@ export async function checkCsv(text: FileText, start: string, options: RowOption
     return usual.rows;
   }
   const line = isFault ? usual.line : usual.joinedLine;
-  // Databases write TSV without quoting, so in TSV a stray quote may join rows by accident.
+  // List the other styles of quotes to try. For TSV, these include `none`: databases write TSV without quoting, so a quote in the data may have been taken
+  // for the start of a cell that spans several rows.
   const others: QuoteStyle[] = isFault ? ['backslash'] : [];
   if (line !== undefined && layout.header.delimiter === '\t') others.push('none');
   let outcome = usual;
@@ -139,8 +140,8 @@ async function read(text: FileText, start: string, layout: Layout, options: RowO
   const jsonOf = layout.isKeyValue
     ? ({ cells, line }: CsvRecord): string => cellJson(columns[1]!, cells[1]!, line, isDump)
     : objectWriter(valueColumns, isDump);
-  // Collect the keys again if they are composite, or numbers other than plain integers. The text of such keys depends on the column types, which were
-  // not known in the first pass.
+  // Read the file again to collect its keys, if they are composite or are numbers other than plain integers. The text of such keys depends on the column
+  // types, which were not known during the first reading.
   if (keyOf !== undefined && (isComposite || (keyColumns[0]!.type === 'number' && !keyColumns[0]!.evidence!.isPlain))) {
     keys = new KeySet(isComposite);
     for await (const records of bodyOf(text, layout)) {
@@ -156,7 +157,7 @@ async function read(text: FileText, start: string, layout: Layout, options: RowO
     notes.push(`Line ${header.line} is read as the header, although it has the number ${shown(numeral)}. ${cure}`);
   }
   for (const column of isDump ? [] : valueColumns) {
-    // A column without a name gets a note, because its cells may come from a delimiter that should have been quoted.
+    // Tell the user about a column that has cells but no name. Such cells may come from a value that contains the delimiter and was not quoted.
     if (column.index >= header.cells.length) {
       notes.push(`Column ${column.index + 1} has cells but no name, so it is called ${shown(column.name)}.`);
     }

@@ -1,7 +1,10 @@
 import { guarded } from '../../formats/csv.ts';
 import type { ColumnType } from './row.ts';
 
-/* A CSV file whose first column is `_key` is a dump. Only a dump's header can declare types, and only in a dump is a leading apostrophe an escape. */
+/**
+ * The name of the first column in CSV that `bitacora dump` writes. Any CSV file that begins with this column is read as a dump. Only in a dump can the
+ * header declare types, and only there is a leading apostrophe an escape.
+ */
 
 export const keyColumn = '_key';
 /** The name of the column that holds the whole value. It has this meaning only if the dump has no other column besides `_key`. */

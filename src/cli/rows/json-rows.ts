@@ -51,8 +51,8 @@ export async function checkJson(read: () => AsyncIterable<JsonRecord[]>, options
 }
 
 /**
- * Removes the white space between JSON tokens. Such space always touches a bracket, a colon or a comma, so a quick test lets most rows skip the slow
- * `compact`.
+ * Removes the white space between JSON tokens. `compact` is slow, so it runs only if the text has a backslash, or white space next to a bracket, a colon
+ * or a comma. White space anywhere else is inside a string.
  */
 function compacted(json: string): string {
   return /[{[:,]\s|\s[}\]:,]|\\/.test(json) ? compact(json) : json;

@@ -12,7 +12,10 @@ import type { RowOptions } from './row-flags.ts';
 export { type Column, type ColumnType, type Row, RowError } from './row.ts';
 export { type RowOptions, rowFlags, rowOptionsOf } from './row-flags.ts';
 
-/** Matches the start of JSON, even after a comment or a code fence. Such a file is invalid, but the JSON reader gives a better error than the CSV reader. */
+/**
+ * Detects a JSON file by its start. It also matches JSON after a comment or a code fence. That is not valid JSON, but the JSON reader explains the fault
+ * better than the CSV reader would.
+ */
 const likeJson = /^\s*(?:(?:\/\/|#|```).*\n)*(?:\{\s*["}]|\[\s*[{[\]"])/;
 
 /** A file whose rows have all been checked. */
@@ -49,7 +52,7 @@ export async function checkRowFile(source: string | Readable, options: RowOption
 async function check(text: FileText, options: RowOptions): Promise<CheckedRows> {
   const start = await text.start();
   const isEmpty = start.trim() === '';
-  // An empty file is more often a failed download than an empty table.
+  // Refuse an empty file by default, because it is more likely a failed download than an empty table.
   if (isEmpty && options.format !== 'jsonl')
     throw new RowError('the file is empty. If that is right, add --format jsonl');
   const { format = likeJson.test(start) ? 'json' : 'csv' } = options;

@@ -77,7 +77,7 @@ export interface RowOptions {
   readonly decimal?: 'point' | 'comma' | undefined;
   readonly encoding?: string | undefined;
   readonly columns?: readonly string[] | undefined;
-  /** Gets the number of rows that have been checked so far. */
+  /** Called to report progress, with the number of rows that have been checked so far. */
   readonly onProgress?: ((rows: number) => void) | undefined;
 }
 

@@ -14,8 +14,8 @@ export interface Row {
   /** The key's text, as in the HTTP parameter `key`. It is the value of the key column, or a JSON object if there are several key columns. */
   readonly key: string;
   /**
-   * The value, as compact JSON. It is usually an object. In a file of keys and values, such as a dump, it may be any JSON. A table of text stores a
-   * JSON string without its quotes, which matches `value` in a scan.
+   * The value, as compact JSON. It is usually an object, but in a file of keys and values, such as a dump, it may be any JSON. If it is a string and the
+   * table holds text, the string is stored without its quotes, so a scan returns the same string as `value`.
    */
   readonly json: string;
 }

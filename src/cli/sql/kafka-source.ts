@@ -16,7 +16,7 @@ const quietMs = 2_000;
  */
 export async function kafkaSource(flags: SqlFlags, context: CliContext): Promise<Source> {
   const { note } = context;
-  // Remove these flags from `values`, because a node has options with the same names but other types.
+  // `values` gets only the remaining flags. The five that are left out have the names of a node's options, but other types, so they must not be passed on.
   const { rows: _rows, keyFormat: _key, valueFormat: _value, types: _types, since: _since, ...values } = flags;
   const setUp = readerSetUp(values, context, noteLogger(flags.logLevel, note));
   const local = await startLocalSql({ ...setUp, wishesFor: (topic) => wishesFor(flags, topic) }).catch(setUp.explain);
@@ -47,7 +47,7 @@ export async function kafkaSource(flags: SqlFlags, context: CliContext): Promise
     if (reading.length > 0) progress(`Reading ${reading.join(', ')}`);
     else if (waitedMs >= quietMs) progress(`Running for ${Math.floor(waitedMs / 1000)} s`);
   };
-  /** Waits for the answer, and meanwhile reports on stderr how the topics are read. */
+  /** Waits for `answer`. Meanwhile, it prints the progress and the settings of each opened topic to stderr. */
   const telling = async <T>(answer: Promise<T>): Promise<T> => {
     const startMs = performance.now();
     const timer = setInterval(() => tell(performance.now() - startMs), lookEveryMs);

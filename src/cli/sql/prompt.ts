@@ -36,7 +36,7 @@ export async function prompt(session: Session, { input, output, historyFile }: T
   let [linesEntered, linesTaken, linesDropped] = [0, 0, 0];
   let isClosed = false;
   const ask = (): void => {
-    // No prompt is printed while pasted lines are waiting, because they are on the screen already.
+    // Print no prompt while pasted lines still wait to run. The terminal has already shown those lines, so the prompt would appear after them.
     if (isClosed || Math.max(linesTaken, linesDropped) < linesEntered) return;
     terminal.setPrompt(typed.length === 0 ? 'sql> ' : '...> ');
     terminal.prompt(true);

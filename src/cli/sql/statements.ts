@@ -1,7 +1,7 @@
 /** One statement of a SQL script, including the indentation of its first line. */
 export interface Piece {
   readonly text: string;
-  /** The number of its first line in the script. */
+  /** The line of the script on which the statement begins. */
   readonly line: number;
 }
 

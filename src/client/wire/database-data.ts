@@ -4,8 +4,8 @@ export type ConsistencySymbol = 'LOCAL' | 'SESSION' | 'LINEARIZABLE';
 export type WaitSymbol = 'APPLIED' | 'LOGGED';
 
 /**
- * A position in a partition. In a response, `topic` is null if the topic has the table's name. In a request, `topic` is '' in that case, and null tells
- * the node not to check the topic.
+ * A position in a partition. If the topic has the table's name, `topic` is null in a response and '' in a request. In a request, null tells the node not
+ * to check the topic.
  */
 export interface PositionData {
   readonly partition: number;

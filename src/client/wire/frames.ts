@@ -2,7 +2,7 @@
 export class FrameError extends Error {
   /** The reason `http` means that the other side speaks HTTP. */
   readonly reason: 'malformed' | 'too_large' | 'http';
-  /** The serial of the invalid message, if it can still be answered. */
+  /** The serial number of the invalid message, so that an error response can be sent for it. It is undefined if no response is possible. */
   readonly serial: number | undefined;
 
   constructor(reason: FrameError['reason'], message: string, serial?: number) {
@@ -23,7 +23,7 @@ export interface Frame {
 /** A frame begins with its serial and its number of buffers, each a big-endian int32. */
 const headBytes = 8;
 const lengthBytes = 4;
-/** A message may have about as many buffers as the largest message needs at this buffer size. Avro's own writers use buffers of 8 KiB. */
+/** Used to limit how many buffers a message may be split into: about the largest message's size divided by this. Avro's own writers use 8 KiB buffers. */
 const smallestBufferBytes = 1024;
 const firstBodyBytes = 4096;
 const nothing: Buffer = Buffer.alloc(0);
@@ -138,7 +138,7 @@ export class FrameReader {
     this.#contentLeft = length;
   }
 
-  /** Consumes as much of the current buffer as has arrived. Returns whether the buffer is complete. */
+  /** Reads the input that belongs to the current buffer, which is one length-prefixed part of the message. Returns whether all of that part has arrived. */
   #takeContent(): boolean {
     const isWhole = this.#input.length - this.#at >= this.#contentLeft;
     // Nearly every message is one buffer that arrives in one piece, and needs no copy.

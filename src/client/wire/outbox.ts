@@ -2,7 +2,7 @@ import type { Socket } from 'node:net';
 import { frameOverheadBytes, writeFrameHead } from './frames.ts';
 
 const slabBytes = 65_536;
-/** If less than this is left in a slab, a new one is allocated. */
+/** A new write buffer (`Slab`) is allocated when the current one has fewer free bytes than this. */
 const freeBytesMin = 1_024;
 
 /** Encodes values of one Avro type. avsc's `Type` implements this interface. */
@@ -14,7 +14,7 @@ export interface Encoder<T = unknown> {
 /** Fields of a socket that node:net does not document. */
 type SocketWithHandle = Pick<Socket, 'writableLength'> & {
   readonly bytesWritten?: number;
-  /** Bytes that have moved from the stream's queue to the handle's. */
+  /** The number of bytes that the socket's stream has passed on to its native handle. The handle may not have written them all yet. */
   readonly _bytesDispatched?: number;
   readonly _handle?: { readonly writeQueueSize?: number } | null;
 };
@@ -26,13 +26,13 @@ export class Slab {
 }
 
 /**
- * Collects messages and writes them to a socket together. Writing each by itself costs more than everything else about a message.
- * Connections may share a slab, so call `open`, `put` and `send` without a turn of the event loop in between.
+ * Collects messages and writes them to a socket together, because one socket write per message would be the largest cost of a message. Connections may
+ * share a write buffer (`Slab`), so call `open`, `put` and `send` without a turn of the event loop in between.
  */
 export class Outbox {
   readonly #socket: Socket;
   readonly #slab: Slab;
-  /** Where the unsent messages begin in the slab. */
+  /** The offset in the write buffer at which the unsent messages begin. */
   #start = 0;
   #sentBytes = 0;
 
@@ -86,7 +86,7 @@ export class Outbox {
     const piece = buffer.subarray(this.#start, filled);
     this.#start = filled;
     this.#sentBytes += piece.length;
-    // A slice that waits in the socket's queue keeps its whole slab in memory, so copy a small slice.
+    // Copy a small piece if it has to wait in the socket's queue. Otherwise it would keep the whole write buffer in memory while it waits.
     const isWasteful = this.#socket.writableLength > 0 && 2 * piece.length < buffer.length;
     this.#socket.write(isWasteful ? copyOf(piece) : piece);
   }

@@ -30,7 +30,7 @@ const hashBytes = 16;
 export const protocolTextBytesMax = 65_536;
 /** A protocol's JSON may have at most this many objects, arrays and names. */
 const nodesMax = 3_000;
-/** Limits named types and messages together, because avsc compiles functions for each. */
+/** The most named types and messages that a protocol may define in total. The limit exists because avsc compiles functions for each of them. */
 const namedTypesMax = 100;
 const depthMax = 32;
 /** Limits the length of names, because avsc splits and joins a name at each use. */
@@ -94,11 +94,11 @@ function stripAndBound(protocol: unknown): void {
     if (depth > depthMax) throw new SchemaRefusedError(`a protocol is nested at most ${depthMax} deep`);
     if (typeof node === 'string') checkName(node);
     if (!isObject(node)) return;
-    // The keys of `messages` are names, even those that look like attributes.
+    // The keys of `messages` are the names of messages and not schema attributes, so check them and remove none.
     if (node === messages && !Array.isArray(node)) Object.keys(node).forEach(checkName);
     else if (!Array.isArray(node)) {
       for (const key of Object.keys(node)) if (!neededAttributes.has(key)) delete node[key];
-      // avsc also accepts types written in ways that Avro does not have, such as ["record"], so detect definitions by their attributes, not by `type`.
+      // Count the definitions of types and messages. Recognize them by their attributes, because avsc also accepts an invalid `type`, such as ["record"].
       if (['fields', 'symbols', 'size', 'request'].some((key) => Object.hasOwn(node, key))) definitions += 1;
     }
     if (definitions > namedTypesMax) {
@@ -164,7 +164,7 @@ export const handshakeResponses = onDemand(
     ),
 );
 
-/** The metadata in front of every call and response. A node takes a `token` from it. */
+/** The Avro type of the metadata that precedes every call and response. A client sends its access token there, under the name `token`. */
 export const callMetadata = onDemand(() => new CheckedType<Readonly<Record<string, Buffer>>>(typeOf(metadata)));
 
 function handshakeType(name: string, fields: readonly object[]): Type {

@@ -21,7 +21,7 @@ export class MemberSet {
     return this.#ids;
   }
 
-  /** How many entries of the registry's last list are not a `host:port`, or exceed `membersMax`. */
+  /** How many entries of the registry's last list were ignored, because they were invalid or there were more than `membersMax`. */
   get ignored(): number {
     return this.#ignored;
   }

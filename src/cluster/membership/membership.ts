@@ -29,12 +29,12 @@ export interface Membership {
   /** Whether a quota may delay this node's announcements. A registry without quotas leaves this out. */
   readonly isThrottled?: boolean;
 
-  /** Keeps a member listed although it is silent in the registry. Call it when the member reports that it `isThrottled`. */
+  /** Keeps a member listed although its heartbeats are late. Call it when the member reports that a quota of Kafka is delaying them. */
   excuse?(id: string): void;
 
   /**
-   * Registers this node and starts to watch the others. It resolves at once, and works in the background. While the registry is unavailable, it retries
-   * until `leave` is called. If another node has the same id, the implementation calls its `onFatal`.
+   * Registers this node and starts to watch the others. It resolves without waiting for the registry, and continues in the background. While the registry
+   * is unavailable, it retries until `leave` is called. If another node has the same id, the implementation calls its `onFatal`.
    */
   join(self: Self): Promise<void>;
 

@@ -7,8 +7,8 @@ import type { Heartbeat } from './heartbeat.ts';
 export type ClaimState = 'waiting' | 'claimed' | 'taken';
 
 /**
- * Decides whether a node may use its id. The last heartbeat under the id may come from this node's previous process, which was killed. In that case, no
- * more heartbeats arrive. Only two more prove that another node is alive, because one may have been in flight when the previous process ended.
+ * Decides whether a node may use its id. A starting node may find a heartbeat under its id. If that came from its own previous process, at most one more
+ * heartbeat can still arrive. So the id counts as taken only after two more have arrived.
  *
  * Two nodes that start at the same moment both claim the id. The node whose first heartbeat is older keeps it. The other node gives up only after two of
  * the winner's heartbeats, because a single late or forged record must not stop a live node.
@@ -20,7 +20,7 @@ export class Claim {
   #waitedMs = 0;
   #changes = 0;
   #foreignOffset: number | undefined;
-  /** The last heartbeat of an older instance that was heard since this node claimed the id. */
+  /** The last heartbeat of another process that claimed this id earlier. If a second heartbeat of that process arrives, this node gives up the id. */
   #rival: Heartbeat | undefined;
   /** The offset of this instance's first heartbeat, once Kafka has acknowledged it. */
   since: number | undefined;
@@ -30,7 +30,10 @@ export class Claim {
     this.#waitMs = waitMs;
   }
 
-  /** Updates `state`. `own` is the last heartbeat under this node's id, from any instance. `elapsedMs` is the time since the last call. */
+  /**
+   * Decides again whether this node may use its id, and updates `state`. `own` is the last heartbeat under that id, whichever process wrote it.
+   * `elapsedMs` is the time since the last call.
+   */
   observe(own: Heartbeat | undefined, elapsedMs: number): void {
     const foreign = own?.instance === this.#instance ? undefined : own;
     if (this.state === 'waiting') this.#wait(foreign, elapsedMs);
@@ -61,7 +64,8 @@ export class Claim {
   #compare(foreign: Heartbeat): void {
     // A heartbeat from before this node's own first one is from an instance that is gone.
     if (this.since === undefined || foreign.offset <= this.since) return;
-    // A genuine `since` is below the offset of its own heartbeat. Any other is forged.
+    // The process with the earlier first heartbeat (`since`) keeps the id. Ignore a heartbeat whose `since` is not below its own offset, because it is
+    // forged.
     const isOlder = foreign.since !== undefined && foreign.since < foreign.offset && foreign.since < this.since;
     if (!isOlder) return;
     if (this.#rival?.instance === foreign.instance && this.#rival.offset !== foreign.offset) this.state = 'taken';

@@ -75,7 +75,7 @@ async function sightings(search: ClusterSearch, names: readonly string[], signal
     if (signal.aborted) break;
     const sighting = await sight(search, name).catch((error: unknown) => {
       const reason = asLogError(error, `read topic "${name}${membersSuffix}"`);
-      // A node that may not read a topic cannot have been a member there.
+      // Skip a topic that Kafka does not let this node read. The node cannot have been a member of that cluster.
       if (reason.code !== 'log_rejected') throw reason;
     });
     if (sighting) found.push(sighting);

@@ -13,7 +13,7 @@ export interface Heartbeat {
 
 /** How heartbeats of one topic are signed. */
 export interface Signing {
-  /** CLUSTER_SECRET. */
+  /** The value of CLUSTER_SECRET, which is the signing key. */
   readonly secret: string;
   /** Identifies the topic and its Kafka cluster. It is signed too, so that a heartbeat is valid in only one topic. */
   readonly topic: string;
@@ -37,7 +37,8 @@ export function formatHeartbeat(
 
 /**
  * Parses a heartbeat. Returns undefined for any other record, since anybody with access to the topic can write anything. With `signing`, it also returns
- * undefined if the signature is invalid. It returns `replayed` if the sender's position is below `freshFrom`, or beyond the record itself.
+ * undefined if the signature is invalid, and `replayed` if the record is a copy of an old heartbeat. A signed heartbeat says how far its sender had read
+ * the topic. It counts as a copy if that position is below `freshFrom`, or beyond `offset`.
  */
 export function parseHeartbeat(
   key: string,
@@ -54,7 +55,8 @@ export function parseHeartbeat(
     if (since !== undefined && (!Number.isSafeInteger(since) || (since as number) < 0)) return undefined;
     if (signing !== undefined) {
       if (typeof signature !== 'string' || !isSame(signature, signatureOf(id, fields, signing))) return undefined;
-      // A position beyond the record's own offset must come from an earlier topic of this name, which was deleted.
+      // `read` is how far the sender had read the topic. If it is below `freshFrom`, the heartbeat is old. If it is beyond this record, the heartbeat was
+      // copied from a deleted topic of the same name.
       if (!((read as number) >= signing.freshFrom && (read as number) <= offset)) return 'replayed';
     }
     return { id, instance, since: since as number | undefined, offset };

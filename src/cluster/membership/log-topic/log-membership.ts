@@ -13,7 +13,7 @@ import { formatHeartbeat, type Heartbeat, parseHeartbeat, type Signing } from '.
 import { Roster } from './roster.ts';
 
 export interface LogMembershipOptions {
-  /** The members' topic. This class runs and stops it. */
+  /** The client for the topic with the heartbeats. `LogMembership` starts and stops it. */
   readonly log: Log;
   /** CLUSTER_SECRET. If it is set, only heartbeats that are signed with it count. */
   readonly secret?: string | undefined;
@@ -33,10 +33,10 @@ const claimWaitMs = 3 * heartbeatEveryMs;
 /** The entry of a silent node, such as a killed one, is removed after this time. Until then, each starting node treats it as alive for a few seconds. */
 const forgetAfterMs = 600_000;
 const nodesMax = 1_000;
-/** These two limits keep a flooded topic from filling memory. Ignored entries beyond `ignoredMax` are not counted, and longer keys are truncated. */
+/** The most keys with invalid heartbeats that a node remembers, and the length to which keys are cut. Both keep a flooded topic from filling memory. */
 const ignoredMax = 10_000;
 const keyLengthMax = 300;
-/** The most entries of dead nodes that this node deletes after one heartbeat. Deleting more at once could delay its next heartbeat. */
+/** The most entries of dead nodes that this node deletes after each of its heartbeats. Deleting more could delay the next heartbeat. */
 const removedAtOnceMax = 16;
 const leaveWithinMs = 1_000;
 
@@ -60,15 +60,15 @@ export class LogMembership implements Membership {
   #own: Heartbeat | undefined;
   /** The keys whose last record is not a heartbeat, or lacks a valid signature. */
   readonly #ignored = new Set<string>();
-  /** A signed heartbeat is ignored as a replay unless its sender had read the topic up to this position. */
+  /** The threshold for detecting replays. A signed heartbeat says how far its sender had read the topic, and is ignored if that is below this position. */
   #freshFrom = 0;
-  /** The position that becomes the next `#freshFrom`, and when it was noted. */
+  /** How far this node had read the topic at the time `atMs`. A few seconds later, this position becomes the threshold for replays (`#freshFrom`). */
   #mark: { readonly position: number; readonly atMs: number } | undefined;
   readonly #withdrawing = new AbortController();
   readonly #stopping = new AbortController();
   #self: Self | undefined;
   #claim: Claim | undefined;
-  /** The monotonic times at which the last heartbeat arrived: from any node, and from this node itself. */
+  /** When the last heartbeat of any node arrived, and when this node's own last one did. Both are times of the monotonic clock. */
   #heardAtMs = Number.NEGATIVE_INFINITY;
   #ownHeardAtMs = Number.NEGATIVE_INFINITY;
   /** The nodes that have been silent for longer than `forgetAfterMs`. Their entries are to be removed. */
@@ -92,7 +92,7 @@ export class LogMembership implements Membership {
       recreates: true,
       memory: {
         apply: (records, lineage) => this.#apply(records, lineage),
-        // A starting node waits for the first list of members.
+        // Publish the first list of members as soon as the topic has been read, because a starting node waits for that list.
         caughtUp: () => {
           if (!this.members.isListed) this.members.replace(this.#roster.alive(), this.#self!.id, this.#ignored.size);
         },
@@ -105,7 +105,7 @@ export class LogMembership implements Membership {
         },
       },
       clock,
-      // This follower logs nothing, because the table's follower already logs outages of Kafka.
+      // Silence the logger, because the reader of the table's own topic already logs outages of Kafka.
       logger: logger.child({}, { level: 'silent' }),
     });
   }
@@ -190,7 +190,7 @@ export class LogMembership implements Membership {
     if (id !== this.#self?.id) return;
     this.#own = heartbeat;
     if (instance === this.#self.instance) this.#ownHeardAtMs = this.#heardAtMs;
-    // Check the claim now, because another heartbeat may replace this one before the next periodic check.
+    // Check now whether another process uses this node's id. By the next periodic check, another heartbeat may have replaced this one.
     if (this.#follower.lineage?.hasCaughtUp) this.#observe(this.#self, this.#claim!, 0);
   }
 
@@ -209,7 +209,8 @@ export class LogMembership implements Membership {
       if (signal.aborted || refusal !== undefined || !lineage?.hasCaughtUp) continue;
       this.#complain(undefined);
       this.#warnOfIgnored();
-      // Silence counts only while Kafka works. Any node's heartbeat proves that, so a node that may not write heartbeats also notices who is gone.
+      // Count a node as silent only while heartbeats arrive, which shows that Kafka works. Heartbeats of any node will do, so that a node that is not allowed
+      // to write its own still notices who is gone.
       const areHeartbeatsArriving = nowMs - this.#heardAtMs < 3 * heartbeatEveryMs;
       for (const id of this.#roster.pass(areHeartbeatsArriving ? elapsedMs : 0)) if (id !== self.id) this.#dead.add(id);
       this.members.replace(this.#roster.alive(), self.id, this.#ignored.size);
@@ -286,7 +287,7 @@ export class LogMembership implements Membership {
     await this.#options.log.stop();
   }
 
-  /** Warns once of ignored entries. Either the topic is in use for something else, or the nodes have different secrets. */
+  /** Logs one warning if the topic has records that are not valid heartbeats. The topic is then used for something else, or the nodes' secrets differ. */
   #warnOfIgnored(): void {
     const { secret, logger } = this.#options;
     const count = this.#ignored.size;

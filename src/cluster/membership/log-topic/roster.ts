@@ -40,8 +40,8 @@ export class Roster {
   }
 
   /**
-   * Adds `elapsedMs` to the silence of each node. Pass only time during which heartbeats arrived. Removes and returns the nodes that have now been silent
-   * for longer than `forgetAfterMs`.
+   * Advances the time for which each node has been silent by `elapsedMs`. The caller must leave out time in which no heartbeats arrived at all. Removes
+   * and returns the nodes that have now been silent for longer than `forgetAfterMs`.
    */
   pass(elapsedMs: number): readonly string[] {
     const forgotten: string[] = [];

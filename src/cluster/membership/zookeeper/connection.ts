@@ -110,7 +110,7 @@ export class Connection {
     this.#socket.on('error', (error) => this.#end(error));
     this.#socket.on('data', (chunk: Buffer) => this.#onData(chunk));
     const { id = Buffer.alloc(8), password = Buffer.alloc(passwordBytes) } = session ?? {};
-    // Protocol version 0, and no transaction seen yet.
+    // Request a session. The first two fields are the protocol version and the last transaction that this client has seen, and both are 0.
     this.#send(int(0), Buffer.alloc(8), int(sessionTimeoutMs), id, bytes(password));
     this.#awaitServer();
   }
@@ -160,7 +160,7 @@ export class Connection {
   read(path: string, onChange: () => void): Promise<Node | undefined> {
     this.#watches.set(`data ${path}`, onChange);
     const asked = this.#ask(operations.read, [text(path), watched], (fields) => ({
-      // A node without data has the length -1.
+      // ZooKeeper sends the length -1 for a node without data.
       data: fields.take(Math.max(0, fields.int())).toString(),
       owner: Buffer.from(fields.take(statBytes).subarray(ownerAt, ownerAt + 8)),
     }));

@@ -9,7 +9,7 @@ import { type Connection, isRefusal, type Node, refusals } from './connection.ts
 import { SessionLoop } from './session-loop.ts';
 
 const leaveTimeoutMs = 1_000;
-/** After this many session timeouts, the session of a killed process has surely ended. Servers expire sessions only once per tick. */
+/** How long to wait for a killed process's session to end, in session timeouts. It is more than 1 because ZooKeeper checks for expiry only periodically. */
 const sessionTimeoutsToWait = 1.5;
 
 export interface ZookeeperMembershipOptions {
@@ -38,7 +38,10 @@ interface Entry {
   readonly name: string;
   /** Set if another session holds the entry. This node waits until `deadlineMs` for that session to end. */
   other?: { readonly owner: Buffer; readonly connection: Connection; readonly deadlineMs: number };
-  /** Whether another node still held the entry after the deadline. An entry without a valid signature does not count, and this node keeps waiting. */
+  /**
+   * Whether another node uses this entry, because its session still held the entry after the wait. It is false if that session's entry lacks a valid
+   * signature. This node then keeps waiting.
+   */
   isTaken?: boolean;
 }
 
@@ -86,7 +89,7 @@ export class ZookeeperMembership implements Membership {
         if (server.isTaken) this.#options.onFatal(new FatalError(takenMessage(self.id)));
         return waitMs;
       },
-      // The socket is announced only after the id is registered, so that a second node with the same id announces nothing.
+      // Register the Avro address only after the node's id. A second node with the same id then never publishes its address.
       async (connection, changed) =>
         socket && this.#registeredOver === connection
           ? this.#register(socket, connection, changed)
@@ -160,7 +163,7 @@ export class ZookeeperMembership implements Membership {
     const { ids } = this.members;
     const others = names.filter((name) => name !== ownId);
     const possible = others.filter((name) => canonicalHostPort(name) !== undefined);
-    // Known members come first, so that none gets lost among forged entries.
+    // Only `readMax` entries are read. Put the known members first, so that a flood of forged entries cannot push them out.
     const inOrder = [...possible.filter((name) => ids.has(name)), ...possible.filter((name) => !ids.has(name))];
     const signed: string[] = [];
     let vanished = 0;
@@ -187,14 +190,17 @@ export class ZookeeperMembership implements Membership {
     return secret === undefined || isSame(data, signatureOf(path, owner, secret));
   }
 
-  /** Keeps an entry in place. It never removes the entry of another session. */
+  /**
+   * Creates the entry if it is missing. If another session holds it, waits for that session to end, and never deletes it. Returns the most milliseconds
+   * to wait before the next call.
+   */
   async #register(entry: Entry, connection: Connection, changed: () => void): Promise<number> {
     const { secret, clock, logger } = this.#options;
     const { path, name, other } = entry;
     const node = await connection.read(path, changed);
     if (node === undefined) {
       await create(connection, path, secret === undefined ? name : signatureOf(path, connection.session.id, secret));
-      // The next check finds out which session owns the entry, and watches it.
+      // Run again immediately, to find out which session owns the entry now, and to watch it.
       return 0;
     }
     const { owner } = node;
@@ -205,7 +211,7 @@ export class ZookeeperMembership implements Membership {
     // Let the entry of this node's previous session expire. Deleting it is unsafe: it could expire first, and the deletion would hit another node's entry.
     if (this.#session.isFormer(owner)) return Number.POSITIVE_INFINITY;
     const nowMs = clock.monotonicMs();
-    // Restart the wait on a new connection too, because a restarted server resets the timeouts of all sessions.
+    // Start waiting if the entry has a new owner. Start over after a reconnect too, because a restarted server gives all sessions their full timeout again.
     if (other?.connection !== connection || !other.owner.equals(owner)) {
       logger.info(`another session holds ${path} in ZooKeeper; waiting for it to end`);
       const waitMs = connection.session.timeoutMs * sessionTimeoutsToWait;
