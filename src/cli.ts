@@ -36,7 +36,7 @@ try {
     interrupted,
   });
   await output.flush().catch((error: unknown) => {
-    // If the command has failed, this error may be the cause, which has been reported already.
+    // Ignore an output error if the command has already failed. It may be the very error that made the command fail, and that has been reported.
     if (code === 0) throw error;
   });
   // After a success, the process is not ended here, because a node keeps running after its command has returned. After a failure, the exit is forced,

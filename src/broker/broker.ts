@@ -76,7 +76,8 @@ export class Broker {
         clock,
         logger,
       });
-      // The undo steps run in reverse order. The logs close first, which stops a running compaction, and then this step waits for it.
+      // At shutdown, the steps in `undo` run in reverse order. So the logs close first, which stops a running compaction, and then this step waits for it
+      // to end.
       undo.push(() => maintenance.ended());
       undo.push(() => topics.close());
       const { groups, transactions, targets } = coordinators(topics, options, { clock, logger });

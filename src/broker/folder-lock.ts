@@ -19,7 +19,10 @@ const lockRemovalMaxMs = 5_000;
 /** The tolerance for comparing a process's age with a file's time. Systems report the age in whole seconds, and FAT rounds times to two seconds. */
 const ageErrorMs = 5_000;
 const retryMs = 50;
-/** The most attempts to take the lock. `attemptsMax * retryMs` must exceed `lockRemovalMaxMs`, so that a broker outwaits an abandoned removal. */
+/**
+ * The most attempts to take the lock. `attemptsMax * retryMs` must exceed `lockRemovalMaxMs`, so that a broker still gets the lock if another one was
+ * killed while removing a dead owner's lock.
+ */
 const attemptsMax = 200;
 
 interface Owner {
@@ -34,7 +37,7 @@ interface Owner {
  * A lock file that prevents two brokers from using the same folder. Node.js has no system file locks, so the file names its owner, and a killed
  * owner is recognized by its process id and start time.
  *
- * If several brokers start at once on a folder that is free, or whose owner is dead, exactly one gets the lock. A broker writes the file under
+ * If several brokers start together on a folder that is free, or whose owner is dead, exactly one gets the lock. A broker writes the file under
  * another name and then hard-links it to `.lock`, which fails if a lock exists. To remove a dead owner's lock, a broker first links the lock to
  * a name that contains that owner's token. It then checks that the lock still names the dead owner. This way, no broker removes the lock of the
  * next owner.
@@ -53,7 +56,7 @@ export class FolderLock {
     this.#owner = owner;
     this.#takenAtMs = clock.nowMs();
     const touch = (): void => {
-      // One missed touch does no harm.
+      // Refresh the lock file's time to show that its owner is alive. One failure does no harm, because the next refresh follows soon.
       this.#touch(clock).catch(() => {});
       this.#stopTouching = clock.after(touchEveryMs, touch);
     };
@@ -90,7 +93,8 @@ export class FolderLock {
   }
 
   async #touch(clock: Clock): Promise<void> {
-    // Never set a time before the lock was taken. If the clock was set back, the lock would otherwise look older than this process, and thus stale.
+    // Never set the file's time to before the lock was taken, even if the clock was set back. Other brokers would conclude that the lock is older than
+    // this process, and so that its owner is dead.
     const now = new Date(Math.max(clock.nowMs(), this.#takenAtMs));
     if (await this.#isOurs()) await utimes(this.#path, now, now);
   }
@@ -142,7 +146,8 @@ async function isAlive(
   }
   const started = await startTicksOf(owner.pid);
   if (owner.started !== '' && started !== '') return owner.started === started;
-  // An old lock may belong to a suspended owner. So the lock counts as stale only if the process with this id started after the last touch.
+  // The start times cannot be compared, so use the lock file's modification time, which a running owner refreshes. An old file may still belong to a
+  // suspended owner. So the owner counts as dead only if the process that now has its id started after the last refresh.
   const sinceTouchMs = await untouchedMs();
   return sinceTouchMs < untouchedStaleMs || sinceTouchMs < (await ageMsOf(owner.pid)) + ageErrorMs;
 }
@@ -157,13 +162,14 @@ async function isBeingCreated(path: string): Promise<boolean> {
 async function removeDeadLock(path: string, dead: Owner | undefined): Promise<boolean> {
   const claimPath = `${path}.${dead?.token ?? 'unreadable'}.dead`;
   if (!(await tryLink(path, claimPath))) {
-    // Another broker has claimed the removal. If its claim is old, that broker was killed, so delete the claim.
+    // The file at `claimPath` shows that another broker is already removing the lock. If that file is old, the broker was killed, so delete the file.
     const { ctimeMs } = await stat(claimPath).catch(() => ({ ctimeMs: Number.POSITIVE_INFINITY }));
     if (Date.now() - ctimeMs > lockRemovalMaxMs) await rm(claimPath, { force: true });
     return false;
   }
   const namesDeadOwner = async (file: string) => (await ownerOf(file))?.token === dead?.token;
-  // Without hard links, the `.dead` file is a copy, which may have been made from the next owner's incomplete lock.
+  // Check that the lock is still the dead owner's before deleting it. Check the lock file itself too, because without hard links `claimPath` is only a
+  // copy, which may have been made while a new owner was still writing its lock.
   const isSame = (await namesDeadOwner(claimPath)) && !(await isBeingCreated(path)) && (await namesDeadOwner(path));
   if (isSame) await rm(path, { force: true });
   await rm(claimPath, { force: true });

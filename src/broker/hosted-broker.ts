@@ -106,7 +106,7 @@ export class HostedBroker implements Service {
     this.#input = options.input;
   }
 
-  /** Sends the issuers to the broker. A thread that starts later gets them too. */
+  /** Updates the identity providers whose JWTs the broker accepts. The new list also applies if the broker's thread is restarted. */
   changeIssuers(issuers: readonly IssuerSettings[]): void {
     this.#input = { ...this.#input, options: { ...this.#input.options, issuers } };
     this.#send({ kind: 'issuers', issuers });
@@ -178,7 +178,7 @@ export class HostedBroker implements Service {
       });
       worker.on('exit', () => {
         reject(new FatalError('the broker ended during its start'));
-        // After a failed start, another worker may be running already.
+        // Ignore the exit of a thread that has been replaced. After a failed start, a new thread may be running already.
         if (this.#worker !== worker) return;
         const wasStarted = this.#isStarted;
         this.#isStarted = false;

@@ -42,7 +42,7 @@ async function start({ options, logLevel, lockToken }: WorkerData): Promise<Brok
 
 port.on('message', (message: ToWorker) => {
   if (message.kind === 'start') broker = start(message.data);
-  // The node has just read the issuers' key files too. If reading one fails here, the thread ends and is restarted.
+  // Changing the JWT issuers reads their key files. That should succeed, because the node has just read them. If it fails, this thread ends and is restarted.
   else if (message.kind === 'issuers') void broker.then((started) => started?.logins?.changeIssuers(message.issuers));
   else if (message.kind === 'metrics') {
     metrics.text().then(

@@ -19,8 +19,8 @@ export interface EntryColumns {
 const nested = '$included';
 
 /**
- * Chooses the columns for entries: one for each path in `fields`. If `fields` is empty, each field of the values gets a column, up to `most` fields.
- * The fields of included rows get up to `most` further columns.
+ * Chooses the columns for printing entries as a table or CSV: one for each path in `fields`. If `fields` is empty, each field that occurs in the values
+ * gets a column, up to `most` of them. The fields of the rows that --include adds get up to `most` further columns.
  */
 export function entryColumns(entries: readonly string[], fields: readonly string[], most: number): EntryColumns {
   const own = valueColumns(entries, fields, most);
@@ -30,7 +30,7 @@ export function entryColumns(entries: readonly string[], fields: readonly string
   const names = new Set<string>(own.names);
   const added = paths.map((path) => {
     const steps = JSON.parse(path) as string[];
-    // In a path of more than two steps, the second step is `$included`, which the column's name leaves out.
+    // Name the column after its path. The path of a nested include has `$included` as its second element, which is left out of the name.
     let name = (steps.length > 2 ? steps.toSpliced(1, 1) : steps).join('.');
     // Make the column name unique, because an include may have the same name as a field, such as its foreign key.
     while (names.has(name)) name += '_';
@@ -58,7 +58,7 @@ function includedPaths(entries: readonly string[]): string[] {
   const paths = [...byInclude.values()].flatMap((each) => [...each]);
   const above = (steps: string[]): string[] => steps.map((_, end) => JSON.stringify(steps.slice(0, end)));
   const parents = new Set(paths.flatMap((path) => above(JSON.parse(path))));
-  // An included row that is null leaves the columns of its fields empty, and needs no column of its own.
+  // An include that is null in some entries gets no column of its own if its fields have columns. Those columns just stay empty for these entries.
   return paths.filter((path) => filled.has(path) || !parents.has(path));
 }
 
@@ -124,7 +124,7 @@ export function memberCells(json: string, names: readonly string[]): Cells {
 function valueAt(json: string | undefined, path: readonly string[], showsEmpty = true): string | undefined {
   if (json === undefined || path.length === 0) return json;
   if (json.startsWith('{')) {
-    // For `a.b.c`, try the members `a`, `a.b.c` and `a.b` in this order, as a filter does.
+    // A member's name may contain dots. So for the path `a.b.c`, try the members named `a`, `a.b.c` and `a.b`, in the same order as a query's filter does.
     const ends = [1, ...path.slice(1).map((_, cut) => path.length - cut)];
     const members = memberCells(
       json,

@@ -13,8 +13,8 @@ export const configFileArgument = '[CONFIG_FILE]';
 
 export interface CliContext {
   /**
-   * The environment variables. In the context that a command's `run` gets, they also include the values of the flags and of CONFIG_FILE, under their
-   * variable names.
+   * The environment variables. When a command runs, this also has the options that were set by flags or in CONFIG_FILE, each under the name of its
+   * environment variable.
    */
   readonly environment: NodeJS.ProcessEnv;
   readonly stdin: Readable;

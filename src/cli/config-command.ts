@@ -105,8 +105,8 @@ export const configCommand = command({
 });
 
 /**
- * Returns a warning if the view filters rows by a JWT claim, and no index of the table supports that filter. An index supports it if the index has a
- * field that is compared with a claim, and all fields before that one are also in the view's filter.
+ * Returns a warning if the view filters rows by a JWT claim and no index can speed up that filter, so that queries may read all rows. An index helps if
+ * one of its fields is compared with a claim, and the view's filter also tests all fields that precede that one in the index.
  */
 function indexWarning({ name, indexes }: TableSettings, view: NamedView): string | undefined {
   const { claimed, tested } = view;
@@ -129,8 +129,8 @@ function accessWarnings({ accessFile: path, issuers = [], tables }: Config): str
     const { jwtLines } = new AccessList({ path, clock: systemClock, logger: loggerTo() });
     return warningsOf(jwtLines, issuers, namesIn(tables));
   } catch (error) {
-    // Without issuers, a mistake is only a warning. Earlier releases did not read the access file here, so their users may run this check on a
-    // template of the file, and that must keep working.
+    // If no JWT issuers are configured, a mistake in the access file is only a warning. Earlier releases did not check the file, so users may run this
+    // command with a mere template of it, and that must keep working.
     if (issuers.length > 0) throw error;
     return [`A node would not start with this file: ${(error as Error).message}`];
   }

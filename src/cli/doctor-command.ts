@@ -61,8 +61,8 @@ function unchecked(topic: string): (error: Error) => Problem {
 }
 
 /**
- * Returns the names of the clusters that serve the topics, so that the rights to their `NAME-members` topics can be checked. A cluster that is named
- * after one of the topics is left out, because the check of that topic includes its `-members` topic.
+ * Returns the names of the clusters of nodes that serve the topics. Each cluster uses a topic `NAME-members`, and `doctor` checks the rights to it. A
+ * cluster that is named after one of the topics is left out, because the check of that topic already covers `NAME-members`.
  */
 function clusterNames({ kafka, nodes }: Findings, topics: Examination['topics'], given: string | undefined): string[] {
   if (typeof kafka === 'string') return [];

@@ -57,7 +57,7 @@ export function faultsOf(findings: Findings, { facts: all, topics, splitKeys }: 
     ...[...topics].flatMap(([topic, description]) => {
       const owners = ownersOf(topic, facts, findings);
       const unused = typeof description === 'object' ? unusedPartitions(description, owners) : [];
-      // Added partitions are checked first, because keys in them look as if another partitioner had placed them.
+      // If the topic has added partitions that the nodes do not use yet, report only that. Keys in them would look like the work of a wrong partitioner.
       const homes = unused.length > 0 ? unused : partitionerFaults(topic, facts, owners);
       return homes.map((problem) => withKeys(problem, splitKeys?.get(topic) ?? []));
     }),
@@ -84,8 +84,8 @@ function withKeys({ problem, advice }: Problem, keys: readonly string[]): Proble
 }
 
 /**
- * Returns notes that suggest better settings for the topics, and that say when retention deletes their values. If the nodes do not allow retention,
- * there is no note on it, because `faultsOf` reports it as a problem.
+ * Returns the report's remarks that are not problems: suggestions for better settings, and when retention deletes a topic's values. Retention is mentioned
+ * only if the nodes allow it. Otherwise `faultsOf` reports it as a problem.
  */
 export function notesOf({ facts: all, topics }: Examination): string[] {
   const facts = [...all].flatMap(([id, each]) => (typeof each === 'string' ? [] : [[id, each] as const]));
@@ -111,8 +111,8 @@ export function notesOf({ facts: all, topics }: Examination): string[] {
 }
 
 /**
- * Returns whether all nodes allow retention for the topic. If a setting differs between a node's tables, the node reports a list of `TABLE:VALUE`, in
- * the order of its topics.
+ * Returns whether every node has ALLOW_RETENTION on for the topic. A node reports the setting as one value or, if its tables differ, as a list of
+ * `TABLE:VALUE` in the order of its topics.
  */
 function allowRetention(topic: string, nodes: Facts): boolean {
   const allows = ([, facts]: Facts[number]): boolean => {
@@ -306,7 +306,7 @@ function peerFaults(id: string, { peers: { known, reachable } }: NodeFacts, node
       },
     ];
   }
-  // `nodes` counts only the nodes that respond to this command. A node that does not respond is reported as a separate problem.
+  // The node should reach every other node that responds to this command. `nodes` leaves out unresponsive ones, which are reported as a separate problem.
   if (reachable >= nodes - 1) return [];
   return [
     {

@@ -87,8 +87,8 @@ async function* entryPages(flags: DumpFlags, note: (line: string) => void): Asyn
 }
 
 /**
- * Returns the scan's next page, which begins after the key `after`. `position` is the position of the first page, or '' for the first request. A node
- * refuses that position if the table's topic has changed, so a dump never mixes two topics.
+ * Fetches the next page of the table's scan, which begins after the key `after`. `position` has the offsets that the node reported with the first page, or
+ * '' for the first request. The node refuses these offsets if the table's topic has changed since, so a dump never mixes two topics.
  */
 async function scanPage(flags: DumpFlags, after: Buffer | undefined, position: string): Promise<string> {
   const query = { after, where: flags.where, limit: pageEntries, consistency: position === '' ? undefined : 'session' };
@@ -117,7 +117,7 @@ function dumpEntry(entry: ReadonlyMap<string, string>, isStoredAsText: boolean):
   return { key, json: object ?? compact(json), isText: object !== undefined };
 }
 
-/** Returns the text if it is valid, compact JSON, which `load` would write back unchanged. Returns undefined otherwise. */
+/** Returns the text if it is valid JSON without extra whitespace, or else undefined. Only such text is unchanged after a dump and a `load`. */
 function compactObject(text: string): string | undefined {
   try {
     JSON.parse(text);

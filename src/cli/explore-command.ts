@@ -104,7 +104,7 @@ export const exploreCommand = command({
   },
 });
 
-/** Returns a logger for a command whose standard output has only results. */
+/** Returns a logger that passes its messages to `note`, which prints them on stderr. Standard output then has only the command's results. */
 export function noteLogger(level: Parameters<typeof jsonLogger>[0], note: CliContext['note']): Logger {
   return jsonLogger(level, (json) => note(`bitacora: ${JSON.parse(json).msg}`));
 }
@@ -126,8 +126,8 @@ export function readerSetUp(values: ValuesOf<typeof readerOptions>, { environmen
 }
 
 /**
- * Parses the options again to include the positional argument `kafka`. It counts as --kafka-config-file if it names a file, and as --broker-list
- * otherwise. The other flags need not be passed, because the context's environment already has them as variables.
+ * Returns the command's options, including its positional argument `kafka`. That argument counts as --kafka-config-file if it names a file, and as
+ * --broker-list otherwise. The other flags are read from `context.environment`, which has their values as variables.
  */
 export function readWith<O extends Options>(
   known: O,

@@ -48,7 +48,7 @@ export const exportCommand = kafkaCommand({
     const start = { kind: 'positions', positions } as const;
     const stop = AbortSignal.any([interrupted(), output.closed]);
     if (follow) await readTopic(connection, topic, { start, stopsAtEnd: false }, sink, stop);
-    // With --follow, this second read exports the remaining records that were written before Ctrl-C.
+    // Export up to the topic's current end. With --follow, this runs after Ctrl-C, and exports the records that had been written but not read by then.
     await readTopic(connection, topic, { start, stopsAtEnd: true }, sink, follow ? output.closed : stop);
     await output.flush();
     if (output.closed.aborted) throw new FatalError('the export is incomplete: its reader has stopped');

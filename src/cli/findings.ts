@@ -36,7 +36,7 @@ export interface Problem {
 /** One table at one node. */
 export interface NodeTable {
   readonly table: string;
-  /** The topic that reads come from. */
+  /** The topic from which the node currently serves the table. */
   readonly topic: string;
   /** The swap that is under way or has failed, if any. Its `topic` is the one that the table switches to. */
   readonly swap?: { readonly topic: string; readonly state: string; readonly reason?: string };
@@ -49,6 +49,6 @@ export interface NodeTable {
 export interface NodeSkipped {
   readonly summary: string;
   readonly advice: string;
-  /** The number of skipped records that may have been rows. */
+  /** The number of skipped records that may have held data, and so may be missing from the table as rows. */
   readonly lost: number;
 }

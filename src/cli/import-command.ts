@@ -16,7 +16,7 @@ import { anyText } from './value-types.ts';
  * import fails.
  */
 const heldBytesMax = 256 * 1024 * 1024;
-/** The file is read in chunks of this size. With larger chunks, more records live long enough for the garbage collector to copy them. */
+/** The file is read in chunks of this size. Larger chunks would keep more records alive at a time, which makes garbage collection slower. */
 const chunkBytes = 128 * 1024;
 
 export const importCommand = kafkaCommand({
@@ -39,7 +39,7 @@ export const importCommand = kafkaCommand({
     const { append, verify } = flags;
     if (append && verify) throw new UsageError('--verify does not work with --append');
     if (path === undefined) {
-      // In a pipe, both programs get Ctrl-C. The import keeps reading, because "export --follow" then sends the rest of the export.
+      // In "export --follow | import", Ctrl-C reaches both programs. The export then still sends its remaining records, so the import keeps reading.
       const rest = 'reading the rest of the export; press Ctrl-C again to stop at once';
       interrupted().addEventListener('abort', () => note(rest), { once: true });
     } else {
@@ -104,7 +104,10 @@ class ImportTarget {
   readonly #options: ImportOptions;
   readonly #writer: RecordWriter;
   readonly #present: ReadonlyMap<number, Present>;
-  /** The partitions whose last existing record has not yet been matched with a record of the export. New records are buffered until this set is empty. */
+  /**
+   * The partitions that already had records, and for which the import has yet to confirm that the last of them came from this export. New records are
+   * buffered until this set is empty.
+   */
   readonly #unconfirmed: Set<number>;
   #held: ExportedRecord[] = [];
   #heldBytes = 0;

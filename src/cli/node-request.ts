@@ -23,7 +23,7 @@ export const nodeFlags = {
 
 export interface NodeRequest {
   readonly method?: 'PUT' | 'POST' | 'DELETE';
-  /** Whether the request changes nothing, although it has a `method`. */
+  /** Set this for a POST request that only reads. If no response arrives, the error then does not warn that the request may have taken effect. */
   readonly isRead?: boolean;
   /** The part of the path after `/rpc`. */
   readonly path?: string;

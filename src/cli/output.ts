@@ -66,7 +66,7 @@ export class Output {
   /** Resolves once all written data has been passed to the operating system. */
   async flush(): Promise<void> {
     this.#check();
-    // Skip the flush if nothing was written. Even the empty write below can fail, and that must not end a server that only logs.
+    // Skip the flush if nothing was written. The flush is an empty write, which can fail too. That must not end a server that never used this stream.
     if (this.closed.aborted || !this.#hasWritten) return;
     await new Promise<void>((resolve) => {
       this.closed.addEventListener('abort', () => resolve(), { once: true });

@@ -8,8 +8,8 @@ import { escaped } from './escapes.ts';
 /** The most fields that get a column. A limit is needed because values that are maps may have different field names in each row. */
 export const columnsMax = 100;
 /**
- * The width to which cells other than numbers are truncated on a terminal. In a pipe or a file, cells are not truncated, but a cell of more than
- * twice this width does not widen its column.
+ * The widest that a cell may be on a terminal. Longer cells are truncated, except numbers. In a pipe or a file, nothing is truncated. There, a cell of
+ * more than twice this width sticks out of its column instead of widening it.
  */
 const cellWidthMax = 40;
 const missing = '-';
@@ -107,7 +107,7 @@ export function cut(text: string, width: number): string {
   return `${kept}…`;
 }
 
-/** Returns the number of columns that the text takes on a terminal. For a very long text, the result is too low, but still above the limits in this file. */
+/** Returns how many terminal columns the text takes. Very long text is measured only in part, which still shows that it is too wide for a cell. */
 export function widthOf(text: string): number {
   if (ascii.test(text)) return text.length;
   return charactersOf(text).reduce((sum, character) => sum + (wide.test(character) ? 2 : 1), 0);

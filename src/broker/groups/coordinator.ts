@@ -65,7 +65,7 @@ export interface GroupListing {
 }
 
 export interface GroupDescription extends GroupListing {
-  /** Empty unless the group is stable. */
+  /** The name of the group's assignment strategy, such as `range`. It is empty if the group is not stable. */
   readonly protocolName: string;
   readonly members: readonly DescribedMember[];
 }
@@ -205,7 +205,7 @@ export class GroupCoordinator {
   async commitOffsets(request: CommitRequest): Promise<KafkaErrorName[]> {
     this.#assertActive();
     const outcomes = request.offsets.map((offset) => this.#checkOffset(offset));
-    // As in Kafka, the group is not checked if none of the partitions exists.
+    // As in Kafka, if none of the partitions exists, return that error without checking the client's membership in the group.
     if (outcomes.every((outcome) => outcome === 'UNKNOWN_TOPIC_OR_PARTITION')) return outcomes;
     const error = this.#checkCommit(request);
     if (error !== 'NONE') {
@@ -244,7 +244,7 @@ export class GroupCoordinator {
     const entry = this.#groups.get(groupId);
     if (entry === undefined) return undefined;
     const { group } = entry;
-    // Unless the group is stable, the members' metadata belongs to the previous protocol.
+    // Report the protocol and the members' metadata only for a stable group. During a rebalance, they may be out of date.
     const isStable = group.state === 'Stable';
     return {
       ...listingOf(entry),

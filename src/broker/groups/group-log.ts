@@ -54,7 +54,8 @@ export class GroupLog {
   /** Appends tombstones for offsets or groups, and returns the first error or NONE. After an error, a restart may bring the offsets or groups back. */
   async appendRemovals(records: readonly KeyAndValue[]): Promise<KafkaErrorName> {
     const appended: Promise<KafkaErrorName>[] = [];
-    // Start all appends before the first `await`. Otherwise a later commit could precede its offset's tombstone in the log, and be lost.
+    // Start all appends before the first `await`. Otherwise a new commit could reach the log before the tombstone for the same key, which would then
+    // delete it.
     for (let start = 0; start < records.length; start += removalBatchRecords) {
       appended.push(this.append(records.slice(start, start + removalBatchRecords)));
     }

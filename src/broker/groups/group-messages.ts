@@ -34,7 +34,7 @@ export interface JoinRequest {
   readonly protocols: readonly Protocol[];
   /** Whether the client understands MEMBER_ID_REQUIRED, which gives it a member id and asks it to join again with that id (KIP-394). */
   readonly knowsMemberIds: boolean;
-  /** Whether the client can be the leader without assigning partitions again (KIP-814). */
+  /** Whether the client understands `skipAssignment`, which tells a restarted leader to keep the current assignment of partitions (KIP-814). */
   readonly canSkipAssignment: boolean;
 }
 

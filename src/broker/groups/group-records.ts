@@ -70,7 +70,10 @@ const groupValue = message(
   },
 );
 
-/** The version of the values that the broker writes. As in Kafka, it is the last one without tagged fields, which old brokers can read (KIP-915). */
+/**
+ * The version in which the broker writes record values. As in Kafka, it is the last version without tagged fields, so that old brokers can read it
+ * (KIP-915).
+ */
 const writtenVersion = 3;
 /** The only version of an offset's value that has a field for the expiry time. */
 const expiringVersion = 1;

@@ -33,14 +33,17 @@ export interface GroupTimes {
   readonly newMemberJoinTimeoutMs: number;
 }
 
-/** The error for a member's waiting request when the member sends a new one. A member waits in only one request at a time. */
+/** A member may have only one request waiting at a time. If it sends a new one, the earlier request fails with this error. */
 const superseded = 'REBALANCE_IN_PROGRESS';
 
 type JoinWaiter = (reply: JoinReply) => void;
 
 interface JoinTimer {
   readonly atMs: number;
-  /** The current step of the initial rebalance delay, and how much longer the group may wait after that step. Set only if the group was empty. */
+  /**
+   * Set only for the first rebalance of a group that was empty, which waits in rounds for more members. `delayMs` is the length of the current round, and
+   * `remainingMs` limits the further rounds.
+   */
   readonly initial: { readonly delayMs: number; readonly remainingMs: number } | undefined;
 }
 
@@ -156,7 +159,7 @@ export class Group {
     return nextMs === Infinity ? undefined : nextMs;
   }
 
-  /** Handles a join, and calls `reply` at once or later. A new member gets `newMemberId`. */
+  /** Handles a member's request to join. Calls `reply` with the response, either before it returns or later. A new member gets the id `newMemberId`. */
   join(request: JoinRequest, newMemberId: string, nowMs: number, reply: JoinWaiter): void {
     const { memberId, groupInstanceId } = request;
     const protocols = distinctProtocols(request.protocols);
@@ -200,7 +203,7 @@ export class Group {
     );
     const { generationId } = this;
     this.#log(this.#snapshot(assignments), (outcome, nowMs) => {
-      // The assignment is outdated if somebody joined or left meanwhile.
+      // Discard the assignment if a member joined or left while it was being written to the log, because it no longer fits the group.
       if (this.#state !== 'CompletingRebalance' || generationId !== this.#generationId) return;
       this.#assign(assignments, outcome, nowMs);
     });
@@ -267,7 +270,7 @@ export class Group {
 
   #rejoin(request: JoinRequest, nowMs: number, reply: JoinWaiter): void {
     const { memberId, groupInstanceId } = request;
-    // Only members without an instance id get pending member ids.
+    // A new dynamic member joins a second time with the id that its first attempt got (KIP-394). Static members skip that step.
     if (groupInstanceId === null && this.#pendingMembers.delete(memberId)) {
       this.#admit(request, memberId, nowMs, reply);
       return;
@@ -328,7 +331,8 @@ export class Group {
       });
       return;
     }
-    // Rebalance, because the protocol has changed, or because the leader may be assigning partitions to the member's old id.
+    // The group must rebalance if it would now choose another protocol. It must also do so if it is not stable, because the leader may be assigning
+    // partitions to the member's old id.
     this.#rebalance(nowMs);
   }
 
@@ -415,7 +419,7 @@ export class Group {
       this.#protocolName = undefined;
       this.#enter('Empty');
       this.#topics = this.#subscribedTopics();
-      // If the write fails, a restart restores the old members, and their sessions expire.
+      // Log that the group is empty. A failed write does no harm: a restart would restore the old members, and remove them when their sessions expire.
       this.#log(this.#snapshot(), () => {});
       return;
     }
@@ -481,9 +485,10 @@ export class Group {
     }
     const reply = this.#generationFor(next);
     const isLeader = this.#members.leaderId === next.id;
-    // The session may have expired during the write.
+    // Restart the member's session timeout, because it may have run out while the group's state was being written to the log.
     this.#extendSession(next, nowMs);
-    // A client that cannot skip the assignment must not learn that it is the leader, so the reply names its old id as the leader.
+    // Keep a restarted leader from assigning the partitions again. A newer client is told to skip that step. An older client has no such flag, so the
+    // reply names its old id as the leader, which makes it act as an ordinary member.
     if (canSkipAssignment) completeJoin(next, { ...reply, skipAssignment: isLeader });
     else completeJoin(next, { ...reply, leader: isLeader ? old.id : reply.leader, members: [] });
   }
@@ -510,7 +515,7 @@ export class Group {
     if (sessionDeadlineMs === undefined || sessionDeadlineMs > nowMs) return;
     if (this.#members.get(member.id) !== member) return;
     member.sessionDeadlineMs = undefined;
-    // The member is waiting for this group, so it is alive. The reply extends its session.
+    // Keep a member whose request the group has not answered yet, because it cannot send heartbeats while it waits. The reply restarts its session timeout.
     if (!member.isNew && (member.join !== undefined || member.sync !== undefined)) return;
     this.#dismissMember(member);
     this.#rebalanceAfterLeave(nowMs);

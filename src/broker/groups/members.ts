@@ -25,7 +25,10 @@ export interface Member {
   join: ((reply: JoinReply) => void) | undefined;
   /** Replies to the member's sync request. It is set only while that request waits. */
   sync: ((reply: SyncReply) => void) | undefined;
-  /** When the member is removed unless it sends a request. It is undefined if the deadline passed while the member waited for a reply. */
+  /**
+   * The time at which the member is removed if it has sent no further request. It is undefined if that time passed while the group owed the member a
+   * reply; the reply then sets a new deadline.
+   */
   sessionDeadlineMs: number | undefined;
 }
 

@@ -13,7 +13,10 @@ export interface CommittedOffset {
   readonly expiresAtMs: number | undefined;
 }
 
-/** A committed offset with its `position` in the order of the log. Of two commits, the later position wins, whichever transaction ends last. */
+/**
+ * A committed offset. `position` says where its record stands in the order of the log. Of two commits for a partition, the one with the higher position
+ * wins, even if its transaction ended first.
+ */
 interface Entry {
   readonly committed: CommittedOffset;
   readonly position: number;
@@ -75,8 +78,8 @@ export class OffsetTable {
   }
 
   /**
-   * Ends a producer's transaction: its offsets become visible on commit and are dropped on abort. A marker of an older epoch is ignored. An
-   * offset never replaces one that comes later in the log, since compaction would keep only the later record.
+   * Ends a producer's transaction: its offsets become visible on commit and are dropped on abort. The call is ignored if the producer epoch is outdated.
+   * An offset from the transaction does not replace one that was written to the log after it, because compaction would keep only that later record.
    */
   complete({ producerId, producerEpoch }: ProducerIdentity, isCommit: boolean): void {
     const pending = this.#pending.get(producerId);

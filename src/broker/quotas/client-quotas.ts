@@ -62,7 +62,7 @@ export class ClientQuotas {
     if (this.#table.isEmpty) for (const key of quotaKeys) this.#windows[key].clear();
   }
 
-  /** Returns the most bytes that a client can get at once, or undefined if it has no quota. */
+  /** Returns the most bytes that the client's quota allows in one burst after an idle period, or undefined if the client has no quota. */
   burstBytes(key: QuotaKey, client: QuotaClient): number | undefined {
     const applied = this.#table.appliedTo(client, key);
     return applied === undefined ? undefined : burstOf(applied.perSecond);

@@ -30,7 +30,7 @@ export interface QuotaClient {
   readonly clientId: string;
 }
 
-/** The quota that applies to a client. The traffic of all clients with the same `sharedBy` counts toward one limit. */
+/** The quota that applies to a client. `sharedBy` identifies the clients that share it: their traffic is added up and compared with one limit. */
 export interface AppliedQuota {
   readonly perSecond: number;
   readonly sharedBy: string;

@@ -9,9 +9,9 @@ interface Sample {
 }
 
 /**
- * Measures a rate over a sliding window, as Kafka's quotas do (KIP-13). Each sample sums up the amounts of one second, starting at its first
- * amount. A sample is dropped when it has not changed for the length of the whole window. Time before the first sample counts as idle, so that a
- * new client's first request does not look like a high rate.
+ * Measures a rate over a sliding window, as Kafka's quotas do (KIP-13). The window is a list of samples. A sample begins when an amount is added, and sums
+ * up all amounts of the following second. It is dropped once it has not changed for the length of the window. Time before the first sample counts as idle,
+ * so that a new client's first request does not look like a high rate.
  */
 export class RateWindow {
   /** The samples, oldest first. */
@@ -34,7 +34,7 @@ export class RateWindow {
     return sum / (this.spanMs(nowMs) / 1_000);
   }
 
-  /** Returns the duration over which the rate is averaged. It is at least 10 seconds: the whole window without its newest sample. */
+  /** Returns the duration over which the rate is averaged: the time since the oldest sample began, padded to at least 10 seconds. */
   spanMs(nowMs: number): number {
     this.#dropOld(nowMs);
     const elapsedMs = nowMs - (this.#samples[0]?.startMs ?? nowMs);
@@ -54,7 +54,7 @@ export class RateWindow {
   }
 }
 
-/** Returns the most bytes that a client can use at once after an idle period. */
+/** Returns the most bytes that a client can transfer in one burst after an idle period, without exceeding its quota. */
 export function burstOf(perSecondMax: number): number {
   return perSecondMax * (samplesMax - 1);
 }

@@ -16,11 +16,11 @@ export interface BrokerAccessOptions extends Omit<LoginsOptions, 'list'> {
   readonly topicsInUse: TopicsInUse;
 }
 
-/** The client's name, and the key of its entry in the access file. */
+/** A client that has logged in: its name, and the key by which its rights are looked up in the access file. */
 export interface Login {
   readonly name: string;
   readonly key: string;
-  /** The client's token. It is set only if the client has logged in by the claims of a JWT. */
+  /** The JWT with which the client logged in. It is absent if the client logged in by any other means than a JWT's claims. */
   readonly token?: Token;
 }
 

@@ -64,7 +64,7 @@ export const needsByApi: Readonly<Record<string, Needs>> = {
   DescribeTransactions: { transaction: true },
   // The response has only the transactions that the client may use.
   ListTransactions: {},
-  // The broker does not support these two APIs, so every client gets an error.
+  // The next two APIs need no rights, because the broker does not support them and returns an error to every client.
   ConsumerGroupHeartbeat: {},
   ConsumerGroupDescribe: {},
   ListConfigResources: { cluster: true },

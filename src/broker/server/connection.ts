@@ -44,7 +44,7 @@ const smallRequestBytesMax = 2 * 1024 * 1024;
 const anonymousRequestBytesMax = 64 * 1024;
 /** The connection stops reading from its socket while more than this many requests are queued. */
 const waitingMax = 64;
-/** While it handles a request, the connection stops reading if the queued requests, including an incomplete one, exceed this many bytes. */
+/** The most bytes of further requests, complete or not, that a connection buffers while it handles a request. Above this, it stops reading its socket. */
 const waitingBytesMax = 1024 * 1024;
 
 interface Response {
@@ -143,7 +143,7 @@ export class Connection implements RequestHolder {
     const heldBytes = this.#frames.heldBytes + this.#waitingBytes;
     const { missingBytes } = this.#frames;
     const hasMemory = memory.hold(this, { heldBytes, missingBytes, arrivedBytes: this.#arrivedBytes });
-    // A paused socket resumes only at half the limits. Otherwise it would pause and resume with every request.
+    // Resume a paused socket only when the queue has shrunk to half its limits. Otherwise the socket would pause and resume with every request.
     const part = socket.isPaused() ? 1 / 2 : 1;
     const isCrowded = this.#waiting.length > waitingMax * part || heldBytes > waitingBytesMax * part;
     if (!hasMemory || (this.#isBusy && isCrowded)) socket.pause();

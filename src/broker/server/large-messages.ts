@@ -12,7 +12,7 @@ interface Layout {
   readonly isFlexible: boolean;
   /** The untagged fields of this version, in wire order. For an array of structures, `element` is the layout of one structure. */
   readonly placed: readonly { name: string; preset: unknown; codec: Codec; element: Layout | undefined }[];
-  /** The codec for all other fields. It handles the tagged fields, and supplies defaults for the fields that this version lacks. */
+  /** The codec for the fields that are not in `placed`. It handles the tagged fields, and supplies defaults for the fields that this version lacks. */
   readonly rest: Codec;
 }
 

@@ -2,9 +2,9 @@ import type { Clock } from '../../runtime/clock.ts';
 
 /** A connection with incomplete requests, or with requests that wait for earlier ones. */
 export interface RequestHolder {
-  /** Whether an earlier request is being handled, so that the next ones have to wait anyway. */
+  /** Whether the connection is still handling an earlier request. If so, it could not start on its next request even if that were complete. */
   readonly isBusy: boolean;
-  /** Makes the connection call `hold` again, and then pause or resume its socket according to the result. */
+  /** Tells the connection to check again whether it may read. It calls `RequestMemory.hold`, and pauses or resumes its socket according to the result. */
   steer(): void;
   close(): void;
 }
@@ -19,8 +19,8 @@ interface Holding {
 
 const heldBytesMax = 8 * 1024 * 1024;
 /**
- * The hard limit for the buffered request bytes of all connections. Above it, the connection with the most bytes is closed. That connection's
- * own bytes do not count, since one request may be as large as a topic allows. The limit is higher than `heldBytesMax` because each of
+ * The hard limit for buffered request bytes. If all connections but the largest exceed it together, the largest is closed. The largest is left out of the
+ * sum because a single request may be as large as a topic allows. The limit is higher than `heldBytesMax`, at which reading only pauses, because each of
  * thousands of connections may buffer a small part of a request.
  */
 const heldBytesLimit = 64 * 1024 * 1024;
@@ -29,16 +29,21 @@ const checkEveryMs = 1_000;
 const bytesPerCheckMin = 64 * 1024;
 
 /**
- * Limits the total memory of incomplete and queued requests on all connections. Otherwise a few clients could exhaust the memory by sending most
- * of a large request and never the rest. When the memory is full, connections that buffer bytes are paused, except the one whose request lacks
- * the fewest bytes. That connection is closed if it sends too slowly while others wait.
+ * Limits the total memory of incomplete and queued requests on all connections. Otherwise a few clients could exhaust the memory by sending most of a
+ * large request and never the rest.
+ *
+ * When the memory is full, the connections with buffered bytes are paused. Only the one whose request is closest to complete keeps reading, so that memory
+ * gets freed. If it sends too slowly while others wait, it is closed.
  */
 export class RequestMemory {
   readonly #clock: Clock;
   readonly #holdings = new Map<RequestHolder, Holding>();
   readonly #waiting = new Set<RequestHolder>();
   #heldBytes = 0;
-  /** The received bytes of each connection at the last check, used to detect slow senders. A connection is removed when it has to wait for memory. */
+  /**
+   * How many bytes each connection had received at the last periodic check, to detect slow senders. A connection that is paused for lack of memory is
+   * removed, because its slowness is not its fault.
+   */
   #checked = new Map<RequestHolder, number>();
   #cancelCheck: (() => void) | undefined;
 
@@ -46,7 +51,10 @@ export class RequestMemory {
     this.#clock = clock;
   }
 
-  /** Records how many bytes a connection buffers, and returns whether it may keep reading. If not, its `steer` is called when it may resume. */
+  /**
+   * Records how many bytes a connection has buffered, and returns whether it may keep reading its socket. If not, `holder.steer` is called once it may
+   * resume.
+   */
   hold(holder: RequestHolder, holding: Holding): boolean {
     const { heldBytes } = holding;
     this.#heldBytes += heldBytes - (this.#holdings.get(holder)?.heldBytes ?? 0);

@@ -4,9 +4,12 @@ import { writeInt64 } from '../../kafka/protocol/wire.ts';
 export interface AbortedTransaction {
   readonly producerId: number;
   readonly firstOffset: number;
-  /** The offset of the marker. */
+  /** The offset of the transaction's abort marker. */
   readonly lastOffset: number;
-  /** The log's last stable offset just after the marker was written. No later entry's transaction starts before this offset, so a search can stop here. */
+  /**
+   * The log's last stable offset just after the abort marker was written. The transactions of later index entries all start at or after this offset, so a
+   * search for transactions that start before it can stop at this entry.
+   */
   readonly lastStableOffset: number;
 }
 

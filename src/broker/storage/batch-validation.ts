@@ -14,7 +14,7 @@ import type { LogConfig } from './log-types.ts';
 
 /** The size limit of a batch after decompression. A batch that is decompressed for validation is refused if it is larger, to protect the memory. */
 const unpackedBytesMax = 64 * 1024 * 1024;
-/** The most records in a batch, because a batch is checked or compacted in a single turn of the event loop. */
+/** The most records that a batch may have. Checking or compacting a batch blocks the event loop, so this limits how long other clients wait. */
 const batchRecordsMax = 500_000;
 const magicAt = 16;
 const noTimestamp = -1;
@@ -141,7 +141,7 @@ function checkClaims(header: BatchHeader, { messageTimestampType }: LogConfig): 
   if (maxTimestampMs < -1 || !Number.isSafeInteger(maxTimestampMs)) {
     throw new KafkaError('INVALID_TIMESTAMP', `Timestamp ${maxTimestampMs} is invalid.`);
   }
-  // The timestamps of records are relative to the base timestamp, and compaction must be able to write them again.
+  // Refuse a base timestamp that JavaScript cannot hold exactly. The records' timestamps are relative to it, so compaction could not rewrite them correctly.
   if (!Number.isSafeInteger(baseTimestampMs)) {
     throw new KafkaError('INVALID_TIMESTAMP', `Timestamp ${baseTimestampMs} is invalid.`);
   }

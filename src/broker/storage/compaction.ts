@@ -27,9 +27,12 @@ export interface CompactionJob {
   readonly config: LogConfig;
   readonly producers: ProducerStates;
   readonly isStopping: () => boolean;
-  /** Replaces the segments `old` with the result of `swap`, in one turn of the event loop. */
+  /**
+   * Calls `swap`, which renames the new segment files into place, and replaces the segments `old` with its result. It is synchronous, so no reader sees a
+   * mix.
+   */
   readonly replace: (old: readonly Segment[], swap: () => Swapped) => void;
-  /** Notes that everything before `offset` is compacted. */
+  /** Tells the log that everything before `offset` has been compacted. */
   readonly noteClean: (offset: number) => void;
 }
 
@@ -92,7 +95,7 @@ export function isDirtyEnough(
  * the uncompacted part of the log. It then rewrites all segments up to the end of that part, without the older records of those keys. Offsets do
  * not change. Compaction yields to other work every few hundred KB.
  *
- * Records of aborted transactions are removed at once. Tombstones, and markers whose transaction has no records left, are removed later: the
+ * Records of aborted transactions are removed right away. Tombstones, and markers whose transaction has no records left, are removed later: the
  * first compaction that sees them sets their delete horizon, the time from which they may be removed (KIP-534).
  *
  * Some batches are kept even if all their records are removed. One is the last batch of each producer, from which a restart reads the producer's
@@ -215,7 +218,10 @@ async function scanSegment(segment: Segment, visit: (batch: ScannedBatch) => unk
   }
 }
 
-/** One pass of compaction. It rewrites the segments up to the offset where the map of keys ends, without their outdated records. */
+/**
+ * Rewrites the segments up to `endOffset` without their outdated records. `map` has the last offset of each key up to there. If the keys do not fit into
+ * one map, a compaction needs several such passes.
+ */
 class CleaningPass {
   readonly #job: CompactionJob;
   readonly #map: OffsetMap;
@@ -257,7 +263,8 @@ class CleaningPass {
         return { segments, left: swapSegments(segments, old) };
       });
     } catch (error) {
-      // Remove the output files, since the next attempt uses the same names. After a failed swap, the next start cleans up instead.
+      // Delete the output files, since the next attempt uses the same names. If they have begun to replace the old segments, leave them for the next start
+      // to sort out.
       if (!hasBegun) await this.#discard(output);
       throw error;
     }
@@ -336,7 +343,10 @@ class CleaningPass {
     }
   }
 
-  /** Removes the records of a batch, and the batch itself unless its offsets or sequences are still needed. */
+  /**
+   * Drops a batch whose records are all obsolete. An empty batch stays in its place if it is the last of the compacted range, to keep the end offset, or
+   * the last of its producer, to keep the sequence numbers.
+   */
   #remove(header: BatchHeader, output: CompactionOutput): void {
     const isNeeded =
       header.lastOffset + 1 === this.#endOffset || (header.producerId >= 0 && this.#job.producers.isLastOf(header));

@@ -69,7 +69,7 @@ export function oldestSegments<Log extends Omit<DeletableLog, 'dropOldestSegment
   return chosen;
 }
 
-/** Returns the size and time of each segment. A log drops its segments in order, so no segment counts as older than the one before it. */
+/** Returns each segment's size, and the time by which it is ranked for deletion. The times never decrease, because a log must delete its segments in order. */
 function inOrder(segments: readonly SegmentFacts[]): { bytes: number; atMs: number }[] {
   let atMs = Number.NEGATIVE_INFINITY;
   return segments.map((segment) => {

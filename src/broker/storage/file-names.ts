@@ -5,7 +5,7 @@ export const timeIndexSuffix = '.timeindex';
 export const transactionIndexSuffix = '.txnindex';
 export const snapshotSuffix = '.snapshot';
 export const leaderEpochsFile = 'leader-epoch-checkpoint';
-/** Marks the incomplete output of a compaction. It is appended to another suffix. */
+/** The suffix of a file that a compaction is still writing. It follows the file's usual suffix, as in `.log.cleaned`. */
 export const cleanedSuffix = '.cleaned';
 /** Marks the complete output of a compaction that has yet to replace the old segments. */
 export const swapSuffix = '.swap';

@@ -36,7 +36,7 @@ export class LeaderEpochs {
     return true;
   }
 
-  /** Returns the largest epoch up to `epoch`, and the offset where it ends. As in Kafka, both are -1 if the epoch is unknown. */
+  /** Returns the latest leader epoch that is not above `epoch`, and the offset at which it ends. As in Kafka, both are -1 if the epoch is unknown. */
   endOffsetFor(epoch: number, logEndOffset: number): { leaderEpoch: number; endOffset: number } {
     const latest = this.#starts.at(-1);
     if (epoch < 0 || latest === undefined || epoch > latest.epoch) return { leaderEpoch: -1, endOffset: -1 };

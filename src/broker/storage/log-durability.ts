@@ -20,8 +20,8 @@ export interface ChangingLog {
 }
 
 /**
- * Forces a log to the disk, and writes two kinds of files that speed up the next start. A snapshot has the producers' state at the start of a
- * segment. The manifest lists the segments that recovery need not scan.
+ * Forces a log to the disk, and writes two kinds of files that let the next start skip scanning it. A snapshot file stores the state of the producers at
+ * the start of a segment. The manifest file lists the segments that are known to be complete.
  */
 export class LogDurability {
   readonly #folder: string;
@@ -75,8 +75,8 @@ export class LogDurability {
   }
 
   /**
-   * Replaces the manifest without forcing it to the disk, so a power cut may restore an older one or none. `without`
-   * lists segments to leave out.
+   * Rewrites the manifest synchronously, and leaves out the segments in `without`. The file is not forced to the disk, so after a power cut there may be
+   * an older manifest or none.
    */
   saveNow(without: readonly Segment[] = []): void {
     replaceFile(join(this.#folder, manifestFile), this.#manifestText(without));
@@ -96,7 +96,7 @@ export class LogDurability {
     return this.#checkpoints;
   }
 
-  /** Prevents new checkpoints and waits for the last one. */
+  /** Stops the background flushes and manifest updates that `checkpoint` starts, and waits for any that are running. */
   async stop(): Promise<void> {
     this.#isStopping = true;
     await this.#checkpoints;
@@ -147,7 +147,7 @@ export class LogDurability {
     return manifestText({ logStartOffset, cleanOffset, segments });
   }
 
-  /** Removes the snapshots that recovery no longer needs: those before the first segment that the next start may have to scan. */
+  /** Deletes the snapshot files that recovery no longer needs. It needs only those from the first segment on that the next start may have to scan. */
   async #removeSnapshots(): Promise<void> {
     const { segments } = this.#log;
     const isKnown = ({ isSynced, checksums }: Segment): boolean => isSynced && checksums !== undefined;

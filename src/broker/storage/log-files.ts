@@ -153,7 +153,8 @@ export class LogFiles implements ReadableLog, ChangingLog {
 
   replace(old: readonly Segment[], swap: () => Swapped): void {
     this.storing(() => {
-      // Remove the old segments from the manifest first. Otherwise recovery could mistake a new file for an old one with the same name and size.
+      // Remove the old segments from the manifest first. After a crash, recovery could otherwise trust an old entry for a new file with the same name and
+      // size.
       this.durability.saveNow(old);
       const { segments, left } = this.#swapOrFail(swap);
       this.#setSegments(this.segments.toSpliced(this.segments.indexOf(old[0]!), old.length, ...segments));
@@ -186,7 +187,7 @@ export class LogFiles implements ReadableLog, ChangingLog {
       try {
         active.undo();
       } catch {
-        // The end of the file is unknown now, so nothing more can be appended.
+        // The partly written batch could not be removed from the file, so the log must refuse all further appends.
         this.hasFailed = true;
       }
       throw error;
@@ -217,7 +218,7 @@ export class LogFiles implements ReadableLog, ChangingLog {
     try {
       return swap();
     } catch (error) {
-      // Some files may have been renamed; the next start completes or undoes the swap.
+      // Only some of the segment files may have been renamed, so refuse further writes. The next start completes or undoes the renaming.
       this.hasFailed = true;
       throw error;
     }

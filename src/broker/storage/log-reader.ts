@@ -67,7 +67,7 @@ interface ReadLimits {
 interface Batches {
   readonly records: Buffer;
   readonly nextOffset: number;
-  /** The log's segments at the time of the read. Their lists of aborted transactions match `records`, even if a compaction has run since. */
+  /** The log's segments at the time of the read. The aborted transactions for `records` are looked up in these, because a later compaction may drop them. */
   readonly segments: readonly Segment[];
 }
 
@@ -82,7 +82,7 @@ interface OpenSegment {
 interface Place {
   readonly segment: Segment;
   readonly position: number;
-  /** Whether the read that ended here was served from memory. If so, the next read probably will be too. */
+  /** Whether the read that ended at this position probably came from the system's page cache. If so, the next read probably will too. */
   readonly isInMemory: boolean;
 }
 
@@ -149,7 +149,7 @@ export class LogReader {
     return this.#search(open, maxTimestampMs, maxTimestampOffset);
   }
 
-  /** Notes that a segment is closed, so that its index can be evicted from memory. */
+  /** Call this when a segment stops being the active one. Its index then joins the cache of recently used indexes, from which it can be evicted. */
   noteClosed(segment: Segment): void {
     this.#keepIndex(segment);
   }
@@ -188,7 +188,7 @@ export class LogReader {
       };
       const whole = soundBatches(records, { firstOffset: segment.baseOffset, endOffset, limit, maxBytes, offsetAt });
       if (whole === undefined) throw damaged(segment, position);
-      // There is nothing to return if compaction left a gap, and the first batch after the gap reaches `limit`.
+      // Return no records if the next batch reaches `limit`, the first offset that the reader must not get. This happens after a gap that compaction left.
       if (whole.bytes === 0) return { records: nothing.records, nextOffset: offset, segments };
       this.#addHint(whole.nextOffset, { segment, position: position + whole.bytes, isInMemory });
       return { records: records.subarray(0, whole.bytes), nextOffset: whole.nextOffset, segments };
@@ -225,7 +225,7 @@ export class LogReader {
   async #open(segment: Segment): Promise<OpenSegment | undefined> {
     try {
       const index = segment.loadedIndex ?? (await segment.loadIndex());
-      // There must be no `await` between this check and opening the file.
+      // There must be no `await` between this check and opening the file, or compaction or retention could remove the file in between.
       if (!segment.isGone) {
         const handle = readHandles.acquire(segment);
         this.#keepIndex(segment);
@@ -243,7 +243,7 @@ export class LogReader {
   #positionOf(offset: number, { segment, index, fd }: { segment: Segment; index: SegmentIndex; fd: number }): number {
     const hint = this.#hints.get(offset);
     if (hint?.segment === segment && hint.position < segment.bytes) return hint.position;
-    // Start one batch earlier, which reveals whether the offset of the wanted batch is damaged.
+    // Search from at least one batch before the wanted one. The CRC does not cover a batch's offset, so only the preceding batch can show that it is damaged.
     return positionIn(fd, segment, index.positionBefore(offset - 1), offset);
   }
 
@@ -329,7 +329,7 @@ interface BatchBounds {
   readonly limit: number;
   /** The most bytes to return. Only the first batch may exceed this limit. */
   readonly maxBytes: number;
-  /** Returns the base offset of the batch that begins `at` bytes after the start of the records, even if it lies beyond their end. */
+  /** Returns the base offset of the batch that begins `at` bytes into the data that was read. If that is past the data, it looks in the file. */
   readonly offsetAt: (at: number) => number;
 }
 

@@ -14,7 +14,7 @@ export class OffsetMap {
   #slots = new Uint32Array(firstSlots);
   #count = 0;
   #offsets = new Float64Array(firstSlots / 2);
-  /** The end of each key in the arena, where the next one starts. */
+  /** The position at which each key ends in `#arena`, the buffer that holds all keys. The next key starts there. */
   #ends = new Uint32Array(firstSlots / 2);
   /** The hash of each key. Storing it saves most key comparisons in a look-up, and saves hashing the keys again when the table grows. */
   #hashes = new Int32Array(firstSlots / 2);

@@ -29,7 +29,7 @@ export interface PartitionLogOptions {
   readonly clock: Clock;
   readonly logger: Logger;
   readonly flush: FlushPolicy;
-  /** The current leader epoch. It starts at the end of the log when the log is opened. */
+  /** The current leader epoch. Opening the log records that this epoch begins at the log's end offset. */
   readonly leaderEpoch: number;
   /** Whether to open the log even if records that were on the disk are now lost. */
   readonly acceptsDataLoss?: boolean;
@@ -40,9 +40,8 @@ const producerExpirationMs = 24 * 60 * 60 * 1000;
 const noTimestamp = -1;
 
 /**
- * The log of one partition, in Kafka's file layout. `append` writes to the system's page cache and returns at once;
- * `flushed` resolves when the flush policy is met. There is one replica, so the end of the log is also the high
- * watermark.
+ * The log of one partition, in Kafka's file layout. `append` writes to the system's page cache and does not wait for the disk. `flushed` resolves when the
+ * flush policy is met. There is one replica, so the end of the log is also the high watermark.
  */
 export class PartitionLog {
   readonly #options: PartitionLogOptions;
@@ -67,7 +66,7 @@ export class PartitionLog {
     const indexIntervalBytes = (): number => (log?.config ?? options.config).indexIntervalBytes;
     const recovered = await recover({ folder, indexIntervalBytes, nowMs: clock.nowMs(), logger, acceptsDataLoss });
     log = new PartitionLog(options, recovered);
-    // As in Kafka, the previous epoch ends here, even if nothing is ever appended (KIP-101).
+    // Start the new leader epoch at the log's end. As in Kafka, this ends the previous epoch even if nothing is ever appended (KIP-101).
     log.#files.epochs.assign(options.leaderEpoch, log.#files.endOffset);
     if (log.#files.isChanged) log.#files.settleRecovered();
     return log;
@@ -113,7 +112,7 @@ export class PartitionLog {
     return !this.#isClosed && !this.#files.hasFailed && !this.#files.durability.hasFailed;
   }
 
-  /** Closed segments, oldest first. */
+  /** All segments except the active one, which takes the appends. The oldest comes first. */
   get closedSegments(): readonly SegmentFacts[] {
     return this.#files.segments.slice(0, -1).map(({ facts }) => facts);
   }
@@ -208,7 +207,7 @@ export class PartitionLog {
     return this.#files.reader.offsetOfMaxTimestamp();
   }
 
-  /** Returns the largest epoch up to `leaderEpoch`, and the offset where it ends. Both are -1 if the epoch is unknown. */
+  /** Returns the latest leader epoch of this log that is not above `leaderEpoch`, and its end offset. Both are -1 if the epoch is unknown. */
   endOffsetForEpoch(leaderEpoch: number): { leaderEpoch: number; endOffset: number } {
     return this.#files.epochs.endOffsetFor(leaderEpoch, this.#files.endOffset);
   }

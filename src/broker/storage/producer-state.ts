@@ -17,7 +17,7 @@ interface SeenBatch {
 export interface ProducerEntry {
   readonly producerId: number;
   epoch: number;
-  /** The last batches of the epoch, oldest first. */
+  /** The producer's most recent batches in its current epoch, oldest first. They are kept to detect duplicates when the producer retries. */
   batches: SeenBatch[];
   lastTimestampMs: number;
   /** When the producer last wrote, by the clock of this machine. */
@@ -31,7 +31,7 @@ export interface ProducerEntry {
 export interface CompletedTransaction {
   readonly producerId: number;
   readonly firstOffset: number;
-  /** The offset of the marker. */
+  /** The offset of the marker that ended the transaction. */
   readonly lastOffset: number;
 }
 

@@ -41,7 +41,7 @@ export interface RecoveredLog {
   readonly epochs: LeaderEpochs;
   readonly logStartOffset: number;
   readonly cleanOffset: number;
-  /** Offsets of the producers' snapshots. */
+  /** The offsets of the snapshot files. Each file stores the state of the producers at that offset. */
   readonly snapshots: readonly number[];
 }
 
@@ -89,7 +89,7 @@ class Recovery {
     await this.#scan(bases, manifest);
     const last = this.#segments.at(-1);
     const logStartOffset = Math.max(manifest?.logStartOffset ?? 0, this.#segments[0]?.baseOffset ?? 0);
-    // If the log now ends before its start offset, begin an empty log at that offset. Otherwise deleted records would come back.
+    // If recovery has left the log ending before its start offset, begin an empty log at the start offset. Otherwise deleted records would come back.
     if (last === undefined || last.nextOffset < logStartOffset) await this.#startOver(logStartOffset);
     else await last.loadIndex();
     if (this.#options.acceptsDataLoss) await this.#closeLastGap();
@@ -115,7 +115,7 @@ class Recovery {
     }
   }
 
-  /** Removes indexes without a segment, and snapshots beyond the end, which would be wrong once the log grows again. */
+  /** Deletes index files whose segment is gone. Also deletes producer snapshots for offsets past the log's end, which new appends would make wrong. */
   async #removeOrphans(): Promise<void> {
     const { folder } = this.#options;
     const bases = new Set(this.#segments.map(({ baseOffset }) => baseOffset));
@@ -141,8 +141,8 @@ class Recovery {
   }
 
   /**
-   * Replaces a lost first segment with an empty file, so that the log keeps its start. If the start moved instead, nodes would treat the
-   * lost records as deleted and drop their own copies, which are the last ones.
+   * Replaces a lost first segment with an empty file, so that the log keeps its start offset. If that offset rose, nodes would take the lost records for
+   * deleted and drop them from memory, although no other copy of them is left.
    */
   async #keepStart(manifest: Manifest | undefined): Promise<void> {
     const first = manifest?.segments.find(({ nextOffset }) => nextOffset > manifest.logStartOffset);
@@ -168,7 +168,10 @@ class Recovery {
     return first;
   }
 
-  /** If the log's last batch is lost, writes an empty batch at the last offset. Otherwise readers could never advance to the end of the log. */
+  /**
+   * If a repair has dropped the log's last batch, writes an empty batch at the last offset. Readers advance only by reading batches, so they would
+   * otherwise never reach the end offset.
+   */
   async #closeLastGap(): Promise<void> {
     const endOffset = this.#segments.at(-1)!.nextOffset;
     const filled = this.#segments.findLast(({ bytes }) => bytes > 0);
@@ -206,8 +209,8 @@ class Recovery {
   }
 
   /**
-   * Loads the latest usable snapshot of the producers, and adopts the trusted segments before it. Later segments must be scanned, because their
-   * batches change the producers' state.
+   * Restores the producers' state from the latest usable snapshot file. The `trusted` segments before that snapshot join the log without a scan. Later
+   * segments must be scanned, because their batches change the producers' state.
    */
   async #takeState(
     trusted: readonly Segment[],
@@ -224,7 +227,7 @@ class Recovery {
       if (producers === undefined) continue;
       this.#producers = producers;
       this.#epochs = epochs;
-      // Drop the epochs after the snapshot. The scan adds them again from the batches.
+      // Drop the leader epochs that start at or after the snapshot's offset. Recovery scans the batches from there on, and finds those epochs again.
       this.#epochs.cutFrom(Math.max(endOffset, manifest?.logStartOffset ?? 0));
       this.#segments.push(...trusted.slice(0, count));
       return;

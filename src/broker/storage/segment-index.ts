@@ -49,7 +49,7 @@ export class SegmentIndex {
     this.#timesLength = at + timeEntryBytes;
   }
 
-  /** Returns the position of a batch at or before the batch that has this offset. */
+  /** Returns the file position from which to scan for `offset`. It is the start of the batch with that offset, or of an earlier batch. */
   positionBefore(offset: number): number {
     const relative = offset - this.#baseOffset;
     const found = lastIndexWhere(
@@ -59,7 +59,7 @@ export class SegmentIndex {
     return found < 0 ? 0 : this.#offsets.readInt32BE(found * offsetEntryBytes + 4);
   }
 
-  /** Returns an offset before which all timestamps are below `timestampMs`. */
+  /** Returns the offset from which to scan for the first record at or after `timestampMs`. All records before that offset are older. */
   offsetBefore(timestampMs: number): number {
     const found = lastIndexWhere(
       this.#timesLength / timeEntryBytes,

@@ -62,7 +62,8 @@ function soundBatches(bytes: Buffer, facts: SegmentFacts): SoundBatch[] {
     }
     const end = at + announcedBytes(bytes, at)!;
     const batch = { at, end, baseOffset: baseOffsetAt(bytes, at), nextOffset: lastOffset + 1 };
-    // A batch's offsets must fit the manifest, unless the batch lies after `facts.bytes` and so was appended after the manifest was written.
+    // Drop a batch whose offsets go past the segment's end offset in the manifest, because they are damaged. A batch that was appended after the manifest
+    // was written is exempt.
     if (at >= facts.bytes || batch.nextOffset <= facts.nextOffset) keepInOrder(kept, batch, facts.baseOffset);
     at = end;
   }
@@ -70,8 +71,9 @@ function soundBatches(bytes: Buffer, facts: SegmentFacts): SoundBatch[] {
 }
 
 /**
- * Adds the batch to `kept` if its offsets follow the previous batch. Otherwise one of the two has a damaged base offset. The new batch
- * replaces the previous one if there is a gap before that one and the new batch follows all earlier batches. If not, the new batch is dropped.
+ * Adds the batch to `kept`, and keeps the offsets in that list ascending. If the batch overlaps the previous one, one of the two has a damaged base
+ * offset, which the CRC does not cover. The previous batch is blamed and replaced if it follows a gap in the offsets and the new batch fits in its place.
+ * Otherwise the new batch is dropped.
  */
 function keepInOrder(kept: SoundBatch[], batch: SoundBatch, firstOffset: number): void {
   const last = kept.at(-1);

@@ -40,7 +40,7 @@ export interface SegmentFacts {
   readonly bytes: number;
   /** The offset after the last batch. */
   readonly nextOffset: number;
-  /** The largest timestamp, or -1 if no batch has one. */
+  /** The largest record timestamp in the segment, or -1 if no batch has one. */
   readonly maxTimestampMs: number;
   /** The last offset of the batch with `maxTimestampMs`. */
   readonly maxTimestampOffset: number;
@@ -61,7 +61,7 @@ export interface IndexChecksums {
 /** A part of the log: a file of batches and its indexes. */
 export class Segment implements SegmentFacts {
   readonly baseOffset: number;
-  // Only the segment itself changes these public fields.
+  // The following fields are public for reading. Only the methods of this class may change them.
   bytes = 0;
   nextOffset: number;
   maxTimestampMs = -1;
@@ -155,7 +155,7 @@ export class Segment implements SegmentFacts {
     writeHandles.use(this);
   }
 
-  /** Writes bytes after the last noted batch. Call `note` afterwards, or `undo` if this throws. */
+  /** Writes a batch to the file at the segment's end. Afterwards, call `note` to make the batch part of the segment, or `undo` if this throws. */
   write(batch: Buffer): void {
     const fd = this.#openWriting();
     let written = 0;
@@ -169,7 +169,7 @@ export class Segment implements SegmentFacts {
     if (this.#writeFd !== undefined) ftruncateSync(this.#writeFd, this.bytes);
   }
 
-  /** Updates the segment's size, offsets, times and index for a batch that follows the last noted one. The index must be in memory. */
+  /** Registers a batch that is in the file as the segment's next one: updates the size, offsets, times and index. The index must be in memory. */
   note(header: BatchHeader, nowMs: number): void {
     const index = this.#index!;
     const position = this.bytes;
@@ -257,7 +257,7 @@ export class Segment implements SegmentFacts {
     else this.#closeWriting();
   }
 
-  /** Truncates the file after the last batch that was passed to `note`. */
+  /** Cuts off any bytes in the file after the segment's last valid batch, which is the last one that was passed to `note`. */
   truncateToNoted(): void {
     ftruncateSync(this.#openWriting(), this.bytes);
   }

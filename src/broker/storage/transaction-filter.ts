@@ -9,7 +9,7 @@ interface OpenAborted {
 export interface MarkerFate {
   /** Whether the transaction has no records left, so that its marker may be removed after a while. */
   readonly canGo: boolean;
-  /** The aborted transaction to add to the index of the new segment, if any. */
+  /** Set if the marker aborts a transaction of which compaction has seen batches. The new segment's transaction index must then list that transaction. */
   readonly aborted: AbortedTransaction | undefined;
 }
 

@@ -31,7 +31,7 @@ export interface TopicMetadata {
   readonly configs: Readonly<Record<string, string>>;
 }
 
-/** The version of the file format. Version 2 added quotas, so that an older broker refuses the file instead of silently dropping the quotas. */
+/** The version of the file format. It was raised to 2 for quotas, so that an older broker refuses a file with quotas instead of silently dropping them. */
 const format = 2;
 const formatWithoutQuotas = 1;
 const fileName = 'metadata.json';

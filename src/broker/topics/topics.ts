@@ -212,7 +212,8 @@ export class Topics {
           );
         });
       }
-      // Remove the id only in memory; the next change saves the list. If the broker restarts first, it just finds no files left to delete.
+      // The topic's files are gone, so take its id off the list of unfinished deletions. The list is saved only with the next change of the metadata. If
+      // the broker restarts before that, it just finds no files left to delete.
       if (isGone) {
         const deletedIds = this.#metadata.deletedIds.filter((each) => each !== id);
         this.#metadata = { ...this.#metadata, deletedIds };
@@ -274,7 +275,7 @@ export class Topics {
     return this.#inTurn(async () => this.#write({ ...this.#metadata, quotas: change(this.#metadata.quotas) }));
   }
 
-  /** Waits for running changes, then closes all logs. Later changes are refused, since a long request may outlast the broker. */
+  /** Waits for running changes to topics, then closes all logs. Later changes are refused; they can come from requests that are still running at shutdown. */
   close(): Promise<void> {
     this.#closed ??= this.#inTurn(async () => {
       for (const { name, logs } of this.#byName.values()) {
@@ -379,8 +380,8 @@ export class Topics {
     const folder = this.#folderOf(name, partition);
     const { flush, acceptsDataLoss = false, clock, logger } = this.#options;
     const owner = await topicIdIn(folder);
-    // An existing folder may be left over from a topic that was being created or deleted. If the folder's topic id is unreadable, an existing topic with
-    // that name keeps the folder.
+    // The folder may be left over from another topic whose creation or deletion was interrupted, and is then moved aside. If the topic id in the folder is
+    // unreadable, an existing topic assumes that the folder is its own.
     const known = owner === undefined || owner === id ? undefined : this.#byId.get(owner);
     if (which === 'new' && known !== undefined) throw sameFolder(known);
     const isOfAnother = owner !== undefined && (which === 'new' || (owner !== id && owner !== 'unreadable'));

@@ -14,7 +14,7 @@ import { listPartitions, type TransactionState } from './transaction-state.ts';
 /** The partitions that transactions write to. */
 export interface TransactionTargets {
   /**
-   * Appends a marker to a partition. Resolves when the marker is as durable as the flush policy demands, or at once if the partition no longer
+   * Appends a marker to a partition. Resolves when the marker is as durable as the flush policy demands, or immediately if the partition no longer
    * exists. Rejects with a `KafkaError` INVALID_PRODUCER_EPOCH if the partition knows a later epoch of the producer. After any other error, the
    * caller must retry.
    */
@@ -176,7 +176,7 @@ export class TransactionCoordinator implements Service {
     }
   }
 
-  /** Creates the state of a new transactional id. Returns undefined if the caller must first get a producer id. */
+  /** Creates the state of a new transactional id. Without `producerId`, it returns undefined, and the caller must allocate a producer id and call again. */
   #begin(id: string, producerId: number | undefined, timeoutMs: number): Transaction | undefined {
     if (producerId === undefined) return undefined;
     const transaction = Transaction.create(producerId, timeoutMs, this.#options.clock.nowMs());
@@ -257,7 +257,7 @@ export class TransactionCoordinator implements Service {
         await targets.writeMarker(target.topic, target.partition, marker);
         return [];
       } catch (error) {
-        // The partition knows a later epoch of the producer, so it has no open transaction to end.
+        // Do not retry if the partition has seen a later epoch of the producer, because this transaction is then no longer open there.
         if (error instanceof KafkaError && error.error === 'INVALID_PRODUCER_EPOCH') return [];
         logger.warn({ err: error, ...target }, 'Cannot write a transaction marker; retrying');
         return [target];

@@ -23,8 +23,8 @@ export type PartitionSet = ReadonlyMap<string, ReadonlySet<number>>;
 export interface TransactionState extends ProducerIdentity {
   readonly status: TransactionStatus;
   /**
-   * The producer id before the last InitProducerId, or -1 if there was none or it is unknown. It serves to recognize a retry of that request
-   * (KIP-360). Kafka's log format does not store it, so after a restart such a retry gets PRODUCER_FENCED.
+   * The producer id before the last InitProducerId request, or -1 if there was none or it is unknown. It lets the coordinator recognize a retry of that
+   * request (KIP-360). Kafka's log format has no field for it, so after a restart of the broker such a retry gets PRODUCER_FENCED.
    */
   readonly previousProducerId: number;
   readonly lastProducerEpoch: number;

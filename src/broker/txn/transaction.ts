@@ -20,25 +20,25 @@ export type Outcome =
   | { readonly kind: 'reply'; readonly reply: Reply }
   /** Append the state to the log, or a tombstone if it is undefined. Then call `persisted` or `notPersisted`. */
   | { readonly kind: 'persist'; readonly state: TransactionState | undefined }
-  /** Repeat the call with a new producer id; nothing has changed. */
+  /** The transaction needs a new producer id. Allocate one, and repeat the call with it. The state has not changed. */
   | { readonly kind: 'producer-id' };
 
 export interface InitRequest {
   readonly timeoutMs: number;
   /** The identity that the producer claims (KIP-360), or undefined if it has just started. */
   readonly expected: ProducerIdentity | undefined;
-  /** A new producer id. It is set when the call is repeated after the outcome `producer-id`. */
+  /** A newly allocated producer id. It is undefined at first. The coordinator sets it when it repeats a call that returned `{ kind: 'producer-id' }`. */
   readonly newProducerId: number | undefined;
 }
 
-/** A decided transaction whose markers must be written. */
+/** A transaction whose outcome, commit or abort, is final, but whose markers still have to be written to its partitions. */
 export interface Decided extends ProducerIdentity {
   readonly commit: boolean;
   readonly partitions: TransactionState['partitions'];
 }
 
 interface Pending {
-  /** The state that is being logged, or undefined if the transactional id expires. */
+  /** The new state that is being written to the log, or undefined if the transactional id has expired and is being deleted. */
   readonly next: TransactionState | undefined;
   readonly reply: Reply;
 }
@@ -57,13 +57,13 @@ const endedStatuses: readonly TransactionStatus[] = ['Empty', 'CompleteCommit', 
  * state and makes the decisions, and the coordinator does the I/O.
  *
  * A new state takes effect only when it is in the log and the coordinator calls `persisted`. Until then, other changes get
- * CONCURRENT_TRANSACTIONS, which clients retry. Fencing is the exception: the old producer is fenced at once, even if logging fails. An epoch
+ * CONCURRENT_TRANSACTIONS, which clients retry. Fencing is the exception: the old producer is fenced immediately, even if logging fails. An epoch
  * that is too high does no harm, but one that is too low would let the old producer continue.
  */
 export class Transaction {
   #state: TransactionState;
   #pending: Pending | undefined;
-  /** Whether the epoch was raised to fence a producer, but is not in the log yet. A retry then need not raise it again. */
+  /** Whether the epoch was raised in memory to fence a producer, and is not in the log yet. If logging fails, the next attempt does not raise it again. */
   #isFenced = false;
 
   constructor(state: TransactionState) {
@@ -119,7 +119,10 @@ export class Transaction {
     return this.#handOut(request, nowMs);
   }
 
-  /** Whether the producer has the current producer id, or has the previous id and has used up all epochs of that id (KIP-360). */
+  /**
+   * Whether the producer's id belongs to this transactional id. The previous producer id also counts if it was replaced for running out of epochs
+   * (KIP-360).
+   */
   #isKnownProducer({ producerId, producerEpoch }: ProducerIdentity): boolean {
     const state = this.#state;
     if (this.isNew || producerId === state.producerId) return true;
@@ -129,8 +132,8 @@ export class Transaction {
   #handOut({ timeoutMs, expected, newProducerId }: InitRequest, nowMs: number): Outcome {
     const { producerId, producerEpoch, lastProducerEpoch } = this.#state;
     const isItself = expected === undefined || this.isNew || expected.producerEpoch === producerEpoch;
-    // Detect a retry after a lost response, which gets the same response again. If another producer had started in between, `lastProducerEpoch` would be -1
-    // and would not match.
+    // A producer that sends the previous epoch is retrying after a lost response, and gets the same response again. A fenced producer cannot pass as a
+    // retry, because the start of its successor sets `lastProducerEpoch` to -1.
     const isRepeated = !isItself && expected.producerEpoch === lastProducerEpoch;
     if (!isItself && !isRepeated) return answer('PRODUCER_FENCED');
     const isExhausted = producerEpoch >= epochHandedOutMax;
@@ -236,7 +239,8 @@ export class Transaction {
   /** Aborts the open transaction and raises the epoch, so that all further requests of its producer are refused. */
   #fence(reply: Reply, nowMs: number): Outcome {
     const { producerEpoch } = this.#state;
-    // The epoch stops at `epochMax`. No producer is given that epoch, so a client that uses it has guessed it. Its transaction is still aborted.
+    // Raise the epoch, but not beyond `epochMax`. It can be that high already only if a client has guessed it, because no producer is given `epochMax`.
+    // The transaction is aborted in that case too.
     const raised = this.#isFenced ? producerEpoch : Math.min(producerEpoch + 1, epochMax);
     this.#isFenced = true;
     this.#state = { ...this.#state, producerEpoch: raised, lastProducerEpoch: noEpoch };

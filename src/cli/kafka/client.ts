@@ -22,9 +22,9 @@ interface Metadata {
 
 type MetadataCall = (wanted: { readonly topics: readonly string[] }) => { readonly response: object };
 
-// Patch kafkajs to drop topics with errors from its metadata of all topics. kafkajs asks for that metadata before most requests, so a partition
-// without a leader would otherwise fail commands about other topics. A metadata request that names topics still fails, because consumers rely on that
-// to wait for leaders.
+// Patch kafkajs so that one broken topic does not fail commands about other topics. Before most requests, kafkajs fetches the metadata of all topics, and
+// fails if any has an error, such as a partition without a leader. The patch drops such topics from that response. A metadata request for specific topics
+// still fails, because consumers rely on that to wait for leaders.
 const metadataApi = require('kafkajs/src/protocol/requests/metadata') as { protocol(version: object): MetadataCall };
 const { protocol } = metadataApi;
 metadataApi.protocol = (version) => (wanted) => {

@@ -14,14 +14,14 @@ export interface WatchedPartition {
 }
 
 /**
- * The state of a partition whose position may be stuck. It holds the position that `examine` last saw, and the timing of the checks for a record
- * after that position.
+ * Tracks a partition in which the consumer may have stopped advancing. It holds the consumer's last known position, and the timing of the requests that
+ * ask Kafka whether any record is left after it.
  */
 interface Halt {
   readonly position: number;
-  /** The time at which to check whether a record follows the position, by the monotonic clock. */
+  /** When to next ask Kafka whether a record is left after `position`, by the monotonic clock. */
   lookAtMs: number;
-  /** The time since which these checks have failed, by the monotonic clock. It is undefined if the last check did not fail. */
+  /** When the requests to Kafka about this partition began to fail, by the monotonic clock. It is undefined if the last one did not fail. */
   failsSinceMs: number | undefined;
 }
 
@@ -71,7 +71,7 @@ export class EndWatch {
     if (watched !== undefined && position > watched.position) watched.position = position;
   }
 
-  /** Whether this member has reached the end of all its partitions. */
+  /** Whether the consumer has reached the end of all partitions that are assigned to it. */
   get done(): boolean {
     return this.#assigned !== undefined && this.#unread().length === 0;
   }
@@ -95,7 +95,7 @@ export class EndWatch {
         } catch (error) {
           halt.failsSinceMs ??= startedMs;
           if (watched.position === position && clock.monotonicMs() - halt.failsSinceMs >= giveUpAfterMs) throw error;
-          // The other partitions wait for the next call, because their checks would probably take just as long to fail.
+          // After one failure, leave the other partitions for the next call. Their checks would probably fail too, each after a long wait.
           return;
         }
       }
@@ -106,7 +106,7 @@ export class EndWatch {
     const brokers = this.#brokers;
     const { errorCode, partitions } = brokers.known(topic) ?? (await brokers.metadata(topic));
     if (errorCode !== 0) throw kafkaErrorOf(errorCode, `topic ${topic}`);
-    // Like the consumer, this check waits for a leader however long that takes.
+    // A partition without a leader is no failure, because the consumer also waits for a leader indefinitely. Refresh the metadata for the next check.
     if (partitions[partition]?.leader === -1) return void (await brokers.metadata(topic));
     const admin = new TopicAdmin({ brokers, topic, clock: brokers.clock });
     if (await admin.hasRecords(partition, halt.position, end, this.#isolation))

@@ -68,7 +68,7 @@ export async function readRecords(
       await reading.run(admin, signal);
     } finally {
       await reading.close();
-      // kafkajs always needs a group. If the user did not ask for one, the temporary group is deleted.
+      // kafkajs cannot consume without a group, so the reader made a temporary one if the user named none. Delete that group.
       if (request.group === undefined) await admin.deleteGroups([reading.groupId]).catch(() => undefined);
     }
   });
@@ -193,7 +193,8 @@ class Reading {
     if (group === undefined) consumer.on(consumer.events.GROUP_JOIN, () => this.#seek());
     const reads = async (): Promise<void> => {
       await consumer.connect();
-      // Without a group, `fromBeginning` matters only if Kafka deletes records before they are read.
+      // If the user named no group, the reader seeks to its start offsets itself. `fromBeginning` then only says where to resume if Kafka deletes unread
+      // records.
       await consumer.subscribe({
         topics: [...topics],
         fromBeginning: group === undefined || start.kind === 'beginning',
@@ -203,7 +204,7 @@ class Reading {
         eachBatchAutoResolve: false,
         eachBatch: (payload) => this.#onBatch(payload, ends),
       });
-      // If reading has ended meanwhile, `close` ran before the consumer had started, so it has to run again.
+      // If reading was stopped while the consumer was starting, the earlier call of `close` came too soon to stop the consumer. So close it again.
       if (ends.aborted) await this.close();
     };
     await unlessAborted(reads(), ends);
@@ -241,8 +242,8 @@ class Reading {
   }
 
   /**
-   * Advances the watched positions to the group's committed offsets, because kafkajs resumes from those offsets without reporting it. Another member
-   * may have moved an offset, or Kafka may have deleted it.
+   * Updates the positions by which the reader detects the end from the group's committed offsets. kafkajs resumes from those offsets without reporting it.
+   * They can differ from what this reader has seen, because another member may have moved an offset, or Kafka may have deleted it.
    */
   async #followGroup(admin: Admin): Promise<void> {
     const committed = await committedOffsets(admin, this.groupId).catch(() => undefined);
@@ -256,8 +257,8 @@ class Reading {
   async #onBatch(payload: EachBatchPayload, ends: AbortSignal): Promise<void> {
     const { batch, resolveOffset, heartbeat, isRunning, isStale } = payload;
     const { topic, partition, messages } = batch;
-    // Skip records below this offset. kafkajs may deliver records that it fetched before a seek, and earlier records of the batch that contains the
-    // offset.
+    // Records below the reader's position are skipped. kafkajs may deliver such records if it fetched them before a seek, or if the position is in the
+    // middle of a batch.
     const from = this.#positions.get(keyOf(topic, partition))?.position ?? 0;
     for (let at = 0; at < messages.length; ) {
       if (ends.aborted || !isRunning() || isStale()) return;
@@ -279,7 +280,7 @@ class Reading {
 
   /** Passes the records to the sink, and sends heartbeats to the group while the sink is busy. */
   async #deliver(records: readonly LoggedRecord[], heartbeat: () => Promise<void>): Promise<void> {
-    // A failed heartbeat, as in a rebalance, can be ignored, because the next heartbeat of kafkajs fails too.
+    // Ignore a failed heartbeat, such as one during a rebalance. The next heartbeat that kafkajs sends itself fails the same way, and kafkajs handles that.
     const beating = setInterval(() => void heartbeat().catch(() => undefined), heartbeatEveryMs);
     try {
       await this.#sink(records);

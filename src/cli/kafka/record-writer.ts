@@ -175,7 +175,7 @@ export class RecordWriter {
   }
 }
 
-/** Sends a batch, and retries it after temporary errors. It gives up after `retries` retries, or if a retry could write the batch twice. */
+/** Sends a batch, and retries it after temporary errors, up to `retries` times. It gives up sooner if a retry could write the batch twice. */
 async function append(writer: PartitionWriter, records: readonly EncodableRecord[]): Promise<void> {
   let mayBeWritten = false;
   for (let failures = 0; ; ) {
@@ -185,7 +185,8 @@ async function append(writer: PartitionWriter, records: readonly EncodableRecord
     // Throttling by a quota only delays the batch, so it does not count as a failure.
     if (!(error instanceof Throttled)) failures += 1;
     mayBeWritten ||= outcome.kind === 'unknown';
-    // A batch that may have been written is not sent again with a new producer id, because Kafka would not recognize the duplicate.
+    // Decide whether to retry. A retry of the kind `anew` uses a new producer id, with which Kafka cannot detect a duplicate. So it is ruled out if the
+    // batch may already have been written.
     const mayHelp =
       outcome.kind === 'rejected'
         ? outcome.retry === 'same' || (outcome.retry === 'anew' && !mayBeWritten)

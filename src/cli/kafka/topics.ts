@@ -82,8 +82,8 @@ export async function createTopic(connection: KafkaConnection, wanted: NewTopic,
 }
 
 /**
- * Creates the topic unless it exists. If Kafka refuses a setting, the function tries to create the topic without it. So do not pass settings that the
- * user has chosen.
+ * Creates the topic if it does not exist. If Kafka refuses one of the settings, this tries again without that setting. So pass only settings that are
+ * optional, and none that the user has asked for.
  */
 export async function ensureTopic(connection: KafkaConnection, wanted: NewTopic, note: Note): Promise<void> {
   const { topic } = wanted;

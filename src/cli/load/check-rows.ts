@@ -13,8 +13,8 @@ const misfitCodes = /^(parameter_invalid|value_mismatch|value_too_large|key_\w+)
 const smallBytes = 65_536;
 
 /**
- * Checks all rows, and throws a `RowError` about the first one that the target would refuse. It also removes the file's keys from `stale`, which
- * leaves the keys to delete.
+ * Checks all rows, and throws a `RowError` about the first one that the target would refuse. With --sync, `stale` comes in with all stored keys. This
+ * function removes the file's keys from it, which leaves the keys to delete.
  */
 export async function checkRows(
   file: RowFile,
@@ -51,8 +51,7 @@ export async function checkRows(
 function checkSizes({ line, key, json }: Row, { valueBytesMax, hasValueFormat }: LoadTarget): void {
   const problem = keyProblem(key);
   if (problem !== undefined) throw misfit(line, problem);
-  // A character takes at most three bytes, so the bytes of a short value need not be counted. A value with a format is not checked here, because
-  // encoding may shrink it.
+  // Skip the size check if the value has a format, because encoding may shrink it. Also skip it if the value fits even at three bytes for each character.
   if (hasValueFormat || json.length * 3 <= valueBytesMax) return;
   const bytes = Buffer.byteLength(json.startsWith('"') ? (JSON.parse(json) as string) : json);
   if (bytes <= valueBytesMax) return;

@@ -8,9 +8,10 @@ import type { CliContext } from '../command.ts';
 export const answerWithinMs = 30_000;
 
 /**
- * Asks the user at a terminal to confirm the deletions that `loss` describes, and throws if the user declines. Without a terminal, it returns at
- * once. If the variable CI is set, it goes on after `answerWithinMs` without an answer, because scripts may run on terminals too. Otherwise it keeps
- * waiting, because the user may only have stepped away, and deletions cannot be undone.
+ * Asks the user to confirm the deletions that `loss` describes, and throws if the user says no. Without a terminal, it returns without asking.
+ *
+ * If the environment variable CI is set, it proceeds after `answerWithinMs` without an answer, because scripts may run on terminals too. Otherwise it
+ * waits indefinitely, because the user may only have stepped away, and deletions cannot be undone.
  */
 export async function confirmDeletions(
   loss: string,

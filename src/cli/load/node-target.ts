@@ -31,7 +31,7 @@ const bodyBytesMax = 1024 * 1024;
 const headers = { 'content-type': 'application/json' };
 /** The prefix for the id of a binary key, which the node shows in base64. It is half of a surrogate pair, so no valid text key can begin with it. */
 const bytesMark = '\ud800';
-/** A text that is not JSON, sent to the node as a test key and value. With the format `auto`, the response reveals whether the table has a schema. */
+/** A test key and value that is not JSON. If a table's format is `auto`, the node's response to this text reveals whether the table has a schema. */
 const probe = 'not JSON';
 
 /** Writes through a node, which converts keys and values to the formats of the table. */
@@ -86,7 +86,7 @@ export class NodeTarget implements LoadTarget {
     const ids = rows.map(({ key }) => key);
     const stored = this.#stored;
     if (!this.hasKeyFormat && (stored.size === 0 || this.#format.key === 'string')) return ids;
-    // Ask the node only about keys that the scan did not return with the same text. For the other keys, that text is already the id.
+    // A key whose text equals the id of a stored key is its own id. Ask the node only for the ids of the other keys.
     const asked = [...ids.keys()].filter((i) => !stored.has(ids[i]!));
     const shown = await this.#askKeyIds(asked.map((i) => ids[i]!));
     for (const [at, i] of asked.entries()) ids[i] = shown[at]!;
@@ -131,8 +131,8 @@ export class NodeTarget implements LoadTarget {
 
   async #findFormats(): Promise<void> {
     const { key, value } = this.#format;
-    // Returns whether the node refused the probe because of the table's format. Two errors have other causes: `access_denied` if the client may write
-    // but not read, and `parameter_unknown` from release 0.1.0, which has no dry run.
+    // Returns whether an error means that the test text `probe` does not fit the table's format. Two errors mean something else: `access_denied` comes if
+    // the client may write but not read, and `parameter_unknown` comes from release 0.1.0, which has no dry run.
     const isRefused = (error: unknown): boolean => {
       if (!(error instanceof NodeError) || error.code === undefined) throw error;
       return error.code !== 'access_denied' && error.code !== 'parameter_unknown';
@@ -142,7 +142,7 @@ export class NodeTarget implements LoadTarget {
     }
     this.hasJsonKeys = key === 'json';
     if (key === 'connect' && this.hasKeyFormat) {
-      // This tests whether the keys are JSON. The node returns ' 1' unchanged only if the keys are plain strings.
+      // Find out whether the keys are JSON by sending the key ' 1'. A node with JSON keys drops the space, and one with plain strings keeps it.
       this.hasJsonKeys = await this.#askKeyIds([' 1']).then(([id]) => id !== ' 1', isRefused);
     }
     if (!['string', 'bytes', 'json'].includes(value)) {
@@ -151,7 +151,7 @@ export class NodeTarget implements LoadTarget {
     }
   }
 
-  /** Returns the ids of the keys. A key's id is the text that the node shows for it in a response, so this sends a batch read. */
+  /** Asks the node for the ids of the keys, by reading them in a batch. A key's id is its canonical text, which the node shows in the response. */
   async #askKeyIds(keys: readonly string[]): Promise<string[]> {
     if (keys.length === 0) return [];
     const body = Buffer.from(JSON.stringify({ keys }));

@@ -7,8 +7,8 @@ const cure =
   'Set KEY_FORMAT and SCHEMA_REGISTRY_URL as the nodes have them, or KEY_FORMAT=string if keys are plain text. Nothing was written';
 
 /**
- * Returns the keys of the rows that have to be written again after the deletions. `load --topic` cannot ask the nodes for their KEY_FORMAT, so a
- * deleted key may be another spelling of a key in the file, such as `1.0` and `1`. The tombstone would then hide the row that was just written.
+ * Finds the rows that the deletions of --sync could hide by accident, and returns their keys, so that they can be written again afterwards. `load --topic`
+ * cannot ask the nodes for their KEY_FORMAT. So it may delete the key `1.0` and write the key `1`, which the nodes may treat as the same key.
  *
  * Throws if writing the row again would not help. That is the case if the nodes may use binary keys and so cannot read the file's keys, or if the
  * tombstone would get a later timestamp than the row.
@@ -20,7 +20,7 @@ export async function keysWithOtherSpellings(
   stale: ReadonlySet<string>,
   { hasRegistry, isDatedAhead }: KeyDoubt,
 ): Promise<ReadonlySet<string>> {
-  // The key format `connect` understands the most spellings: any JSON, with or without the envelope of Kafka Connect.
+  // Decode the keys with the format `connect`, because it recognizes the most ways to write a key: any JSON, with or without Kafka Connect's envelope.
   const values = tableFormat({ topic: '', key: 'connect', value: 'auto', registry: undefined }).keyValues!;
   const keys = [...stale].map((id) => Buffer.from(id, 'latin1'));
   if (!hasRegistry && keys.some((key) => key[0]! < 2)) {
@@ -28,8 +28,8 @@ export async function keysWithOtherSpellings(
       `--sync would delete keys that are numbers in binary or name a schema, and so may be those of the file. ${cure}`,
     );
   }
-  // This first pass registers every key with `valueOf`. The keys' values are collected in a second pass, because they may change until `valueOf` has
-  // seen all keys.
+  // `valueOf` learns from each key that it decodes, such as the order of its fields, and that can change its result for other keys. So pass it all keys
+  // first, and collect the results afterwards.
   const known = keys.filter((key) => typeof values.valueOf(key) === 'string');
   const staleValues = new Set(known.map((key) => values.valueOf(key, false)));
   const aheadByValue = new Map(known.filter(isDatedAhead).map((key) => [values.valueOf(key, false), key]));

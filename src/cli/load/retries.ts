@@ -28,7 +28,7 @@ export class Retries {
   readonly #backoff = new Backoff(50, 2_000);
   #untilMs: number | undefined;
 
-  /** Waits until the next attempt is due, and returns true. Returns false at once if `patienceMs` has passed since the first call. */
+  /** Waits until the next attempt is due, and returns true. Returns false without waiting if `patienceMs` has passed since the first call. */
   async next(): Promise<boolean> {
     this.#untilMs ??= performance.now() + patienceMs;
     if (performance.now() > this.#untilMs) return false;

@@ -1,6 +1,6 @@
 /** A row to write. */
 export interface Entry {
-  /** The key's text, as in the HTTP parameter `key`. In a deletion, it is an id from `storedKeys`. */
+  /** The key's text, as in the HTTP parameter `key`. For a deletion, it is the key in the form that `LoadTarget.storedKeys` returned. */
   readonly key: string;
   /** The value as JSON, or null to delete the key. */
   readonly json: string | null;
@@ -17,7 +17,10 @@ export interface Failure {
 
 export interface KeyDoubt {
   readonly hasRegistry: boolean;
-  /** Returns whether the key has a record with a future timestamp. The key's tombstone then wins over rows that are written to other partitions now. */
+  /**
+   * Returns whether the key has a record with a future timestamp. A tombstone for that key would count as newer than a row that is written now to another
+   * partition, and so would hide that row.
+   */
   readonly isDatedAhead: (key: Buffer) => boolean;
 }
 
@@ -29,15 +32,18 @@ export interface LoadTarget {
   /** Whether keys have a format, so that a key may be refused, or several texts may mean the same key. */
   readonly hasKeyFormat: boolean;
   /**
-   * Whether key ids are JSON. Two spellings of a key that is not stored yet, such as `1` and `1.0`, then get different ids, so the caller must
-   * compare their values.
+   * Whether the keys are JSON. A key that is not stored yet then has no single id: `1` and `1.0` get different ones. To find duplicates, the caller must
+   * compare the keys as JSON values.
    */
   readonly hasJsonKeys: boolean;
   /** Whether values may be refused for another reason than their size. */
   readonly hasValueFormat: boolean;
-  /** Is set if the nodes may treat two keys as the same although this target does not, such as `1` and `1.0`. The ids are then the bytes of the keys. */
+  /**
+   * Set if the target does not know the nodes' key format. It then compares keys by their bytes, while the nodes may treat two keys such as `1` and `1.0`
+   * as the same.
+   */
   readonly keyDoubt?: KeyDoubt | undefined;
-  /** Returns the ids of all keys that have a value. The caller may remove from the set the ids that `check` has returned. */
+  /** Returns the ids of all keys that have a value in the target. The caller may modify the set, to remove the ids that `check` returns. */
   storedKeys(): Promise<Set<string>>;
   /** Validates the rows without writing them, and returns the ids of their keys. For an invalid row, it rejects with an error whose `code` says why. */
   check(rows: readonly Entry[]): Promise<readonly string[]>;

@@ -65,7 +65,7 @@ export async function openTopic(
   return TopicLoad.open({ ...settings, topic, kafka, schemaRegistry, schemaFiles, listsKeys: flags.sync });
 }
 
-/** Returns the file's table whose settings apply to the topic, or undefined if the file has no tables. */
+/** Returns the table in the configuration file whose settings apply to the topic, or undefined if the file defines no tables. */
 function entryOf({ path, tables }: ConfigFile, topic: string, table: string | undefined): FileTable | undefined {
   if (tables === undefined) return undefined;
   const names = tables.map(({ name }) => name);

@@ -16,7 +16,7 @@ interface ProblemJson {
   readonly detail: string;
 }
 
-/** Prints the result, and again whenever it differs, until the command is interrupted. */
+/** Prints the query's result, and prints it again whenever it changes, until the command is interrupted. */
 export async function printLive(flags: QueryFlags, question: Question, context: CliContext): Promise<void> {
   const { output, interrupted } = context;
   const view = viewOf(flags, question, context);
@@ -60,7 +60,7 @@ function viewOf({ json }: QueryFlags, { kind }: Question, { output, note, enviro
   return new ResultLog(output, note, json || kind === 'count' ? '\n' : '\n\n');
 }
 
-/** Returns the lines and notes for a result. With --json, a result is one line, so that a program knows where it ends. */
+/** Formats one result of a live query as lines to print and remarks for the user. With --json, a result is one line, so that a program knows where it ends. */
 function shownOf({ json, include }: QueryFlags, question: Question, result: string, isTerminal: boolean): Shown {
   const { kind, limit } = question;
   const answer = answerOf(question, result);

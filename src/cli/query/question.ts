@@ -18,17 +18,17 @@ export interface Question {
   readonly limit: number;
   /** Returns the JSON query for the next page, given that `found` items have arrived so far. The members of `more` are added to the query. */
   body(found: number, more: object): string;
-  /** Returns the JSON to print for an entry or a group. */
+  /** Converts the JSON of an entry or a group into the JSON to print. With --zone, the time ranges of a group are converted to local time. */
   shown(item: string): string;
 }
 
-/** The parsed response to a query: one page, or a summary of several pages. */
+/** The parsed response to a query. It holds one page of the result, or the combination of several pages. */
 export interface Answer {
-  /** The JSON of each entry or group, or the count alone. */
+  /** The JSON of each entry or group. If the query asks for a count, the only item is that number. */
   readonly items: readonly string[];
   readonly after: string | undefined;
   readonly hasNotJson: boolean;
-  /** The time from which a table of records has all records. It is undefined for other tables. */
+  /** For a table with a row for each record, the time from which no record is missing. Older records may be gone. It is undefined for other tables. */
   readonly completeSince: string | undefined;
   /** The index that the node used, or undefined if it used none. */
   readonly index: string | undefined;
@@ -55,7 +55,7 @@ export async function questionOf(flags: QueryFlags): Promise<Question> {
   const where = await filterInZone(flags, given);
   const included = include === undefined ? '' : `"include":${include.json},`;
   const body = (found: number, more: object): string => {
-    // Ask for one item more than the limit, to learn whether more items match.
+    // Ask for one item more than --limit allows. If it arrives, the command can tell the user that the result was cut short.
     const page = kind === 'count' ? {} : { limit: Math.min(queryLimitMax, limit + 1 - found) };
     // The filter stays text, so that its numbers keep their digits.
     return `{"where":${where},${included}${JSON.stringify({ prefix, ...members, ...page, ...more }).slice(1)}`;
@@ -110,7 +110,7 @@ function groupOf(flags: QueryFlags): { readonly columns: readonly string[]; read
   return { columns, group: { ...(by.length > 0 && { by }), values } };
 }
 
-/** Parses the body of a response to the question. */
+/** Parses the JSON body of a node's response to the query. */
 export function answerOf({ kind, shown }: Question, json: string): Answer {
   const members = new Map(membersOf(json));
   const result = members.get(kind) ?? '';
@@ -126,8 +126,8 @@ export function answerOf({ kind, shown }: Question, json: string): Answer {
 }
 
 /**
- * Returns the notes to print for an answer: the node's hints, and warnings about values that are not JSON and about missing old records. The callers
- * add the notes about an empty or truncated result.
+ * Returns the remarks to print with a query's result: the node's hints, a warning if some values are not JSON, and a warning if old records are missing.
+ * The callers add the remarks about an empty or truncated result.
  */
 export function notesOn({ hints, hasNotJson, completeSince }: Answer): string[] {
   const said = hints.map(

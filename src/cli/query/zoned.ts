@@ -5,7 +5,7 @@ import { UsageError } from '../../runtime/options/read-options.ts';
 import { askNode } from '../node-request.ts';
 import type { QueryFlags } from './flags.ts';
 
-// With --zone, the command reads and prints times as the clocks of that zone show them.
+// This file implements --zone, with which the query command reads and prints times as the local time of that zone.
 
 interface TableJson {
   readonly table: string;
@@ -25,8 +25,8 @@ export function zoneOf(name: string): Zone {
 }
 
 /**
- * Converts the filter's times that have no UTC offset from --zone to UTC. It asks the node which fields hold times. Throws a `UsageError` if such a
- * time is compared with a field that holds neither times nor dates.
+ * Converts the local times in a filter to UTC. A local time is one without a UTC offset, and is read in the time zone of --zone. The function asks the
+ * node which fields hold times. Throws a `UsageError` if a local time is compared with a field that holds neither times nor dates.
  */
 export async function filterInZone(flags: QueryFlags, where: string): Promise<string> {
   if (flags.zone === undefined || !withoutOffset.test(where)) return where;

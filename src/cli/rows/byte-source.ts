@@ -61,7 +61,7 @@ async function openPath(path: string): Promise<FileHandle> {
   }
 }
 
-/** Copies the chunks to a temporary file. The file is unlinked at once, so that nothing is left behind however the process ends. */
+/** Copies the chunks to a temporary file. The file is unlinked right after it is opened, so that nothing is left behind however the process ends. */
 async function spool(chunks: AsyncIterable<Buffer | string>): Promise<FileHandle> {
   const fail = (error: Error): never => {
     throw new RowError(`cannot write a temporary file in ${tmpdir()} (${error.message}): set TMPDIR to another folder`);

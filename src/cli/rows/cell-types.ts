@@ -4,7 +4,7 @@ export type Decimal = 'point' | 'comma';
 
 /** Matches an integer that every JSON parser reads exactly. */
 const smallInteger = /^(?:0|-?[1-9]\d{0,14})$/;
-/** Matches a fraction that every JSON parser reads exactly, and whose decimal point cannot be a thousands separator. */
+/** Matches a short fraction such as 12.5, which every JSON parser reads exactly. Three decimals do not match, because 1.234 may mean 1234. */
 const smallFraction = /^-?(?:0|[1-9]\d{0,8})\.(?:\d{1,2}|\d{4,6})$/;
 const unsigned = /^\d+(?:\.\d+)?$/;
 const jsonNumber = /^-?(?:0|[1-9]\d*)(?:\.\d+)?(?:[eE][-+]?\d+)?$/;
@@ -14,11 +14,11 @@ const numerals: Readonly<Record<Decimal, RegExp>> = {
 };
 /** Matches cells such as `+34600123456`, `007`, `.5` and `12E3`, which are more often codes than numbers. */
 const likeCode = /^\+|^-?0\d|^-?[.,]|[eE]\d/;
-/** Matches cells such as `.097` and `1.5e10`, which look like codes but are ordinary numbers in measurements. */
+/** Matches cells such as `.097` and `1.5e10`. They also match `likeCode`, the pattern for identifiers, but are common as numbers in measured data. */
 const pointedNumber = /^-?(?:0|[1-9]\d*)?\.\d+(?:[eE][-+]?\d+)?$/;
 /** A cheap first test for numbers. Every number matches it, and most text fails at its first characters. */
 const likeNumber = /^[\s+\u2212-]*[\d.,][\d.,'’\s]*(?:[eE][-+\u2212]?\d+\s*)?$/;
-/** Matches cells such as `1.234,5` and `3,05`, which cannot be lists of integers. */
+/** Tells numbers with a decimal comma from lists of integers such as `3,5`. It matches cells that cannot be such lists, like `1.234,5` and `3,05`. */
 const unlikeList = /\d\D\d{3},|,0\d|^[-\u2212]|[eE]/;
 
 /** Matches an amount as a spreadsheet shows it, such as `$12.50`, `(3)` or `15 %`. */
@@ -70,11 +70,11 @@ export class ColumnEvidence {
   readonly rules: NumberRules;
   /** For each decimal mark, the first cell that is a number only with that mark. */
   readonly only: { point?: Example; comma?: Example } = {};
-  /** The first cell whose value depends on the decimal mark, such as 1.234, or that may not be a number at all, such as 10.100.200.250. */
+  /** The first ambiguous cell. For example, the point in 1.234 may be a decimal mark or a thousands separator, and 10.100.200.250 may be an address. */
   doubt: Example | undefined;
   /** The first cell that cannot be parsed as a number with either decimal mark. */
   word: Example | undefined;
-  /** The first cell that can be parsed as a number, but that `rules` treats as text, such as 007. */
+  /** The first cell that parses as a number but is probably an identifier, such as 007. The column's `rules` treat such a cell as text. */
   code: Example | undefined;
   /** The first fraction that has more digits than a double. */
   rounded: Example | undefined;
@@ -117,24 +117,27 @@ export class ColumnEvidence {
     return this.word !== undefined && this.word.cell.length < 40 && likeAmount.test(this.word.cell);
   }
 
-  /** Whether the column has cells that only the `ordinary` rules accept, such as NA or .5. By the `exact` rules, it would be text. */
+  /** Whether the column counts as numeric only because the lenient `ordinary` rules allow cells such as NA or .5. The `exact` rules would make it text. */
   get needsTolerance(): boolean {
     return this.rules === 'ordinary' && (this.#hasInexact || this.markers.size > 0);
   }
 
-  /** Whether a cell such as 3,05 or 1.234,5 shows that the column's commas are not list separators. */
+  /** Whether some cell, such as 3,05 or 1.234,5, proves that the column holds numbers with a decimal comma, and not lists of integers such as 3,5. */
   get rulesOutLists(): boolean {
     return this.#hasUnlikeList;
   }
 
-  /** Whether the commas are probably decimal marks and not list separators: a cell such as 3,05 proves it, or all cells have two decimals. */
+  /**
+   * Whether the column probably has decimal commas, and not lists of integers. That is so if a cell such as 3,05 cannot be a list, or if all cells have
+   * two digits after the comma.
+   */
   get showsDecimalCommas(): boolean {
     return this.only.comma !== undefined && (this.#hasUnlikeList || this.#hasOnlyCents);
   }
 
   /**
-   * An example cell that suggests version numbers, such as 1.10 in a column that also has 1.9. Real numbers would not be mixed like that, because
-   * programs write them either with a fixed number of decimals or without trailing zeros.
+   * A cell which suggests that the column holds version numbers, such as 1.10 when the column also has 1.9, or undefined if there is none. Programs do not
+   * write quantities that way: they use either a fixed number of decimals or no trailing zeros.
    */
   get version(): Example | undefined {
     return this.#hasTenths ? this.#trailingZero : undefined;

@@ -8,7 +8,10 @@ export interface CheckedRows {
   readonly keyColumns: readonly string[];
   /** Sentences for the user about what was assumed or left out, such as a title above the header. */
   readonly notes: readonly string[];
-  /** An upper bound on the bytes of any key or value. A finite bound also means that no key begins with a zero byte. It is absent if unknown. */
+  /**
+   * An upper bound on the size of any key or value, or absent if unknown. A finite bound also promises that no key begins with a zero byte. With both
+   * facts, `load` may be able to skip checking each row.
+   */
   readonly bytesMax?: number | undefined;
   readonly keys: KeySet;
   /** Reads the file again. Throws a `RowError` if it has changed since the check. */

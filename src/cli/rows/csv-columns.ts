@@ -10,13 +10,13 @@ const usualMarkers: ReadonlySet<string> = new Set('NA N/A n/a #N/A <NA> NULL nul
 const databaseMarkers = ['\\N', 'NULL'];
 export const noMarkers: ReadonlySet<string> = new Set();
 
-/** A column, with the evidence about its type that its cells have given. */
+/** A CSV column whose cells have been scanned, but whose type is not decided yet. */
 export interface SurveyedColumn extends Heading {
   readonly index: number;
   readonly isKey: boolean;
-  /** The cell texts that may mean null, such as NA. Whether they do depends on the column's final type. */
+  /** The cell texts that may mean null, such as NA. They may stay ordinary text if the column turns out not to be numeric. */
   readonly markers: ReadonlySet<string>;
-  /** The evidence from the cells. It is undefined if the column is declared with another type than number. */
+  /** The facts that the cells reveal about the column's type. It is undefined if the column has a declared type other than number. */
   readonly evidence: ColumnEvidence | undefined;
 }
 
@@ -28,7 +28,7 @@ export interface TypedColumn extends SurveyedColumn {
   readonly notes: readonly string[];
 }
 
-/** For each decimal mark, whether some column of numbers has a cell that is a number only with that mark. */
+/** The decimal marks that the file's numeric columns use. A mark counts only if some cell is a number with that mark and not with the other. */
 interface Marks {
   readonly hasPoints: boolean;
   readonly hasCommas: boolean;
@@ -38,7 +38,7 @@ interface FileFacts {
   readonly options: RowOptions;
   readonly delimiter: string;
   readonly marks: Marks;
-  /** The decimal marks found in the columns that are numeric even by the `exact` rules. */
+  /** Like `marks`, but it ignores the columns that are numeric only if cells such as NA or .5 are tolerated. */
   readonly exactMarks: Marks;
   /** The null markers in use: those of --null-value, or else those that were found in numeric columns. */
   readonly nulls: readonly string[];
@@ -53,7 +53,7 @@ interface NumberVerdict {
   readonly note?: string;
 }
 
-/** Returns the texts that may stand for null in a column that is neither a key nor part of a dump. */
+/** Returns the cell texts, such as NA, that may mean null in a column with this declared type. Do not use it for key columns or dumps. */
 export function markersOf(declared: ColumnType | undefined, { nullValues }: RowOptions): ReadonlySet<string> {
   if (declared === 'text') return noMarkers;
   if (nullValues !== undefined) return new Set(nullValues.map((marker) => marker.trim()).filter(Boolean));
@@ -68,8 +68,8 @@ export function typedColumns(
 ): TypedColumn[] {
   const numbers = columns.flatMap(({ evidence }) => (evidence?.kind === 'number' ? evidence : []));
   const hasPoints = numbers.some(({ only }) => only.point !== undefined);
-  // Decide whether a cell such as 3,5 may be a list instead of a number. Programs that write decimal commas seldom separate cells with commas, and
-  // write no decimal points.
+  // Decide whether a cell such as 3,5 may be a list of integers in this file. A file with decimal commas has no decimal points, and seldom uses the comma
+  // as its delimiter. So either of these suggests lists.
   const mayHaveLists =
     options.decimal === undefined &&
     delimiter !== ';' &&
@@ -90,7 +90,7 @@ export function typedColumns(
     const { name, type: declared, evidence } = column;
     let verdict: NumberVerdict = {};
     if (evidence?.kind === 'number') {
-      // If other columns have decimal points, the advice is --type, because --decimal comma would turn those columns into text.
+      // Choose the flag to suggest. If other columns have decimal points, suggest --type, because --decimal comma would turn those columns into text.
       const cure = hasPoints ? typedFlag('type', `${name}=number`) : '--decimal comma';
       verdict = isList(evidence)
         ? { note: `${isText(name, evidence.only.comma!)} That may be a list. If it is a number, add ${cure}.` }
@@ -134,7 +134,7 @@ function numberVerdict(name: string, evidence: ColumnEvidence, file: FileFacts):
     return { note: `${isText(name, misfit)} That is a number only with --decimal ${other}.` };
   };
   const ambiguous = (problem: string): NumberVerdict => {
-    // Earlier releases load such a column as text, and scripts rely on that, so it gets a note and not an error.
+    // A column with cells such as NA or .5 stays text and gets a note, not an error. Earlier releases loaded it as text, and scripts rely on that.
     if (evidence.needsTolerance) return { note: `The column ${shown(name)} is text, because it ${problem}.` };
     throw new RowError(`the column ${shown(name)} ${problem}`);
   };
@@ -147,8 +147,8 @@ function numberVerdict(name: string, evidence: ColumnEvidence, file: FileFacts):
   if (own !== undefined || doubt === undefined) return fitting(own ?? 'point');
 
   const isSemicolons = file.delimiter === ';';
-  // Infer the decimal mark from the other columns. `exactMarks` is tried first. It ignores the columns that earlier releases loaded as text, so this
-  // column is read as it was by those releases. That matters because this column may be a key.
+  // Infer this column's decimal mark from the file's other columns. Try `exactMarks` first, which ignores columns with cells such as NA or .5, as earlier
+  // releases did. The column may be a key, so it must keep the values that those releases gave it.
   for (const { hasPoints, hasCommas } of evidence.needsTolerance ? [file.marks] : [file.exactMarks, file.marks]) {
     if (hasCommas && !hasPoints && isSemicolons) return { decimal: 'comma' };
     if (!hasCommas && (hasPoints || (!isSemicolons && isJsonNumber(doubt.cell)))) return fitting('point');

@@ -61,7 +61,10 @@ class DumpColumn {
   }
 }
 
-/** Builds one CSV column for each member of the values. This works only if all values are objects that `load` can rebuild from such columns. */
+/**
+ * Builds the columns of a CSV dump that has one column for each field of the values. This layout works only if every value is a JSON object that `load`
+ * can rebuild from its cells.
+ */
 class MemberColumns {
   readonly list: DumpColumn[] = [];
   readonly #places = new Map<string, number>();
@@ -97,7 +100,8 @@ export async function* csvDump(pages: AsyncIterable<readonly DumpEntry[]>): Asyn
   const whole = new DumpColumn(valueColumn);
   let count = 0;
   let isAscii = true;
-  // In a table of text, an object and its text are the same value. The object is written as text, so that it can share a text column with other values.
+  // Returns the cell for a dump that has whole values in one column. An object that the table stores as text is written as a string, so that the column
+  // can have the type text, like the table's other values.
   const wholeJson = (json: string, isText: boolean): string => (isText ? JSON.stringify(json) : json);
 
   async function* surveyed(): AsyncIterable<string> {

@@ -1,7 +1,7 @@
 import type { Clock } from '../../../runtime/clock.ts';
 import type { PartitionLog } from '../../storage/partition-log.ts';
 
-/** The state of a log before a fetch read it. It lets the fetch count the appends that happen during the read. */
+/** The state of a log just before a fetch read it. By comparing with it, the fetch also notices records that were appended during the read. */
 interface Mark {
   readonly appendedBytes: number;
   readonly lastStableOffset: number;

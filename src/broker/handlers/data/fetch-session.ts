@@ -86,7 +86,7 @@ export class FetchSession {
   #size = 0;
   #isolationLevel = 0;
   #isClosed = false;
-  /** The bytes appended to the session's logs since the last call of `due`. */
+  /** The bytes appended to the session's logs since a fetch last began to read them, which is when it called `due`. */
   #appendedBytes = 0;
   #onAppend: (() => void) | undefined;
 
@@ -144,7 +144,8 @@ export class FetchSession {
       const finish = (): void => {
         this.#onAppend = undefined;
         cancel();
-        // Resolve in the next turn, after the rest of the Produce request is appended, so that one response has all its records.
+        // Resolve in the next turn of the event loop. By then the Produce request has appended to all its partitions, so one fetch response gets all its
+        // records.
         setImmediate(resolve);
       };
       const cancel = clock.after(timeoutMs, finish);
@@ -155,7 +156,7 @@ export class FetchSession {
     });
   }
 
-  /** Removes the partitions that have not changed for the client from the responses. Remembers each partition's offsets for the next comparison. */
+  /** Returns the responses without the partitions that have nothing new for the client. Remembers the offsets sent, to detect changes in the next fetch. */
   news(responses: readonly AnsweredTopic[]): AnsweredTopic[] {
     return responses
       .map((topic) => {
@@ -199,7 +200,8 @@ export class FetchSession {
       this.#entries.set(keyOf(name), entries.set(wanted.partition, entry));
       this.#size += 1;
     }
-    // Epochs are checked only when the log is read, so the partition must not count as idle.
+    // If the client sent a new leader epoch or a last fetched epoch, keep the partition from being skipped as idle. Only reading the log validates these
+    // epochs.
     if (wanted.currentLeaderEpoch !== entry.wanted.currentLeaderEpoch || wanted.lastFetchedEpoch >= 0) {
       entry.told = undefined;
     }

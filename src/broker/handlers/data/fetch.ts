@@ -13,7 +13,7 @@ import type { AnsweredPartition, AnsweredTopic, FetchRequest, Wanted } from './f
 import { FetchSessions } from './fetch-session.ts';
 import { checkLeaderEpoch, partitionOf } from './partition-of.ts';
 
-/** Watches logs for appends. A fetch calls `note` for each log before it reads the log. */
+/** Lets a waiting fetch learn of new records. The fetch registers each log with `note` before it reads the log, so that it misses no append. */
 interface Appends {
   note(log: PartitionLog, wanted: Wanted): void;
 }
@@ -135,7 +135,7 @@ export function fetch({ topics, clock, faults }: Parts) {
       responses.push({ topic: wantedTopic.topic, topicId: wantedTopic.topicId, partitions });
     }
     room.keep(recordBytes);
-    // If the memory limit has reduced this response, send it at once instead of waiting for more records.
+    // If memory was too short for a full-size response, send the records found so far, and do not wait for more.
     isUrgent ||= room.isShort && recordBytes > 0;
     return {
       response: { responses, expectedBytes: (count + 1) * partitionBytes, release },
@@ -185,7 +185,10 @@ function wantedBytes({ maxBytes, topics }: FetchRequest): number {
   return Math.min(Math.max(maxBytes, 0), answerBytesMax, sum);
 }
 
-/** Returns where the reader's records diverge from this log, or undefined if they do not (KIP-595). */
+/**
+ * Detects that the client has read records which this log no longer has, as after a crash (KIP-595). Returns the last leader epoch that they share and its
+ * end offset, or undefined if nothing was lost.
+ */
 function divergence(log: PartitionLog, wanted: Wanted): { epoch: number; endOffset: number } | undefined {
   if (wanted.lastFetchedEpoch < 0) return undefined;
   const { leaderEpoch, endOffset } = log.endOffsetForEpoch(wanted.lastFetchedEpoch);

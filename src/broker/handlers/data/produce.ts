@@ -94,7 +94,8 @@ export function produce({ topics, transactions, faults }: Parts) {
       for (const { name, partitionData } of topicData) {
         const parts = [];
         for (const { index, records } of partitionData) {
-          // Yield to other clients only in very large requests. Others are appended in one turn, so that a waiting fetch gets all their records at once.
+          // Pause for other clients only if the request has very many partitions. A smaller request is appended without a pause, so that a waiting fetch
+          // gets all its records in one response.
           if (++count > oneTurnPartitionsMax) await rest();
           parts.push(await append(name, index, records, options));
         }

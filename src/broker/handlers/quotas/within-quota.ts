@@ -51,7 +51,7 @@ export function fetchWithinQuota(fetch: Handler, quotas: ClientQuotas): Handler 
     ...fetch,
     handle: async (context, body) => {
       const response = await fetch.handle(context, quotas.isEmpty ? body : withinBurst(context, body as FetchRequest));
-      // A quota may have been set while the fetch waited, so check again.
+      // Check again whether any quotas exist, because one may have been set while the fetch waited for records.
       if (quotas.isEmpty) return response;
       const client = clientOf(context);
       const bytes = sizeOf(response as FetchResponse);
@@ -59,7 +59,8 @@ export function fetchWithinQuota(fetch: Handler, quotas: ClientQuotas): Handler 
       if (throttleTimeMs === 0) return response;
       quotas.refund('consumer_byte_rate', client, bytes);
       (response as ResponseHints).release?.();
-      // Return the session id only if the client already has the session. A throttled response must not open a new session.
+      // Send an empty response with the delay. It names the fetch session only if the client already had one, because a throttled response must not open a
+      // session.
       const { sessionId, sessionEpoch } = body as FetchRequest;
       return sessionEpoch > 0 ? { throttleTimeMs, sessionId } : { throttleTimeMs };
     },

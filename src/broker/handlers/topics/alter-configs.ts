@@ -84,7 +84,10 @@ function altering(api: typeof incrementalAlterConfigsApi, { topics, faults }: Pa
   });
 }
 
-/** Throws a `KafkaError` INVALID_REQUEST unless each change is a deletion or concerns an ignored setting. */
+/**
+ * Refuses changes to the broker's settings with a `KafkaError` INVALID_REQUEST. Deletions and changes to `ignoredBrokerSettings` are accepted, and do
+ * nothing.
+ */
 function checkBrokerChanges(changes: readonly Change[]): object {
   const refused = changes.filter(
     ({ name, configOperation }) => configOperation !== operations.delete && !ignoredBrokerSettings.includes(name),
