@@ -83,7 +83,8 @@ export function* sortByKey(ids: PagedUint32, keys: KeysById, secretSeed: number)
       }
     }
     ranges.push(start, lessEnd, depth, 1, greaterStart, end, depth, 1);
-    // If the pivot's key ends within this word, no other key has the same word, so nothing is left to sort.
+    // Sort the keys that equal the pivot by their next word. That is not needed if the pivot's key ends within this word,
+    // because no other key has that word then.
     if ((pivot & 3) === wordBytes) ranges.push(lessEnd, greaterStart, depth + wordBytes, 0);
   }
 }

@@ -5,7 +5,7 @@ const firstSlots = 64;
 /** The maximum load factor of a segment, in tenths. */
 const usedTenthsMax = 8;
 const depthMax = 24;
-/** The directory is not doubled if it would then have more than this many places per segment. The full segment grows instead. */
+/** Limits the size of the directory, as a multiple of the number of segments. If splitting a full segment would exceed this, that segment grows instead. */
 const placesPerSegmentMax = 8;
 /** The highest average load factor that `presize` aims for, in tenths. */
 const presizedTenths = 7;
@@ -144,7 +144,7 @@ export class KeyTable {
     segment.used -= 1;
   }
 
-  /** Returns the slots of the segment for `hash`, and the end of its range of hashes. Hashes are unsigned here. */
+  /** Returns the slots of the segment that holds `hash`, and as `end` the first hash of the next segment. Both hashes are unsigned. */
   segmentAt(hash: number): { readonly slots: Int32Array; readonly end: number } {
     const { slots, depth } = this.#segmentOf(hash);
     const span = 2 ** (32 - depth);

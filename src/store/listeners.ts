@@ -5,7 +5,7 @@ import type { Copy } from './copies.ts';
  * They may read the store, but must not change it. A buffer is valid only during the call.
  */
 export interface Listener {
-  /** The row with this id is about to change, or to begin or cease to be current. `rowChanged` follows at once. */
+  /** The row with this id is about to change. That includes becoming, or ceasing to be, the current spelling of its key. `rowChanged` follows immediately. */
   rowChanging?(id: number): void;
   /** The row with this id has changed. If `isNew` is true, the key is new and no `rowChanging` came before. */
   rowChanged?(id: number, isNew: boolean): void;
@@ -68,8 +68,8 @@ type ByMember = { [Member in (typeof frequent)[number]]: readonly Having<Member>
 /** Holds all listeners of a table. An event that no listener handles costs a write nothing. */
 export class Listeners {
   /**
-   * For each frequent member, the listeners that have it and were added without `names`. An array is replaced and never changed, so that a listener
-   * may leave during a call.
+   * For each member of `Listener` in `frequent`, the listeners that implement it, except those added with `names`. The arrays are replaced and never
+   * modified, so a listener may be removed while a caller loops over one.
    */
   readonly with = Object.fromEntries(frequent.map((member) => [member, []])) as unknown as ByMember;
   readonly all = new Set<Listener>();

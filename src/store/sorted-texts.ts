@@ -31,7 +31,7 @@ export type Visited = Readonly<Pick<LeafReader, 'text' | 'length' | 'id'>>;
  * text omits the prefix that it shares with the previous one, so a text such as a number takes only a few bytes. All leaves are in one array.
  */
 export class SortedTexts {
-  /** An upper bound for the length of the prefix that the text added last shares with any other text. */
+  /** Set by `add`: the added text shares a prefix of at most this many bytes with any other text in the set. */
   sharedMax = 0;
   /** The size to which leaves are filled when they are built or merged. Fuller leaves would split as soon as their texts change, and then be half empty. */
   readonly usualLeafBytes: number;
@@ -359,7 +359,7 @@ export class SortedTexts {
     const reader = this.#reader;
     reader.readHead(leaf.bytes, 0);
     let at = reader.restEnd;
-    // The first entry does not count towards the size, because each half needs a first entry that is stored in full.
+    // Do not split a leaf that is large only because of its first entry. That would gain little, because each half stores its first text in full.
     if (leaf.end - at <= this.#leafBytes / 4) return;
     const wanted = Math.max(atLeast, (at + leaf.end) >>> 1);
     for (reader.readHead(leaf.bytes, at); reader.restEnd <= wanted; reader.readHead(leaf.bytes, at))

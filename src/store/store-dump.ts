@@ -151,7 +151,8 @@ export class StoreDump {
     for (const code of order) {
       const hash = Math.floor(code / slotsMax);
       const pair = hash - (hash % 2);
-      // All copies of a key must be taken in one step, because they may swap places between steps. Their hashes differ only in the last bit.
+      // A step must not end between the copies of one key, because the winning and a beaten copy may swap before the next step. The hashes of a key's copies
+      // differ only in the last bit, so they have the same `pair`.
       if (pair !== lastPair && (taken >= entriesPerStep || bytes >= this.#blockBytes)) {
         this.#nextHash = pair;
         return complete;
@@ -198,7 +199,7 @@ export class StoreDump {
     this.#touched[0] = sum;
   }
 
-  /** Returns the segment's slots from the current hash on, in order. Each is encoded as its hash times `slotsMax` plus its number. */
+  /** Returns the segment's used slots that the dump has not taken yet, sorted by hash. Each is encoded as `hash * slotsMax + slot`. */
   #inOrder(slots: Int32Array): Float64Array {
     const slotCount = slots.length / 2;
     if (slotCount > slotsMax) throw new Error(`a segment has ${slotCount} slots: all its keys have the same hash`);

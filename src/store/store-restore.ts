@@ -87,7 +87,7 @@ export class StoreRestore {
       last = granule;
       if (!this.#isNextHash(view.getUint32(at, true))) return false;
       this.#table.add(view.getInt32(at, true), reference + granule);
-      // `addId` counts from 0, as the dump did.
+      // The dump has numbered its entries from 0, in order. `addId` counts in the same way, so it gives each entry the id that it has in the dump.
       if (isNumbered) this.#entries.addId(reference + granule, true);
     }
     return this.#idEnd === undefined || this.#addIds(reference, bytes, view, this.#idEnd);

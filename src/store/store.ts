@@ -139,7 +139,10 @@ export interface Store {
   attach?(news: NewsPort): Omit<SharedStore, 'news'>;
 }
 
-/** Receives a dropped copy. `isIdle` is true for a tombstone whose key has no other copy, since dropping it does not change the key. */
+/**
+ * Is called for each copy that the store drops. `isIdle` is true if the drop does not change the key, because the copy is a
+ * tombstone and the key's only copy.
+ */
 export type Dropped = (key: Buffer, record: StoredValue, isIdle: boolean) => void;
 
 export interface HashedKey {
@@ -149,12 +152,15 @@ export interface HashedKey {
   readonly id: number;
 }
 
-/** A tombstone or an expired value that the store could drop, judging by its own partitions alone. */
+/** A tombstone or an expired value that this store no longer needs. With SHARD, it may still hide an older value in a partition that another node keeps. */
 export interface DeadCopy extends Copy {
   readonly key: Buffer;
 }
 
-/** Decides whether a tombstone or an expired value may be dropped when other nodes hold the other partitions. */
+/**
+ * Decides whether a tombstone or an expired value may be dropped, for a store that has only some partitions. Dropping it must
+ * not revive a value in the others.
+ */
 export interface DropGuard {
   /** Asks whether the copy may be dropped. If it may, `take` returns it later. The entry is only valid during the call. */
   offer(entry: Copy & { copyKey(): Buffer }): void;
@@ -166,7 +172,7 @@ export interface DropGuard {
 /** Receives the expired values that sweeps find. Each sweep reports a value again until a tombstone has replaced it. */
 export interface ExpiredValues {
   readonly nowMs: number;
-  /** Values that expired before this time are dropped without a tombstone, since no node could write one. */
+  /** The sweep drops values that expired before this time. It stops waiting for their tombstones, because no node has been able to write them. */
   readonly givenUpMs: number;
   /** Called for each value that will expire later. */
   pending?(expiresAtMs: number): void;

@@ -37,8 +37,8 @@ export class Homes {
   /** The number of keys when the last sample was taken. */
   #keysAtLastSample = 0;
   /**
-   * The topic's partition count, as long as every record so far is in its key's home. It is undefined before the first record, and 0 once a
-   * record is elsewhere or the count has changed.
+   * Tracks whether every record so far is in its key's home. While that is so, it holds the topic's partition count. It is undefined before the first record.
+   * It becomes 0 once a record is in another partition, or the count has changed.
    */
   #keptPartitionCount: number | undefined;
 
@@ -84,7 +84,7 @@ export class Homes {
    */
   areKept(partitions: number): boolean {
     const { agreed } = this;
-    // After a rehome, keys may still be in their former homes, and this node may not have read all records there yet.
+    // Only a rehome sets `markers`. After one, keys may still be in their former homes, and this node may not have read all records there yet.
     if (this.agreedInSide()?.markers !== undefined) return false;
     const isOther = agreed !== undefined && (agreed.partitioner !== this.#chosen || agreed.partitions !== partitions);
     return this.#chosen !== undefined && !isOther && (this.#keptPartitionCount ?? partitions) === partitions;

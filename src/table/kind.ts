@@ -5,7 +5,7 @@ import { mayHavePlaceholder, unavailableColumns } from '../formats/query/placeho
 import { BitacoraError } from '../runtime/errors.ts';
 import { View } from './view.ts';
 
-/** Decodes each record as the table applies it. Memory then depends on the schemas by which `format` has read the records. */
+/** Decodes each record as the table applies it. The table's content then depends on the schemas that `format` used, so a schema change may invalidate it. */
 export interface Decoding {
   readonly format: Format;
   /** Describes the records that a schema change may affect. The text completes the log line "the registry has another schema for some ...". */
@@ -84,7 +84,7 @@ function ofChangeEvents(deletions: Deletions): TableKind {
       isTruncation: (value, contentType) => deletions.kindOf(value, contentType) === 'other',
       unavailableIn(value, contentType, row) {
         if (row !== 'row') return isFailure(row.note) ? [] : unavailableColumns(row.value.toString());
-        // In JSON, the schema before the payload makes up most of a record, so the search skips it.
+        // In a JSON record, the embedded schema makes up most of the bytes. So the search for placeholders starts at the payload, which follows it.
         const start = value.toString('latin1', 0, 10) === '{"schema":' ? Math.max(0, value.indexOf(payloadName)) : 0;
         if (!mayHavePlaceholder(value.toString('latin1', start))) return [];
         return unavailableColumns(deletions.format.documents?.shown(value.toString('latin1'), contentType) ?? '');

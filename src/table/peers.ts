@@ -60,15 +60,18 @@ export interface HolderQuestion {
   /** Asks for the keys whose values match this query. Only the values in `partitions` are tested. */
   readonly query?: HolderQuery | undefined;
   /**
-   * Makes a request with `meant` fail if some of the holder's keys still lack their schema at the timeout. If it is not set, the holder ignores those keys.
-   * Writes and local look-ups do not set it.
+   * Says what a request with `meant` does if some of the holder's keys still cannot be decoded at the timeout, because their schema is missing. If this is
+   * set, the request fails. Otherwise the holder ignores those keys. Writes and local look-ups do not set it.
    */
   readonly needsAllKeys?: boolean | undefined;
-  /** The orders of key fields that the sender has seen. It is set for a range that is sorted by the keys' decoded values. */
+  /**
+   * For a range in the order of decoded keys: the lists of field names that the sender has seen in keys. The holder needs them
+   * to sort keys as the sender does.
+   */
   readonly orders?: FieldNames | undefined;
   /**
-   * An example of a key with a schema, for a range that is sorted by the keys' decoded values. Without it, a holder that keeps no such key would treat its
-   * own keys as plain bytes.
+   * For a range in the order of decoded keys: any key that has a schema. It tells the holder that the table has such keys. A holder that keeps none of them
+   * would otherwise treat its own keys as plain bytes.
    */
   readonly example?: Buffer | undefined;
   /** How much longer the sender waits for the answer. It is undefined if the sender runs a release before 0.3.0. */

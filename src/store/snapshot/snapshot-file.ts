@@ -142,7 +142,7 @@ export class SnapshotFile {
     const header = { ...subject, entryLayout: entryLayoutVersion, ordered, seed: this.#seed, headersKnownFrom };
     await mkdir(dirname(this.path), { recursive: true });
     const [dump, orders] = [this.#store.dump(), this.#orders];
-    // Parts refer to ids, so they do not fit a dump that renumbers them.
+    // Saved indexes refer to rows by id, so they are left out if the dump gives the rows new ids.
     const kept = dump.idEnd === undefined ? undefined : this.keeper?.beginDump();
     const writing = { path: this.path, header, dump, parts: kept?.parts, reach, signal };
     try {

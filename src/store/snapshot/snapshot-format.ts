@@ -54,7 +54,10 @@ export interface SnapshotHeader {
   readonly positions: readonly number[];
   /** For each partition, its first offset at the time when the node began to read it. */
   readonly logStarts: readonly number[];
-  /** For each partition, the offset from which entries record whether they have headers. If this is absent, no entry records that. */
+  /**
+   * For each partition, the offset from which entries have a valid flag that says whether their record has headers. If this is
+   * absent, no entry has that flag.
+   */
   readonly headersKnownFrom?: readonly number[] | undefined;
   /** The number of records before `positions` that the node has skipped, by reason. It is absent if there were none, or the node did not count them. */
   readonly skipped?: Readonly<Partial<Record<string, number>>> | undefined;
@@ -64,7 +67,7 @@ export interface SnapshotHeader {
 
 /** The metadata at the end of a snapshot file, after the entries. */
 export interface SnapshotSummary {
-  /** For each partition, the offset below which the snapshot may contain records. */
+  /** For each partition, an offset that is higher than those of all records in the snapshot. */
   readonly knownTo: readonly number[];
   /** For each partition, the leader epoch of the last record below `knownTo`, or -1 if there is none. */
   readonly leaderEpochs: readonly number[];

@@ -24,7 +24,10 @@ export class RunMerge {
    * holds the index of the run that lost the comparison at node `i`. The children of node `i` are `2i` and `2i + 1`.
    */
   readonly #losers: Int32Array;
-  /** For each run, the code of its current text (see `#codeOf`), relative to the text that beat it. The winner's code is relative to the previous winner. */
+  /**
+   * For each run, a code that speeds up comparisons of its current text (see `#codeOf`). The code is relative to the text that it last lost to in `#losers`.
+   * For the run with the lowest text, it is relative to the text that was merged last.
+   */
   readonly #codes: Int32Array;
   readonly #reader = new LeafReader();
   #leaf = Buffer.alloc(0);
@@ -107,7 +110,10 @@ export class RunMerge {
     return this.#codeOf(run, shared);
   }
 
-  /** Returns whether the text of run `a` comes first. Both codes must be relative to the same text. Afterwards, the loser's code is relative to the winner. */
+  /**
+   * Returns whether the current text of run `a` sorts before that of run `b`, or equals it. Their `#codes` must be relative to the same text. After the call,
+   * the code of the later text is relative to the earlier text.
+   */
   #beats(a: number, b: number): boolean {
     const codes = this.#codes;
     const code = codes[a]!;

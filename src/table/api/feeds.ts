@@ -44,7 +44,7 @@ export interface FeedBatch {
   /** Each of these rows replaces the reader's row with the same id. */
   readonly rows: RowBatch;
   readonly removedIds: readonly number[];
-  /** Set only in the last batch of a pass. After that batch, the reader's copy equals the table as it was at this moment. */
+  /** Set only in the last batch of a pass (see `RowFeed`). After that batch, the reader's copy equals the table as it was at this point in time. */
   readonly moment: Moment | undefined;
 }
 
@@ -56,7 +56,10 @@ const sliceMs = 4;
 const batchBytesMax = 1024 * 1024;
 const batchIdsMax = 8_192;
 const batchSlicesMax = 64;
-/** Limits the saved copies of rows that changed before the pass sent them. Beyond it, the pass no longer shows one point in time, and another pass follows. */
+/**
+ * Limits the memory for the old values of rows that change before they are sent. Beyond the limit, the feed drops these values. The reader's copy then shows
+ * no single point in time, so the feed goes on to send the changed rows again.
+ */
 const savedBytesMax = 16 * 1024 * 1024;
 const savedRowBytes = 256;
 
@@ -80,7 +83,7 @@ export class FeedApi extends ApiGroup {
   open(earlier: RowFeed | undefined): RowFeed {
     const { table } = this;
     const view = this.#view();
-    // Memory may have been cleared since the wait.
+    // Throws if the table's memory has been cleared since `reach` was called.
     table.keys.scan().check();
     return earlier?.serves(table, view) ? earlier : new RowFeed(table, view);
   }
@@ -149,10 +152,10 @@ export class RowFeed {
       rowChanged: (id) => {
         this.#changed.add(id);
         this.#hasChanged = true;
-        // If the id is still due, `rowChanging` was not called, so the key is new. The id had no row when the pass began.
+        // For an existing key, `rowChanging` has already removed the id from `#due`. So this key is new: record that the id had no row when the pass began.
         if (this.#due.delete(id)) this.#save(id, undefined);
       },
-      // The key index is rebuilt if the schemas of the keys change, which ends the feed.
+      // End the feed if the key index is being rebuilt, which happens when the schemas of the keys change.
       keysChanged: () => void (finder!.index.isBuilt || finder!.values.areUnique || close()),
       ...{ invalidated: close, cleared: close, withdrawn: close },
     });
@@ -176,8 +179,8 @@ export class RowFeed {
   }
 
   /**
-   * Returns the batch that follows the one with the serial `received`. If `received` is 0, the feed starts over with all rows. With `beginsPass`, a new
-   * pass begins at the present moment. Returns undefined if the feed has ended. Rejects with `schema_unavailable` or `not_caught_up`.
+   * Returns the next batch of rows. `received` is the `serial` of the last batch that the reader got, or 0 to start over with all rows. Set `beginsPass` to
+   * bring the reader up to the table's present state. Returns undefined if the feed has ended. Rejects with `schema_unavailable` or `not_caught_up`.
    */
   async pull(received: number, beginsPass: boolean): Promise<FeedBatch | undefined> {
     const last = this.#last;
@@ -200,7 +203,7 @@ export class RowFeed {
       for (let goesOn = true; goesOn && lacking === undefined && hasRoom(); ) {
         const before = writer.byteLength;
         lacking = this.#step(writer, removedIds);
-        // The time budget is not checked for every id without a row, because reading the clock takes longer than skipping such an id.
+        // Ids without a row check the time budget only now and then, because reading the clock takes longer than skipping such an id.
         if (writer.byteLength > before || this.#next % 256 === 0 || this.#view.named !== undefined)
           goesOn = budget.spend(256 + writer.byteLength - before);
       }
@@ -213,8 +216,8 @@ export class RowFeed {
   }
 
   /**
-   * Returns the rows whose key, as reads show it, equals `text`. It includes rows that the feed has already sent to its reader. Returns undefined if the
-   * feed has ended.
+   * Looks up the rows whose key, as responses show it, equals `text`. It returns them even if the feed has sent them before. Returns
+   * undefined if the feed has ended.
    */
   async find(text: string): Promise<{ readonly rows: RowBatch; readonly moment: Moment } | undefined> {
     for (await this.#awaitKeys(); this.#isOpen(); await this.#awaitKeys()) {
@@ -295,7 +298,9 @@ export class RowFeed {
     this.#moment = this.#now();
   }
 
-  /** Drops the moment and the saved rows. These rows have changed, so the next pass sends them. */
+  /**
+   * Stops showing the table at one point in time, and frees the old values that were saved for that. Their rows have changed, so they are sent again later.
+   */
   #giveUpMoment(): void {
     [this.#moment, this.#saved, this.#savedBytes] = [undefined, [], 0];
   }
@@ -326,7 +331,7 @@ export class RowFeed {
     if (this.#savedBytes > savedBytesMax && this.#saved.length > 1) this.#giveUpMoment();
   }
 
-  /** Adds one row or removal to the batch. Saved rows go first, so that they do not pile up. */
+  /** Adds one row or removal to the batch. The saved old values of changed rows go first, so that they do not pile up in memory. */
   #step(writer: BatchWriter, removedIds: number[]): Lacking | undefined {
     const saved = this.#saved.at(-1);
     const id = saved?.[0] ?? this.#next;

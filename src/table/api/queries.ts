@@ -152,8 +152,8 @@ export class QueryApi extends ApiGroup {
     if (this.rights.view('read').isEmpty) return undefined;
     const usable = [...membersOf(json)].filter(([name]) => {
       const includes = orError(() => this.#includes(name, true));
-      // `parameter_invalid` means that all checks of rights have passed. Such a relation stays listed, so that the client can learn that its key parts do
-      // not fit.
+      // Keep a relation that fails with `parameter_invalid`. That error comes only after all checks of rights, and the client should be able to find out that
+      // the relation does not fit the parts of the key.
       return !(includes instanceof BitacoraError) || includes.code === 'parameter_invalid';
     });
     return usable.length === 0 ? undefined : `{${usable.map(([name, each]) => `${JSON.stringify(name)}:${each}`)}}`;

@@ -15,7 +15,7 @@ import type { Readings } from '../table.ts';
 import type { View } from '../view.ts';
 import { ApiGroup } from './api-group.ts';
 
-/** The reading of a key, with the bytes of the key that was read. */
+/** The result of reading a key, together with the key bytes that were read. */
 export interface Found {
   readonly key: Buffer;
   readonly reading: Reading;
@@ -55,8 +55,8 @@ export class ReadApi extends ApiGroup {
     const consistency = timed(asked, this.table);
     const before = [...replica.positions];
     const [found] = await Promise.all([(async () => this.get(text, consistency))(), includes.reach(consistency)]);
-    // Use the current positions only if the row has not changed since it was read. Otherwise they would cover a write that the returned row
-    // lacks.
+    // The response promises that the row includes all writes before the positions that it reports. So report the current positions only if the row has not
+    // changed since it was read, and otherwise those from before the read.
     const [read, latest] = [found.reading.found, this.recall(text)?.reading.found];
     const isLatest = latest !== undefined && latest.partition === read?.partition && latest.offset === read.offset;
     const inclusion = new Inclusion(includes, consistency.deadline);

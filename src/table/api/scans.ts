@@ -102,7 +102,10 @@ export class ScanApi extends ApiGroup {
     return this.rights.allow('read') ? this.table : undefined;
   }
 
-  /** Counts the rows at this node that the status pages may report on to the client. Returns undefined if it cannot count them now. */
+  /**
+   * Returns the number of rows at this node, for the status pages. It counts only rows that the client may know of, and returns
+   * undefined if it cannot count them.
+   */
   async rowCount(): Promise<number | undefined> {
     const { table, shown } = this.rights;
     if (!shown.isPrivate) return table.rowCount;

@@ -91,8 +91,8 @@ export class ViewReadApi extends ReadApi {
     return inSlices(keys, async (key) => {
       checkKey(bytesOf(key));
       const found = await errorAsAnswer(() => rowsOf(key));
-      // If keys have several spellings, a key text is encoded only if no row has it. An encoding error would reveal that fact, so it is treated as a
-      // missing row.
+      // Report a key text that cannot be encoded as a missing row. If keys have several spellings, a text is encoded only when no row matches it, so the
+      // error would let the client tell a missing row from a hidden one.
       const { haveSpellings, isWhole } = table.keys.finder ?? {};
       const isUnspelled = hasCode(found, 'parameter_invalid') || (isWhole && hasCode(found, 'schema_unavailable'));
       if (haveSpellings && isUnspelled) return undefined;

@@ -197,8 +197,8 @@ export class WriteApi extends ApiGroup {
   }
 
   /**
-   * Starts the writes in order, in groups, and yields the outcomes of each group. Consecutive writes that need only one record each form a
-   * group. A write that needs more, such as the deletion of a row with several spellings, runs by itself.
+   * Starts the writes in order, and yields a promise of the outcomes for each group of them. Consecutive writes are grouped if each needs only one record. A
+   * write that needs more, such as the deletion of a row with several spellings, is a group by itself.
    */
   *#beginRuns(
     all: readonly EncodedWrite[],
@@ -235,7 +235,7 @@ export class WriteApi extends ApiGroup {
       }
       const [write, row] = [all[at]!, found?.[at]];
       at += 1;
-      // An earlier write may have changed the row since it was found.
+      // If an earlier write of this batch went to the same row, the row may have changed, and has to be looked up again.
       const known = row && { rows: [row], mayBeOld: !isFirst(row, begun) };
       yield errorAsAnswer(() => this.#one(write, wait, known)).then((outcome) => [outcome]);
     }

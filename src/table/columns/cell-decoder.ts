@@ -8,11 +8,11 @@ import type { EntryCursor } from '../../store/entry-layout.ts';
 import { documentIn } from '../index/field-indexes.ts';
 import { type Column, pageBits, pageRows } from './column.ts';
 
-/** A row with more bytes than this gets no cells. */
+/** The fields of a row with more bytes than this are not cached in columns. */
 export const rowBytesMax = 256 * 1024;
 /** A field reader is about this many times faster than decoding the whole row. */
 const readerSpeed = 8;
-/** The decoder keeps this many plans. Each set of columns that a row lacks needs its own plan. */
+/** The most `Plan` objects that the decoder caches. It needs one for each combination of columns that it has to fill for a row. */
 const plansMax = 8;
 
 /** Says how to decode a row that lacks the cells of `columns`. */
@@ -22,7 +22,10 @@ interface Plan {
   readonly fields: RowFields;
 }
 
-/** Makes the cells of rows. It uses a field reader if one can read the row, and otherwise decodes the whole row. See docs/adr/0049-field-readers.md. */
+/**
+ * Decodes rows, and stores their field values in columns. It reads only the needed fields if it can, and otherwise decodes the whole row. See
+ * docs/adr/0049-field-readers.md.
+ */
 export class CellDecoder {
   /** The work done since `begin`. The unit is the time that decoding a whole row takes for each byte. */
   work = 0;
@@ -33,7 +36,7 @@ export class CellDecoder {
   /** Maps the bits of a set of columns to the plan for them. */
   readonly #plans = new Map<number, Plan>();
   #plan: Plan | undefined;
-  /** The bits of the columns that have the current page. It is undefined until the block decodes a row. */
+  /** A bit mask of the columns that have allocated the page of the rows being decoded. It is undefined from `begin` until the first row is decoded. */
   #pageBits: number | undefined;
   #contentType = '';
 
@@ -42,7 +45,7 @@ export class CellDecoder {
     this.#reader = new DocumentReader(format);
   }
 
-  /** Begins a block. */
+  /** Call this before decoding a block of rows. It resets `work`. */
   begin(): void {
     this.work = 0;
     this.#pageBits = undefined;
@@ -124,7 +127,8 @@ export class CellDecoder {
     if (typeof document === 'string') return document;
     if (documentBytes > rowBytesMax) return 'large';
     if (!isJson(document)) return 'not JSON';
-    // A query on the value's fields has to examine a record that cannot be decoded, so that its result can report the record.
+    // If the record's value cannot be decoded, its fields are not cached. A query on these fields then reads the record itself,
+    // and can report it in its result.
     const hidesFields = columns.some(({ path }) => isValueField(path)) && isUndecoded(this.#format, document, entry);
     let bits = known;
     for (const column of columns) {

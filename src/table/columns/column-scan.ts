@@ -11,7 +11,7 @@ import { ColumnTest, type Selector, selectorFor } from './selection.ts';
 export interface Taker {
   /** Consumes the rows of a block. It moves the rows that must be examined one by one to the front of `block.offsets`, and returns their number. */
   take(block: Block): number;
-  /** Reports how many rows of a block were decided by their cells alone. */
+  /** Reports how many rows of a block were handled from the columns alone, without reading the rows. */
   passed(rows: number): void;
   /** Charges units of work to the slice's `WorkBudget`. Returns false if the walk must pause. */
   spend(units: number): boolean;
@@ -32,9 +32,9 @@ const blockBytesMax = 256 * 1024;
  * entries one by one.
  */
 const searchesMax = 16;
-/** The work that one block of cells is charged, in units of `WorkBudget`. */
+/** The cost of scanning one block of rows in the columns, in units of `WorkBudget`. */
 const blockUnits = 8 * pageRows;
-/** Reading one match without columns takes about as long as this many rows take with columns. */
+/** Reading one matching row without columns takes about as long as scanning this many rows with columns. */
 const rowsPerMatch = 3;
 /** A prime above any number of pages. Stepping by it, modulo the number of pages, visits each page once. */
 const pageStep = 2_654_435_761;
@@ -42,9 +42,9 @@ const block = new Block();
 
 /** One query's use of columns. If a column is dropped meanwhile, the query examines the remaining rows one by one. */
 export class ColumnScan {
-  /** Whether a walk has had to decode many rows, and has not finished building the columns. */
+  /** Whether the columns are far from complete: the scan has had to decode many rows, and has not finished filling them. */
   isBuilding = false;
-  /** How many more rows of plain JSON the scan may decode before it stops using columns. Each match adds `rowsPerMatch`. */
+  /** How many more rows stored as JSON the scan may decode into columns before it stops using columns. Each matching row raises this by `rowsPerMatch`. */
   storedRowsLeft = Number.POSITIVE_INFINITY;
   readonly used: readonly Column[];
   readonly #columns: ColumnCache;
@@ -53,7 +53,7 @@ export class ColumnScan {
   /** Whether rows that pass the selector must still be examined, because the filter has a `$search`, which columns cannot evaluate. */
   readonly #isPartial: boolean;
   readonly #tests: ColumnTest[] = [];
-  /** Lists each column once for every time that a block may read it. */
+  /** The columns that the scan reads for each row, to estimate the bytes per row. A column appears once for each test or result field that uses it. */
   readonly #read: readonly Column[];
 
   /** `read` lists the fields that the query reads from each match. `used` must have a column for each of them, and for each field of `where`. */
@@ -86,7 +86,10 @@ export class ColumnScan {
     return this.used.find(({ path }) => path.name === name)!;
   }
 
-  /** Judges one unexpired row by its cells. Returns a block that has the row if it matches and is empty if not, or undefined if the row has to be examined. */
+  /**
+   * Tests one unexpired row against the filter, using only the columns. Returns a block that contains the row if it matches, and an empty block if it does
+   * not. Returns undefined if the columns cannot tell, so that the caller has to read the row.
+   */
   one(id: number): Block | undefined {
     if (!this.#fill(id, id + 1, Number.NEGATIVE_INFINITY) || block.count === 0) return undefined;
     block.count = this.#selector.select(block.page, block.offsets, 1);
@@ -94,8 +97,9 @@ export class ColumnScan {
   }
 
   /**
-   * Returns a walk over the view's ids below `idEnd`, block by block. It examines a row only if its cells do not decide it or the taker hands it back.
-   * Pages and rows are shuffled, because ids often rise with a field. In id order, each row would then displace another from the top of a sort.
+   * Returns a `Walk` over the view's ids below `idEnd`. It filters blocks of rows by the columns, and gives the matches to `taker`. It calls `examine` only
+   * for rows that the columns cannot decide, or that `taker` hands back. Pages and rows are shuffled, because ids often rise with a field. In id order, each
+   * row would then displace another from the top of a sort.
    */
   walk(idEnd: number, view: View, taker: Taker): Walk {
     const pages = Math.ceil(idEnd / pageRows);
@@ -162,10 +166,10 @@ export class ColumnScan {
     return rows < 8 ? rows : rows - (rows % 8);
   }
 
-  /** Gives the block's matches to the taker. Returns the ids that still have to be examined, which the caller pops from the end. */
+  /** Filters the block, and gives the matches to `taker`. Returns the ids of the rows that have to be read one by one. The caller takes them from the end. */
   #take(taker: Taker): number[] {
     const { page, offsets, count, others } = block;
-    // Skip an empty block, because a column without rows may not know yet whether its numbers have a schema.
+    // Skip an empty block. Testing numbers needs `Column.areNumbersTyped`, which a column without rows may not know yet.
     if (count > 0) block.count = this.#selector.select(page, offsets, count);
     if (!this.#isPartial && this.storedRowsLeft > 0) this.storedRowsLeft += rowsPerMatch * block.count;
     const leftCount = block.count === 0 || this.#isPartial ? block.count : taker.take(block);

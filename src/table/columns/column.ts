@@ -18,9 +18,12 @@ export const noCodes = new Uint32Array(pageRows);
 export class Cells {
   numbers = noNumbers;
   codes = noCodes;
-  /** The moment of each cell that is a time, in addition to its code. It is NaN for other values, and for dates, since many rows share a date's code. */
+  /**
+   * For each cell that holds a time, that time as a number, so that ranges can be tested quickly. The cell has a dictionary code too. The number is NaN for
+   * other values. It is also NaN for dates, since many rows share a date's code.
+   */
   moments: Float64Array | undefined;
-  /** Whether every cell that was ever written had a moment. */
+  /** Whether every value that was ever written to the page has a number in `moments`. */
   hasOnlyMoments = true;
   /** The length in bytes of the longest value that was written to the page. */
   longest = 8;
@@ -36,9 +39,9 @@ export class Column {
   readonly texts = new FoldedTexts(this.dictionary);
   /** The `Document.isTyped` of all doubles in the column. It is undefined until the column has one. */
   areNumbersTyped: boolean | undefined;
-  /** Whether a moment has come from plain text, which most filters compare as text. */
+  /** Whether any time in `Cells.moments` was parsed from a plain string. Most filters compare such strings as text, and then cannot use `moments`. */
   hasTimeTexts = false;
-  /** Whether a scan has passed over all rows. */
+  /** Whether a scan has gone through all rows, and so has filled the column. */
   isBuilt = false;
   isDropped = false;
   /** The time at which a query last used the column, on the monotonic clock. */

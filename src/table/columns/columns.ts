@@ -22,7 +22,7 @@ export interface ColumnsOptions extends RowPagesOptions, Pick<Basics, 'memory' |
 const restMs = 60_000;
 /** No scan of columns begins if fewer bytes than this are free. */
 const roomBytesMin = 256 * 1024;
-/** After each slice, a background build yields up to this many turns of the event loop to other work, such as the next search. */
+/** After each step, a background build pauses for up to this many turns of the event loop if other work is waiting, such as the next search. */
 const turnsLeftMax = 16;
 const everything: Expr = { op: 'and', args: [] };
 
@@ -93,7 +93,9 @@ export class Columns implements Cache {
     return new ColumnScan(this, rowPages, used, where, read);
   }
 
-  /** Whether the pages that a scan got are still valid. `drop`, which frees all columns, invalidates them. Removing only some columns does not. */
+  /**
+   * Whether the `RowPages` that a scan was given is still in use. It is not after `drop` has freed all columns. Removing single columns does not affect it.
+   */
   has(rowPages: RowPages): boolean {
     return this.#rowPages === rowPages;
   }
@@ -208,7 +210,7 @@ export class Columns implements Cache {
     while (scan?.isUsable && indexes.isComplete) {
       budget = new WorkBudget(clock);
       if (!foldSome() && walk!(examine) && !foldSome()) {
-        // Queries may have asked for these columns meanwhile, and a second pass would slow the next query down.
+        // Cancel requests for these columns that came during the build. Building them a second time would slow the next query down.
         if (scan.isUsable) for (const { name } of paths) this.#wanted.delete(name);
         return;
       }

@@ -9,7 +9,7 @@ export const codes = {
   /** The cell is a double. */
   number: 0,
   missing: 1,
-  /** The value is not in the dictionary, so a query has to examine the row. */
+  /** The value could not be stored in the dictionary, so a query has to read the row itself. */
   unfit: 2,
 } as const;
 

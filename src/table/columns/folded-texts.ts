@@ -5,13 +5,13 @@ import type { Dictionary } from './dictionary.ts';
 /** Says whether the value with a certain code passes a test. */
 export const verdicts = { unknown: 0, fails: 1, passes: 2 } as const;
 
-/** The folded texts of one chunk of the dictionary. */
+/** The texts of one dictionary chunk in *folded* form: normalized for searching, for example to lower case. */
 interface Part {
   /** The UTF-8 of the folded texts, with `separator` after each. */
   readonly bytes: Buffer;
   /** For each entry, the position in `bytes` at which the next entry begins. */
   readonly ends: Uint32Array;
-  /** For each entry, the verdict if the search does not find the text in it. It is `unknown` for entries other than texts, since an array may still match. */
+  /** For each entry, its result if the search finds nothing in it: `fails` for a text, and `unknown` for any other value, since an array may still match. */
   readonly unfound: Uint8Array;
 }
 
@@ -19,8 +19,8 @@ interface Part {
 const separator = 0xff;
 
 /**
- * Searches many texts of a dictionary at once. It folds and caches a chunk's texts at their first search. It does not cover the last chunk, which is
- * still growing.
+ * Speeds up text searches in a column's dictionary, by searching a whole chunk of texts as one string. It normalizes (folds) a chunk's texts at their first
+ * search, and caches them. It does not cover the last chunk, which is still growing.
  */
 export class FoldedTexts {
   bytes = 0;

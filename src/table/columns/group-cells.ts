@@ -11,26 +11,29 @@ import { codes, sharedCodesMax } from './dictionary.ts';
 import { countAll, lookUp, lookUpSlots } from './loops.ts';
 import type { Block } from './row-pages.ts';
 
-/** A row forms a pair with each of its groups. Once a block has this many pairs, its remaining rows are left to be examined one by one. */
+/** Limits the (row, group) pairs that are collected for one block of rows. A row may be in several groups. The query reads the remaining rows one by one. */
 const pairsMax = 2 * pageRows;
-/** Limits a block's pairs multiplied by the number of fields in `values`, because an exact sum may take a microsecond for each operand. */
+/** Limits the values that are aggregated for one block: its (row, group) pairs times the fields in `values`. An exact sum may take a microsecond for each. */
 const operandsMax = 8 * pageRows;
-/** A block also ends early once time zones have called `Intl` this many times for it. */
+/** Limits the calls to `Intl` for time zones while one block of rows is grouped. The block ends early at this limit. */
 const zoneAsksMax = 256;
 const pairOffsets = new Uint16Array(pairsMax + groupLimits.groupsOfRow);
 const pairGroups = new Int32Array(pairOffsets.length);
 const singleIds = new Int32Array(groupLimits.fields);
 /** `FieldCells.idOf` returns this in place of an id if the cell has no value or several. Their ids are then in `FieldCells.ids`. */
 const several = -1;
-/** The cached lists of one field may hold this many ids together. */
+/** Limits the cache of group value ids for arrays and other values that do not have exactly one id. It counts the ids in all such lists of one field. */
 const listedMax = 1 << 19;
 
-/** Turns the cells of one field in `by` into the ids of their values. */
+/** Reads the column of one field that the query groups by, and maps each row's value to the id that `Groups` has for that value. */
 class FieldCells {
   /** The ids of the last cell's values. They are valid after `idOf` has returned `several`. */
   ids: readonly number[] = [];
   #cells!: Cells;
-  /** The page's values as moments or doubles, if the field has `every`. It is set only if each cell of another kind has NaN in this array. */
+  /**
+   * If the field is grouped into ranges (`every`), the page's times or numbers. A row with another kind of value has NaN. It is undefined
+   * if the page has no such array.
+   */
   #points: Float64Array | undefined;
   readonly #column: Column;
   readonly #rangeIds: RangeIds | undefined;
@@ -59,8 +62,8 @@ class FieldCells {
   }
 
   /**
-   * The fast path for a grouping by one field. It pairs the rows from `first` on with their groups, and returns the index of the first row not paired.
-   * It stops at or shortly before a row that has no single known group.
+   * The fast path for a grouping by one field. It looks up the group of each row from the index `first` on, and returns the index at which it stopped. It
+   * stops at or shortly before a row whose group is not cached, or that is not in exactly one group.
    */
   pairKnown(offsets: Uint16Array, first: number, count: number, asksEnd: number): number {
     const end =
@@ -112,7 +115,7 @@ class FieldCells {
   }
 }
 
-/** Adds rows to groups from their cells. */
+/** Adds rows to a query's groups. It uses the values cached in columns, so the rows need not be decoded again. */
 export class GroupCells {
   readonly #groups: Groups;
   readonly #fields: readonly FieldCells[];
@@ -152,7 +155,10 @@ export class GroupCells {
     return row;
   }
 
-  /** Returns the row's only group, or `several`. It reads all fields first, so that it makes no combination for a row that turns out to be in no group. */
+  /**
+   * Returns the row's group, or `several` if a field does not have exactly one value. It checks all fields before it combines their values, so that it
+   * creates no group for a row that turns out to be in none.
+   */
   #groupOf(offset: number): number {
     const fields = this.#fields;
     for (let field = 0; field < fields.length; field += 1) {

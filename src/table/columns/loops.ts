@@ -34,8 +34,8 @@ export interface Progress {
 }
 
 /**
- * Selects rows by the verdict on their codes: 1 fails and 2 passes. It stops at the first four rows that include one without a verdict, or when fewer
- * than four are left.
+ * Filters rows by the cached test result for their dictionary code: in `verdicts`, 1 fails and 2 passes. It handles four rows at a time. It stops early if
+ * one of the four has no cached result, or fewer than four are left, and records in `progress` how far it got.
  */
 export function passing(
   codes: Uint32Array,
@@ -67,8 +67,8 @@ export function passing(
 }
 
 /**
- * Writes `known[code] - 1` for each row into `found`, and returns the index at which it stopped. It stops at the first four rows that include a negative
- * result, or when fewer than four are left.
+ * Looks up each row's group by its dictionary code, and writes it into `found`. `known[code]` is the group plus 1. It handles four rows at a time, and stops
+ * early if one of the four has no positive entry in `known`, or fewer than four are left. Returns the index at which it stopped.
  */
 export function lookUp(
   codes: Uint32Array,
@@ -99,8 +99,9 @@ export function lookUp(
 }
 
 /**
- * Writes the id of the range that contains each row's point into `found`, and returns the index at which it stopped. It stops when fewer than
- * four rows are left, or at the first four rows that include a point that is NaN, outside of the slots, or in an empty slot.
+ * For a grouping by ranges, looks up the range that contains each row's number or time (`points`), and writes the range's id into `found`. `slots`
+ * caches these ids. It handles four rows at a time, and stops early if one of the four is NaN or not cached, or fewer than four are left. Returns
+ * the index at which it stopped.
  */
 export function lookUpSlots(
   points: Float64Array,

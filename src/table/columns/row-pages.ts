@@ -6,12 +6,12 @@ import { Cells, type Column, pageBits, pageRows } from './column.ts';
 import { codes } from './dictionary.ts';
 import { HiddenRows, hidden } from './hidden-rows.ts';
 
-/** These four constants are the states of an id. A stale id has not been decoded since its last write. */
+/** These four constants are the states of a row id. `stale` means that the row has not been decoded into the columns since its last write. */
 const stale = 0;
 const noRow = 1;
-/** The state of a row that queries can judge by its cells. */
+/** The state of a row whose fields are cached in columns, so that queries need not read the row. */
 const plain = 2;
-/** The state of a row that each query has to examine, because it is large, expired or not JSON. */
+/** The state of a row that is not cached in columns, because it is large, expired or not JSON. Each query has to read the row itself. */
 const special = 3;
 
 /** A block ends once `CellDecoder.work` exceeds this, which takes a millisecond or two. */
@@ -21,13 +21,13 @@ const everyOffset = Uint16Array.from({ length: pageRows }, (_, offset) => offset
 
 class RowPage {
   readonly states = new Uint8Array(pageRows);
-  /** For each plain row, the bits of the columns that have its cell. */
+  /** For each row in the state `plain`, a bit mask of the columns that hold its current value. */
   readonly known = new Int32Array(pageRows);
-  /** The bits of the columns that have a cell for every row of the page. It is undefined unless all rows are known to be plain. */
+  /** A bit mask of the columns that hold the current value of every row of the page. It is set only if all rows are known to be in the state `plain`. */
   knownToAll: number | undefined;
   /** The offsets of the page's rows. They are valid while `knownToAll` is set. */
   offsets = everyOffset;
-  /** No plain row of the page expires before this time. */
+  /** No row of the page that is in the state `plain` expires before this time. */
   expiresAtMs = Number.POSITIVE_INFINITY;
 }
 
@@ -74,8 +74,8 @@ export class RowPages {
   }
 
   /**
-   * Fills the block with the rows whose ids begin at `from`. It may stop before `to`, and the ids must be in one page. It decodes rows that lack
-   * a cell in the columns `used`, a subset of `all`. It skips rows that `flags`, from `HiddenRows`, marks as hidden.
+   * Fills the block with the rows from the id `from` up to `to`, which must be in one page. It may stop early; `block.end` says where. If a row is missing
+   * from one of the query's columns (`used`, a subset of `all`), it decodes the row. It skips rows that `flags`, from `HiddenRows`, marks as hidden.
    */
   fill(
     block: Block,

@@ -11,7 +11,7 @@ export interface Selector {
   select(page: number, offsets: Uint16Array, count: number): number;
 }
 
-/** After a row whose code has no verdict yet, this many rows are judged one by one, because more such rows are likely. */
+/** The fast loop stops at a value that has not been tested yet. This many rows then take the slow path, because more untested values are likely to follow. */
 const rowsOneByOne = 32;
 
 /** Returns the selector for an expression. `selectorOf` makes the selector of each test. No column can judge a `$search`, so every row passes it. */
@@ -28,7 +28,7 @@ function allOf(parts: readonly Selector[]): Selector {
     let left = count;
     for (let i = 0; i < parts.length && left > 0; i += 1) {
       const [part, next] = [parts[i]!, parts[i + 1]];
-      // Two bounds of one field take one pass.
+      // A lower and an upper bound on the same field are tested together, in one loop over the rows.
       const arePair = part instanceof ColumnTest && next instanceof ColumnTest;
       const both = arePair ? part.selectWith(next, page, offsets, left) : undefined;
       if (both !== undefined) i += 1;
@@ -59,10 +59,10 @@ function oppositeOf(inner: Selector): Selector {
   return { select };
 }
 
-/** One block folds at most this many chunks of texts. Each takes about a millisecond. */
+/** The most dictionary chunks that are prepared for a text search and searched while one block of rows is filtered. Each takes about a millisecond. */
 const chunksAtOnce = 8;
 
-/** Applies one test to a column. The test's own `visit` judges each distinct value once, and rows then look up the verdict by their code. */
+/** Applies one test of a filter to a column. It tests each distinct value once, and caches the result under the value's dictionary code for later rows. */
 export class ColumnTest implements Selector {
   readonly column: Column;
   readonly #test: Test;
@@ -70,7 +70,10 @@ export class ColumnTest implements Selector {
   #verdicts = new Uint8Array(0);
   /** The range of the doubles that pass. It is computed when first needed. */
   #range: { readonly low: number; readonly high: number } | undefined;
-  /** Replaces `#range` in a test with several constants. It maps each constant to 1 if it passes, 0 if it fails, and -1 if that is not known yet. */
+  /**
+   * Caches the results for numbers if the test has several constants, in place of `#range`. It maps each constant to 1 (passes), 0
+   * (fails) or -1 (not tested yet).
+   */
   readonly #points: Map<number, number> | undefined;
   #searchedChunks = 0;
   readonly #fullChunks: number;
@@ -83,7 +86,10 @@ export class ColumnTest implements Selector {
     this.#fullChunks = test.sought === undefined ? 0 : Math.max(0, column.dictionary.chunks.length - 1);
   }
 
-  /** Whether the test needs the rows instead of their cells, because it matches values as responses show them. */
+  /**
+   * Whether the column cannot answer this test, so that the rows must be read. That is so if the test compares values in the
+   * form in which responses show them.
+   */
   get needsRows(): boolean {
     return this.#test.isOfShownRow ?? (this.#test.onTimes !== undefined && this.column.dictionary.hasTimes);
   }
@@ -97,7 +103,7 @@ export class ColumnTest implements Selector {
     return this.#searchNext(this.#fullChunks);
   }
 
-  /** Judges the next chunk, and returns false if the chunks before `end` are judged already. */
+  /** Searches the next chunk of the dictionary for the test's text. Returns false if all chunks before `end` have been searched. */
   #searchNext(end: number): boolean {
     if (this.#searchedChunks >= end) return false;
     const { dictionary, texts } = this.column;
@@ -106,7 +112,7 @@ export class ColumnTest implements Selector {
     return true;
   }
 
-  /** Searches chunks that have filled up during the scan. This also folds their texts, so that the next search need not fold them. */
+  /** Searches the dictionary chunks that have filled up during the scan. This also caches their texts in searchable form, which speeds up the next search. */
   #searchNew(): void {
     const end = Math.min(this.column.dictionary.chunks.length - 1, this.#searchedChunks + chunksAtOnce);
     while (this.#searchNext(end));
@@ -135,7 +141,10 @@ export class ColumnTest implements Selector {
     return progress.kept;
   }
 
-  /** Applies this test and `other` in one pass. Returns undefined unless both are ranges on the same column, and the page has only doubles or only times. */
+  /**
+   * A fast path that applies this test and `other` in one loop, and returns the number of passing rows. Both must be ranges on the same column, and the page
+   * must have only doubles or only times. Otherwise it returns undefined.
+   */
   selectWith(other: ColumnTest, page: number, offsets: Uint16Array, count: number): number | undefined {
     const cells = this.column.pages[page]!;
     if (other.column !== this.column) return undefined;
@@ -147,7 +156,7 @@ export class ColumnTest implements Selector {
     return between(moments ?? cells.numbers, low, high, offsets, count);
   }
 
-  /** Returns the moments of a page, if they decide this test. */
+  /** Returns the page's times as numbers, if the test can be answered by comparing these with a range. Otherwise returns undefined. */
   #momentsOf({ moments }: Cells): Float64Array | undefined {
     const { times } = this.#test;
     return times !== undefined && (times.readsText || !this.column.hasTimeTexts) ? moments : undefined;
@@ -180,8 +189,8 @@ export class ColumnTest implements Selector {
   }
 
   /**
-   * Finds the range of doubles that pass. There is only one such range: the result changes only at the test's constant, and a test that passes
-   * numbers on both sides of the constant also passes the constant.
+   * Computes the range of numbers that pass a test with at most one constant, by trying the constant and a number on each side of it. The passing numbers
+   * form a single range, because no test passes both sides and fails the constant itself.
    */
   #findRange(): { readonly low: number; readonly high: number } {
     const [point = 0] = this.#test.numbers;

@@ -24,7 +24,7 @@ export class SortCells {
   #highText: string | undefined;
   #low = 0;
   #high = 0;
-  /** Has 1 at each code whose value is outside of the bounds. The marks stay valid, because the bounds only narrow. */
+  /** Caches, with a 1 at its dictionary code, each value that sorts outside of the bounds above. The cache stays valid, because the bounds only narrow. */
   #isOutside = new Uint8Array(0);
 
   constructor(scan: ColumnScan, order: Order, after: Place | undefined) {
@@ -34,7 +34,10 @@ export class SortCells {
     this.#narrow(undefined);
   }
 
-  /** Moves the rows that may be on a page ending at `bound` to the front of the block, and returns their number. */
+  /**
+   * Filters out rows that cannot be in the result, because they sort before its cursor or after `bound`. It checks only the first sort field. It moves the
+   * remaining rows to the front of the block, and returns their number.
+   */
   select({ page, offsets, count }: Block, bound: Place | undefined): number {
     if (this.#columns.length === 0 || (bound ?? this.#after) === undefined) return count;
     if (bound !== this.#bound) this.#narrow(bound);
@@ -52,7 +55,7 @@ export class SortCells {
     return kept;
   }
 
-  /** Returns the place of the block's first row. Returns undefined if a sort field holds an array, so that the row has to be examined. */
+  /** Returns where the block's first row belongs in the sort order. Returns undefined if a sort field holds an array; the caller then has to read the row. */
   placeOf({ page, offsets }: Block, key: string): Place | undefined {
     const texts: string[] = [];
     for (const column of this.#columns) {

@@ -176,7 +176,7 @@ export class History {
     const { replica, homes, holders, finder } = this.#parts;
     const home = homes.of(row.key, replica.partitions ?? 1);
     const knowsAll = holders === undefined && replica.status().skipped === undefined && !finder?.index.working;
-    // If the key has just one copy and that copy is live, its partition has no later record of the key. The search there can begin at that copy.
+    // A shortcut: if memory has just one record of the key, and it has a value, then its partition has no later one. That partition's search starts there.
     const only = knowsAll && lasts.length === 1 && winner?.copy.isLive ? winner.copy : undefined;
     const places = ends.map(({ partition, end }) => {
       const times = lasts.flatMap(({ copy }) => (copy.partition === partition ? [rankMs(copy.timestampMs)] : []));

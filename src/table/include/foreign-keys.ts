@@ -16,7 +16,7 @@ export function foreignValues(
   if (parent === undefined) return undefined;
   const values: string[] = [];
   for (const [i, path] of parentFields.entries()) {
-    // Take the value as it is stored, without its type, if it is compared with a key or with a child field that has no type.
+    // The setting `types` may convert the parent's field. Skip that conversion if the value is matched with a key, or with a child field that has no type.
     const isStored = path.typeIn(parent.types) !== undefined && childFields[i]?.typeIn(childTypes) === undefined;
     const value = jsonIn(path, isStored ? { ...parent, types: undefined } : parent);
     if (value === undefined) return undefined;

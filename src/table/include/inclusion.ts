@@ -61,7 +61,7 @@ export class Inclusion {
   readonly #onRead: ReadListener | undefined;
   readonly #pace: ReturnType<typeof paced>;
   readonly #deadline: Deadline;
-  /** `isLate` becomes true, which ends the page, when less time than this is left until the deadline. */
+  /** The threshold for `isLate`: once less time than this is left until the deadline, the page takes no more entries. */
   readonly #reserveMs: number;
   /** The positions of the included tables. They are taken before any row is read, so that the rows include every write up to them. */
   readonly #positions: readonly (readonly number[])[];
@@ -106,7 +106,10 @@ export class Inclusion {
     return hints;
   }
 
-  /** Returns how far the tables had been read. Call it after the last entry. The entries must include every write before `ownPositions`. */
+  /**
+   * Returns the positions of all tables, for the response. Call it after the last entry. `ownPositions` are those of the request's own table, and the entries
+   * must include every write before them.
+   */
   end(ownPositions: readonly number[]): IncludedTables {
     const { own, sources } = this.#includes;
     // A table that was closed meanwhile may have lost rows.

@@ -96,7 +96,8 @@ export class Source implements Includable {
   async #keyOf(text: Buffer, deadline: Deadline): Promise<Buffer | undefined> {
     const { table, view } = this;
     const found = await errorAsAnswer(() => table.keys.rowsToRead([{ text }], view, { level: 'local', deadline }));
-    // A key that does not fit the format names no row. Nor does a key whose schema is unavailable, provided that all stored keys are already decoded.
+    // Treat the row as missing if the text does not fit the key format. Do the same if its schema is unavailable, but only if all stored keys are decoded,
+    // because then none of them can match.
     if (hasCode(found, 'parameter_invalid')) return undefined;
     if (hasCode(found, 'schema_unavailable') && table.keys.finder!.isWhole) return undefined;
     const [row] = orThrow(found).rows;

@@ -7,14 +7,14 @@ import type { Rows } from '../../store/rows.ts';
 /** In each turn of the event loop, changes are indexed immediately for this long. Further changes go to the backlog. Only a large batch takes that long. */
 const turnMsMax = 15;
 /**
- * The limits of the backlog. Every query has to wait for or examine all its keys, so it holds little more than the largest request. `bytesMax`
- * counts both old and new values.
+ * The limits of the backlog. They are little more than the largest request, because every query has to wait for the keys in the backlog, or read their rows
+ * one by one. `bytesMax` counts both old and new values.
  */
 const keysMax = 2_000;
 const bytesMax = 16 * 1024 * 1024;
 /**
- * Once the backlog has been full, it accepts no keys until no turn has exceeded `turnMsMax` for this long. A full backlog means that changes arrive faster
- * than they are indexed.
+ * A full backlog means that changes arrive faster than they are indexed. It then refuses keys until the load has eased: for this long, no turn of the
+ * event loop may exceed `turnMsMax`.
  */
 const restMs = 1_000;
 
@@ -24,7 +24,10 @@ interface Waiting {
   newBytes: number;
 }
 
-/** Holds the changed keys whose index entries still belong to an earlier value. A query waits for the backlog, and examines the keys that are left in it. */
+/**
+ * Holds the changed keys whose indexing was put off, so that their index entries still belong to an earlier value. A query waits for a while for these keys
+ * to be indexed, and then reads the rows of the remaining ones itself.
+ */
 export class Backlog {
   /** Whether the last `offer` was refused because the backlog is full, or recently was. */
   isOverrun = false;
@@ -35,8 +38,8 @@ export class Backlog {
   #bytes = 0;
   #taken = 0;
   /**
-   * Lets all waiting queries share one wait for the next turn of the event loop. With a turn for each query, too few turns would be left to empty the
-   * backlog.
+   * Lets all waiting queries share one wait for the next turn of the event loop. If each took a turn of its own, the indexing would get too
+   * few turns to empty the backlog.
    */
   readonly #turn = new SharedWork();
   /** The time budget of this turn. It starts with the turn's first change. */
@@ -60,7 +63,10 @@ export class Backlog {
     return this.#waiting.size > 0 && this.#waiting.has(id);
   }
 
-  /** Adds the key if this turn has used up its budget, and returns whether it was added. Unless the key is new, call this before it changes. */
+  /**
+   * Puts off indexing a changed row, if this turn of the event loop has used up its time for indexing. Returns whether the row was added to the backlog. For
+   * an existing key, call this before the change, so that the old value can be saved.
+   */
   offer(id: number, isNew: boolean): boolean {
     const isLong = this.#budget?.spend(stepUnits) === false;
     if (this.#budget === undefined) {

@@ -10,7 +10,7 @@ export const sections = {
   single: 's',
   /** Holds documents with arrays, or with values that were cut. They have an entry for each combination of values. */
   several: 'm',
-  /** Holds documents with too many combinations, or whose schema was missing. Each query examines them. */
+  /** Holds documents with too many combinations of values, or whose schema was missing. Every query that uses the index has to read these rows. */
   unindexed: 'u',
 } as const;
 
@@ -45,11 +45,11 @@ export class FieldIndex {
   /** The index is complete for the ids below this one. */
   builtTo = 0;
   /**
-   * The entries of ids below this one are loaded in bulk, from `sorter` or `saved`. During the load, `texts` has only the entries that are loaded so far
-   * and whose rows have not changed.
+   * A build loads the entries of the ids below this one in bulk, from `sorter` or `saved`. Until that is done, `texts` is incomplete: it lacks the entries
+   * that are not loaded yet, and those of rows that have changed.
    */
   sortedTo = 0;
-  /** The ids below `sortedTo` whose sorted entries are out of date. */
+  /** The ids below `sortedTo` whose rows have changed since their entries were collected. The bulk load skips them, and the build inserts them afterwards. */
   changed = new IdSet();
   /** Sorts the entries of a new build. It is undefined once they are loaded, or if the entries come from a snapshot (`saved`). */
   sorter: TextSorter | undefined = new TextSorter();
@@ -121,12 +121,15 @@ export class FieldIndex {
     this.sortedTo = Number.MAX_SAFE_INTEGER;
   }
 
-  /** Call this when a row with an id of `builtTo` or more has changed. The build then inserts its entries. */
+  /**
+   * Call this when a row changes during the build, and its id is `builtTo` or more. The build then inserts the row's new
+   * entries in place of any collected ones.
+   */
   outdate(id: number): void {
     if (id < this.sortedTo) this.changed.add(id);
   }
 
-  /** Moves `builtTo` to the next id that the index lacks, and returns that id. Call this only after all sorted entries are loaded. */
+  /** Returns the next id whose entries the build has to insert one by one, and advances `builtTo` to it. Call this only after the bulk load has ended. */
   passSorted(): number {
     if (this.builtTo < this.sortedTo) this.builtTo = Math.min(this.changed.firstFrom(this.builtTo), this.sortedTo);
     return this.builtTo;

@@ -25,7 +25,7 @@ export interface IndexStatus {
 
 type FieldIndexesOptions = IndexParts & Pick<Basics, 'logger'>;
 
-/** While the backlog is overrun, each change also indexes this many keys of the backlog. */
+/** While the backlog refuses keys because it is or recently was full, each change also indexes this many keys from it. */
 const keysPerChange = 2;
 const lookForRoomMs = 2_000;
 /** An index that ran out of memory is rebuilt only when the free memory exceeds its former size by this factor. That keeps failed attempts rare. */
@@ -176,8 +176,8 @@ export class FieldIndexes implements Listener, Indexes {
   }
 
   /**
-   * Removes the index entry of an old value that cannot be decoded now. Normally that entry is in the section `unindexed`. If the value could be decoded
-   * when it was indexed, its entries cannot be found, so the id is added to `#withLeftovers`.
+   * Removes the index entry of a row's old value that cannot be decoded now. Normally that entry is in the section `unindexed`. But if the value could still
+   * be decoded when it was indexed, there is no way to find its entries. They stay, and the id is added to `#withLeftovers`.
    */
   #removeUnread({ texts }: FieldIndex, id: number): void {
     if (!texts.delete(sections.unindexed + uint32Text(id))) this.#withLeftovers.add(id);
@@ -189,8 +189,8 @@ export class FieldIndexes implements Listener, Indexes {
     if (isNew ? this.#defersToBacklog(id, true) : this.backlog.has(id)) this.backlog.changed(id);
     else {
       this.#replaceEntries(id);
-      // Each change also indexes a part of the backlog. Otherwise the queries, which a backlog slows down, would use up the turns that are needed to empty
-      // it.
+      // Under overload, each change also indexes a few keys of the backlog. Otherwise it might not empty: it slows queries down, and they then
+      // take the time that indexing needs.
       if (this.backlog.isOverrun && this.backlog.size > 0) this.#catchUp(keysPerChange);
     }
   }
@@ -285,7 +285,7 @@ export class FieldIndexes implements Listener, Indexes {
         const loaded = open.filter(({ sorter, saved }) => sorter === undefined && saved === undefined);
         const first = loaded.length > 0 ? undefined : open.find(({ saved }) => saved !== undefined);
         const next = loaded.length > 0 ? loaded : open;
-        // Only new builds are given up here for lack of room. An index from a snapshot already has its memory, so it is treated like a finished index.
+        // If memory is short, only indexes that are built from scratch are given up here. One from a snapshot already has its memory, like a finished index.
         const fresh = open.filter(({ isRestored }) => !isRestored);
         if (fresh.length < open.length || memory?.hasRoomForIndex(0) !== false)
           await (first === undefined ? this.#builder.buildSome(next) : this.#loadSome(first, first.saved!));

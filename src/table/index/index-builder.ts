@@ -40,7 +40,7 @@ export class IndexBuilder {
     this.#bytes = 0;
     this.#schema = undefined;
     const collecting = open.filter(({ sorter }) => sorter?.isMerging === false);
-    // Each step returns true if it is done and the turn can go on.
+    // `#collect` and `#fill` return true when they have finished and there is time left. Only then does the next phase begin.
     if (this.#collect(collecting) && open.every((index) => this.#fill(index))) this.#insert(open);
     return this.#schema;
   }
@@ -54,7 +54,7 @@ export class IndexBuilder {
         sorter!.endRun();
         if (!this.#hasTime()) return false;
       }
-      // Sorted runs may take more memory than the index will. If memory is short, the remaining rows are inserted one by one instead.
+      // Sorting the entries in bulk may take more memory than the index will. If memory is short, the remaining rows are inserted one by one instead.
       const ownBytes = indexes.reduce((sum, { bytes }) => sum + bytes, 0);
       if (memory?.hasRoom(3 * Math.max(ownBytes, memory.runBytes)) === false) break;
       for (let isFull = false; id < rows.idEnd && !isFull; id += 1) {

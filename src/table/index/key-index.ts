@@ -14,7 +14,7 @@ import { lastsOf, ranked, type Spelled } from './spelled.ts';
 
 export interface KeyIndexOptions extends Pick<Basics, 'store' | 'memory' | 'clock'> {
   readonly values: KeyValues;
-  /** Whether to skip indexing until the first key is seen that decodes to a value. */
+  /** Whether to postpone indexing as long as all keys are plain bytes. Indexing then begins at the first key that decodes to a value. */
   readonly skipsBytes: boolean;
 }
 
@@ -50,13 +50,13 @@ export class KeyIndex implements Listener {
   readonly #texts = new SortedTexts();
   /** Has an entry for each key whose value has several spellings: the key's hash, followed by the sort text. */
   readonly #shared = new SortedTexts();
-  /** The entries of `#shared` whose values are superseded. It is used only if the store has no row ids. Otherwise `Rows` keeps this flag. */
+  /** The entries of `#shared` for spellings that are hidden by a later one. It is used only if the store has no row ids. Otherwise `Rows` keeps this flag. */
   readonly #superseded = new SortedTexts();
   /** Maps each value to the hashes of its spellings that have changed in this batch. */
   readonly #unsettled = new Map<string, number[]>();
   /**
-   * Caches, for a value with many spellings, the last spelling in each partition as of the previous batch. This avoids ranking thousands of
-   * spellings for each change.
+   * For each row with many spellings, caches the spelling that had the last record in each partition after the previous batch. Only these and the changed
+   * spellings can be current, so a change need not compare thousands of spellings.
    */
   readonly #lasts = new Map<string, HashedKey[]>();
   /** The hashes of the keys that have yet to be added. */
@@ -163,8 +163,8 @@ export class KeyIndex implements Listener {
   }
 
   /**
-   * Returns the spellings that can be current now, ranked: the changed ones, and those that were last in their partitions. All others stay superseded.
-   * Returns undefined if this shortcut does not apply, and all spellings must be ranked.
+   * A shortcut for finding the current spelling of a row with many. Returns only the spellings that have changed, and those that had the last record in their
+   * partitions, the current one first. No other can be current. Returns undefined if the shortcut does not apply, and all spellings must be compared.
    */
   #contenders(value: string, changed: readonly number[]): HashedKey[] | undefined {
     const lasts = this.#lasts.get(value);
@@ -287,7 +287,7 @@ export class KeyIndex implements Listener {
       else store.listeners.tell('keysChanged');
       this.#lessons = values.lessons;
     } else {
-      // Another spelling of the value may have the same hash.
+      // The index may have had this entry already, from another spelling with the same hash. Decide again which spelling is current.
       this.keyRewritten(hash);
     }
     return true;

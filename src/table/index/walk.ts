@@ -3,10 +3,10 @@ import type { Rows } from '../../store/rows.ts';
 import { hasPrefix, type View } from '../view.ts';
 
 /**
- * A resumable iteration over row ids. It calls `examine` for each id until that returns false, and returns true if no id is left. The next
- * call continues after the last id. Ids may come in any order, twice, or without a row. A walk may miss rows that change or are added after it
- * was opened; the query's `Moment` covers those rows. An index passes `first` if it knows that the row matches. That text is the row's
- * `Place.first`, and the sort needs nothing else.
+ * A resumable iteration over row ids. It calls `examine` for each id, and pauses when that returns false. The next call continues after that id. It
+ * returns true once no id is left. Ids may come in any order, twice, or without a row. A walk may miss rows that change or are added after it was
+ * opened; the query's `Moment` covers those rows. If an index knows that the row matches, and the sort needs only the first sort field, it passes
+ * that field's sort text as `first`.
  */
 export type Walk = (examine: (id: number, first?: string) => boolean) => boolean;
 
@@ -37,7 +37,7 @@ export function idWalk(rows: Rows): Walk {
   };
 }
 
-/** Walks the keys with the prefixes in their order, from `first` on. */
+/** Walks the ids of the keys that have one of the view's prefixes, in key order, starting at the key `first`. */
 export function keyWalk(rows: Rows, { prefixes }: View, first?: Buffer, hasEnough?: (id: number) => boolean): Walk {
   const walkOf = (prefix: Buffer): Walk => {
     let from = first !== undefined && first.compare(prefix) > 0 ? first : prefix;

@@ -145,7 +145,7 @@ export class KeyFinder implements Lookup {
   /** Returns the row of a key that is given as bytes. Returns undefined if that needs a wait; call `find` then. */
   rowAtOnce(key: Buffer, view: View): Row | undefined {
     if (this.values.areUnique || (this.isPlain && !this.values.mayHaveValue(key))) return rowOfBytes(key);
-    // A key whose schema is on its way may be another spelling.
+    // While a stored key waits for its schema, the index is incomplete: that key may be another spelling of this row.
     const isWhole = this.index.working === undefined || this.index.problem !== undefined;
     const value = this.#isHere && isWhole ? this.values.valueOf(key, false) : null;
     return value === null ? undefined : this.#rowOfKey(key, value, this, view);
@@ -201,9 +201,9 @@ export class KeyFinder implements Lookup {
   }
 
   /**
-   * Waits until the index is built. With `isWhole`, it also waits for keys that were added after the build and lack their schema. With `givesUp`, it does
-   * not wait while the registry is down. Returns false if the wait timed out with only such later keys missing. Rejects if the index is not built in time,
-   * or has a `problem`.
+   * Waits until the key index is built. Keys that arrive after the build may still wait for their schema; set `isWhole` to wait for these too. Set
+   * `givesUp` to stop waiting if the registry is down. Returns false if the wait timed out and only such later keys are missing. Rejects if the index is
+   * not built in time, or has a `problem`.
    */
   async ready(isWhole: boolean, givesUp = false, deadline?: Deadline): Promise<boolean> {
     const { replica, readTimeoutMs, clock } = this.#options;
@@ -230,10 +230,10 @@ export class KeyFinder implements Lookup {
     return keys.map((key) => lookup.spellings(this.index.placeOf(key)));
   }
 
-  /** Returns this node's stored keys that any of the texts may mean, and all spellings of `keys`. `wait` must wait for the index. */
+  /** Returns this node's stored keys that any of the key texts may refer to, and all spellings of `keys`. `wait` must resolve when the key index is built. */
   async meant(texts: readonly Buffer[], keys: readonly Buffer[], wait: () => Promise<unknown>): Promise<Buffer[]> {
     for (const key of keys) await this.values.prepare(key);
-    // A table with a schema can look plain while its index is built again, so `isPlain` is read only once.
+    // `isPlain` is read only once, because it can wrongly become true while the index of a table with a schema is rebuilt.
     const { isPlain } = this;
     let stored: Buffer[];
     do {
@@ -244,11 +244,11 @@ export class KeyFinder implements Lookup {
         for (const value of [...exact, ...short]) values.add(value);
       }
       stored = [...values].flatMap((value) => this.spellings(value).map(({ key }) => key));
-      // Another request, or a schema that these look-ups have met, may have made the index begin again.
+      // Repeat if a rebuild of the index has begun meanwhile. Another request can cause that, and so can a schema that these look-ups have met.
     } while (!isPlain && !this.index.isBuilt);
     const hasSchema = (key: Buffer): boolean => this.values.mayHaveValue(key);
-    // The answer may include an example key, for two reasons. The asking node treats a plain-text key as a spelling only once it has seen a schema. It may
-    // also have no key of its own to model new keys on.
+    // The answer may include an unrelated key as an example, for two reasons. First, the asking node treats a plain-text key as a spelling of a row only
+    // after it has seen a key with a schema. Second, it may have no key of its own whose encoding new keys could copy.
     const needsSchema = keys.some(hasSchema) && !stored.some(hasSchema);
     const example = this.index.example ?? (needsSchema ? this.values.example : undefined);
     return example !== undefined && (needsSchema || stored.length < texts.length) ? [...stored, example] : stored;
@@ -257,7 +257,7 @@ export class KeyFinder implements Lookup {
   /** Returns the sort texts that the index would have for keys that other nodes keep. */
   async placesOf(keys: readonly Buffer[]): Promise<string[]> {
     for (const key of keys) await this.values.prepare(key);
-    // Decoding a key may change the order of fields. `learn` then restarts the index, before any request can use its outdated sort texts.
+    // Decoding a key may change the order of key fields, and with it all sort texts. If so, `learn` rebuilds the index before a request can use the old ones.
     for (const key of keys) this.values.valueOf(key, true);
     this.index.learn([]);
     return keys.map((key) => this.index.placeOf(key));
@@ -270,8 +270,8 @@ export class KeyFinder implements Lookup {
   }
 
   /**
-   * A fast path that returns the most likely sort text for a text such as `42`, if Connect's keys are records with one integer field. It puts
-   * the number into the cached sort text of `1`, so no schemas have to be tried.
+   * Quickly guesses the sort text for a key text such as `42`, without trying any schema. It applies if the keys are Connect records with one integer field,
+   * such as `{"id":42}`, and returns undefined otherwise. It takes the cached sort text for `1`, and replaces the number.
    */
   #shortMeaning(text: Buffer): string | undefined {
     if (text.length > 9 || this.#options.format.names.key !== 'connect') return undefined;
@@ -305,8 +305,8 @@ export class KeyFinder implements Lookup {
       const [first] = spellings;
       if (first === undefined || !view.has(first.key)) continue;
       if (first.copy.isLive) return { key: first.key, value, spellings };
-      // If the table's keys are records with a schema, such as `{"id":42}`, then a bare key such as `42` was written by mistake. Its tombstone must not
-      // hide the real row.
+      // If the table's keys are records with a schema, such as `{"id":42}`, then a stored bare key such as `42` was written by mistake. Skip its tombstone,
+      // so that the text `42` still finds the real row.
       const isMistake = short.length > 0 && this.#options.format.names.key !== 'json';
       if (!isMistake) return { key: first.key, value, spellings, isAbsent: true };
     }
@@ -344,8 +344,8 @@ export class KeyFinder implements Lookup {
       const isAstray = this.isAgreed && !home?.equals(found.key);
       return { key: found.key, value: found.value, spellings: withCopies(found.spellings, lookup), isAstray };
     }
-    // A row whose value has expired is rewritten under the same key bytes. Its expiry tombstone is about to be written, and that tombstone's condition
-    // notices only a write to these bytes.
+    // If the row's value has expired, reuse its key bytes. A tombstone for that value is about to be written, on the condition that these bytes have had no
+    // new record. The condition would miss a write under other bytes, and the tombstone could then hide it.
     const isExpired = stored !== undefined && !stored.spellings[0]!.copy.isTombstone;
     let key = home ?? (isExpired ? stored.key : await this.#newKey(text, view, stored));
     if (key === undefined) return { ...rowOfBytes(text), isRefused: true };
@@ -358,7 +358,10 @@ export class KeyFinder implements Lookup {
     return { key, value, spellings, isAbsent: value !== undefined };
   }
 
-  /** Spells a new key. A deleted row falls back on its former bytes, so it can be written again even if its text cannot be spelled as a new key. */
+  /**
+   * Chooses the key bytes for a row that has no value. If the text cannot be encoded as a new key, a deleted row reuses its
+   * former bytes, so it stays writable.
+   */
   async #newKey(text: Buffer, view: View, deleted: Row | undefined): Promise<Buffer | undefined> {
     if (deleted === undefined) return this.#newKeys.spell(text, view);
     return (await this.#newKeys.spell(text, view).catch(() => undefined)) ?? deleted.key;
@@ -368,7 +371,7 @@ export class KeyFinder implements Lookup {
     const { agreement, admission } = this.#options.writes;
     if (agreement.spelling !== undefined) return;
     const own = found?.key ?? (await this.#newKeys.spell(text, view));
-    // A request that is going to be refused must not fix the spelling for all nodes.
+    // Do not propose a spelling for a write that will be refused, because the agreed spelling binds all nodes.
     if (own === undefined || !view.grants(own)) return;
     const example = this.#newKeys.example(view) ?? own;
     if (!this.values.mayHaveValue(example) || (await this.valueOf(example)) === undefined) return;

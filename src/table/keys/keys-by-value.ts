@@ -24,7 +24,7 @@ export class KeysByValue extends RowWrites {
     const search = { purpose: 'read', consistency, view } as const;
     const found = (await inSlicesOfBytes(texts, lengthOf, (slice) => this.finder.find(slice, search))).values();
     const rows = keys.map((key) => (Buffer.isBuffer(key) ? rowOfBytes(key) : found.next().value!));
-    // The search has already waited for Kafka's ends, so the read only has to see the records that were found.
+    // A linearizable `find` has already asked Kafka where the partitions end. If it found every row, the read only has to wait for those rows' records.
     const hasAsked = consistency.level === 'linearizable' && rows.every(({ spellings }) => spellings.length > 0);
     if (!hasAsked) return { rows, consistency };
     const session = sessionAfter(rows.map(({ spellings }) => spellings[0]!.copy));

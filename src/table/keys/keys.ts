@@ -40,7 +40,7 @@ export interface RowRequest<T> {
 /** The rows of a request's changes, which the caller has looked up already. */
 export interface FoundRows {
   readonly rows: readonly Row[];
-  /** If this is set, the rows only decide the request's place in the queue, and are looked up again when its turn comes. */
+  /** Set if an earlier write may have changed the rows. They are then used only to queue the request, and are looked up again before it runs. */
   readonly mayBeOld: boolean;
 }
 
@@ -147,7 +147,7 @@ export class Keys {
     return this.write(request);
   }
 
-  /** Whether `writeMany` begins these changes at once, so that later writes cannot overtake them. */
+  /** Whether `writeMany` would begin these changes synchronously, so that later writes cannot overtake them. */
   beginsAtOnce(_changes: readonly { readonly key: Key }[]): boolean {
     return true;
   }

@@ -61,7 +61,7 @@ export class NewKeys {
       const key = values.spellWith(text, prefix);
       if (key !== undefined) return key;
     }
-    // The error of Connect's format is not thrown, because it depends on the keys of other clients.
+    // With the format `connect`, the encoding error is not thrown. It depends on the keys of other clients, and so could reveal something about them.
     if (like === undefined && encoded instanceof BitacoraError && format.names.key !== 'connect') throw encoded;
     return undefined;
   }
@@ -70,7 +70,7 @@ export class NewKeys {
   orThrow(key: Buffer | BitacoraError): Buffer {
     const { values, index } = this.#options;
     if (Buffer.isBuffer(key)) return key;
-    // The table's keys show that the text is invalid, even if the registry has no schema for new keys.
+    // The registry has no schema for new keys, but the text did not fit the schema of the stored keys either. So report an invalid key, not a missing schema.
     if (key.code === 'schema_unavailable' && index.example !== undefined)
       throw values.refusal("The key does not fit the schema of the table's keys.");
     throw key.code === 'parameter_invalid' ? values.refusal(key.detail) : key;

@@ -39,8 +39,8 @@ export class RowScan extends Scan {
   }
 
   /**
-   * Returns a page in the order of the keys' values.
-   * With a prefix, it ends only at one of its own entries, so that neither `after` nor its length reveals other keys.
+   * Returns a page in the order of the keys' decoded values. If the range has a prefix, the page is never cut short at a key outside of the prefix. So
+   * neither its cursor `after` nor its length reveals such keys.
    */
   async #pageByValue(range: KeyRange): Promise<ScanPage> {
     const { store, clock } = this.options;
@@ -48,12 +48,13 @@ export class RowScan extends Scan {
     const { after, limit } = range;
     const prefix = range.prefix?.length ? range.prefix : undefined;
     const { version } = values;
-    // A range with a bound leaves out the keys that are plain bytes, which sort from `bytesTag` on.
+    // With only `from`, the range ends at `bytesTag`. That excludes the keys that have no decoded value, which sort from `bytesTag` on.
     const [from = '', to = range.from && bytesTag] = [range.from, range.to].map(
       (text) => text && (values.bound(text) ?? ''),
     );
     const last = after && index.placeOf(after);
-    // This suffix sorts after all entries of the value: no sort text is a prefix of another, and the index appends only four characters to each.
+    // Returns a text that sorts just after all index entries for the key's sort text `value`. Five characters are enough, because the index appends only four
+    // to each sort text, and no sort text is a prefix of another.
     const behind = (value: string): string => `${value}\xff\xff\xff\xff\xff`;
     const entries: (readonly [Buffer, StoredValue])[] = [];
     let bytes = 0;

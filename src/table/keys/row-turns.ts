@@ -1,11 +1,17 @@
 import type { Row } from './row.ts';
 
 interface Turn {
-  /** The key bytes that the latest writes go to. It is undefined if the latest write goes to several spellings. */
+  /**
+   * The key bytes of the write that was last queued for the row. A further write to the same bytes need not wait for it to finish. It is undefined if that
+   * write needs the row to itself, or goes to several spellings.
+   */
   readonly key: Buffer | undefined;
-  /** Resolves when the latest writes may look up their rows. It is undefined if they did not have to wait. */
+  /** Resolves when the write that was last queued has finished waiting, and may look up its rows. It is undefined if that write did not have to wait. */
   readonly opens: Promise<unknown> | undefined;
-  /** Resolves when the next write may begin, with true if that write has to look up its rows again. It is undefined if the next write may begin now. */
+  /**
+   * Resolves when the next write may begin. It resolves with true if the rows may have changed, so that the next write has to look them up again. It is
+   * undefined if the next write may begin now.
+   */
   begun: Promise<boolean> | undefined;
   /** Resolves when the latest write and all before it have ended. */
   readonly ended: Promise<unknown>;

@@ -31,8 +31,8 @@ export async function watchRows(options: RowWatchOptions, request: WatchRequest)
   for (let { after } = request; ; ) {
     const page = await nextPage(options, { ...request, after, waitMs: Math.max(0, untilMs - clock.monotonicMs()) });
     if (page === undefined) continue;
-    // An expiry always goes through `rowChanges`, even if `respelled` is 0. The expiry may be that of a spelling that Kafka has deleted, which `respelled`
-    // no longer counts.
+    // The page can be returned unchanged if no row has several spellings (`respelled` is 0) and all its keys are watched. A page with an expiry is an
+    // exception: the expiry may belong to a spelling that Kafka has deleted, which `respelled` no longer counts.
     const isAsItIs =
       finder.index.respelled === 0 && page.changes.every(({ key, gone }) => gone !== 'expired' && isWatched(key));
     if (page.changes.length === 0 || finder.isPlain || isAsItIs) return page;
@@ -40,7 +40,7 @@ export async function watchRows(options: RowWatchOptions, request: WatchRequest)
     const changes = page.changes.flatMap((change, i) =>
       rowChanges(options, change, page.changes[i - 1]?.position ?? start, isWatched),
     );
-    // The client would mistake a page without changes for a bookmark, so the watch goes on.
+    // If no change is left, keep waiting. The client would take an empty page as a bookmark, which tells it that the watch has been idle.
     if (changes.length > 0) return { ...page, changes };
     after = page.position;
   }
@@ -93,8 +93,8 @@ function listen({ listeners }: RowWatchOptions['store'], values: readonly string
 }
 
 /**
- * Converts the change of one spelling into the row changes that the watcher must get. A row is in the watch while `isWatched` accepts its current spelling.
- * `before` is the position just before the change, from which a watcher would get it again.
+ * Converts the change of one spelling into the row changes that the watcher must get. A row belongs to the watch if `isWatched` accepts its current spelling.
+ * `before` is the position just before the change. A watcher that resumes there gets the change again.
  */
 function rowChanges(
   { finder, showsBytes, store, clock }: RowWatchOptions,
@@ -106,28 +106,31 @@ function rowChanges(
   const { key, record, gone, position } = change;
   const others = index.spellings(index.placeOf(key)).filter((each) => !each.key.equals(key));
   if (others.length === 0) return isWatched(key) ? [change] : [];
-  // The buffers are compared by identity: the walk's own entry has this very buffer, while a recent change of the same key has another.
+  // Tells whether the change comes from listing the stored keys, and not from a recent write. Only then is `key` the very same
+  // buffer as the listing's cursor.
   const isWalked = position.walk?.after === key;
   const isFirstWalk = isWalked && position.walk!.since === undefined;
   const seen = others.filter(({ copy }) => isWalked || copy.offset < (position.seen[copy.partition] ?? 0));
   const own: Spelled = { key, copy: { ...record, isTombstone: gone === 'deleted', isLive: gone === undefined } };
-  // Kafka may have deleted the record.
+  // If Kafka has deleted the change's record, the store no longer has the key. Only the other spellings can be current then.
   const isDropped = seen.length > 0 && store.state(key, clock.nowMs()) === undefined;
   const first = ranked(isDropped ? seen : [own, ...seen])[0]!;
-  // The change's transition is kept only if the watcher cannot have had its former value from another spelling.
+  // `transition` has the value that the watcher had before the change. It is dropped if the watcher may have had the row's value
+  // from another spelling instead.
   const isFormerKnown = change.transition === firstSight || !others.some((each) => isWatched(each.key));
   const ownChange = isFormerKnown ? change : { key, record, gone, position };
   const counting = first === own ? ownChange : { ...store.state(first.key, clock.nowMs())!, position };
   const isShown = isWatched(first.key);
   if (isFirstWalk || (isWalked && isShown && first !== own)) return first === own ? [counting] : [];
-  // The watcher may have the row under another spelling's key text, so it gets a deletion for each such text.
+  // The watcher may know the row under the key text of another spelling. Send a deletion for each such text, so that it does not keep the row twice.
   const text = isShown && !showsBytes ? values.textOf(first.key) : undefined;
   const mayHaveHad = (each: Spelled): boolean => isWatched(each.key) && (!each.copy.isTombstone || each === own);
   const deletions = [own, ...seen]
     .filter((each) => each !== first && mayHaveHad(each) && values.textOf(each.key) !== text)
     .map((each, i, all): Change => {
       const isLast = !isShown && i === all.length - 1;
-      // If a live query has seen all earlier changes, its former value for another spelling is the one that the store still has.
+      // A live query needs the value that the watcher loses. If the watcher has seen all earlier changes, that is the value
+      // that the store has for this spelling.
       const isInStep = !isWalked && position.walk?.since === undefined;
       const isKnown = each !== own && isInStep && change.transition !== undefined;
       const former = isKnown ? new Decoded(store.state(each.key, Number.NEGATIVE_INFINITY)!.record) : undefined;

@@ -111,7 +111,7 @@ export abstract class RowWrites extends Keys {
       .then((rows) => this.write(request, { rows, mayBeOld: false }));
   }
 
-  /** Returns whether the keys fit into one slice. Finding the rows of more or longer keys takes several turns. */
+  /** Returns whether the rows of all these keys can be looked up in one turn of the event loop. More or longer keys take several turns. */
   override beginsAtOnce(changes: readonly { readonly key: Key }[]): boolean {
     return fitOneSlice(changes, keyLengthOf);
   }
@@ -137,8 +137,8 @@ export abstract class RowWrites extends Keys {
   }
 
   /**
-   * Plans and writes the request's records. `isAlone` says that later writes to the rows wait for this request. Only then does it write the tombstones of
-   * `WritePlan.after`, which could otherwise hide a later write.
+   * Plans and writes the request's records. `isAlone` means that later writes to these rows wait until this request has ended. The tombstones in
+   * `WritePlan.after` are written only in that case, because otherwise they could hide a later write.
    */
   async #make<T>(request: RowRequest<T>, found: readonly Row[], isAlone: boolean): Promise<Made<T>> {
     const { changes, view } = request;
@@ -168,7 +168,8 @@ export abstract class RowWrites extends Keys {
         if (!isDoubtful || !rows.some(({ spellings }, i) => isByText(i) && spellings.length > 0)) throw error;
         const before = rows;
         rows = await findAgain();
-        // The owner has seen that the value is gone, but this node may not have read that deletion yet.
+        // The owner found no value, but this node may not have read that deletion yet. In that case the write is tried once more,
+        // even if the row looks unchanged.
         const isGone =
           (error as BitacoraError).current === undefined && before.some((row) => row.isAstray || row.isAbsent);
         if ((isGone && attempt === 1) || rows.some((row, i) => hasMoved(before[i]!, row))) continue;
@@ -190,14 +191,18 @@ export abstract class RowWrites extends Keys {
     throw new BitacoraError('log_unavailable', 'The key keeps changing its bytes. Nothing was written. Try again.');
   }
 
-  /** Writes the tombstones of `WritePlan.before`. Returns plans whose times beat these tombstones, and whether a spelling has changed since it was found. */
+  /**
+   * Writes the tombstones that must precede the writes (`WritePlan.before`). Returns the plans, changed so that their records are dated later than these
+   * tombstones. `hasChanged` is true if one of the spellings has had a new record since it was looked up.
+   */
   async #prepare(
     planned: readonly WritePlan[],
     manner: WriteSettings,
   ): Promise<{ plans: readonly WritePlan[]; hasChanged: boolean }> {
     this.#options.writes.admission.begin();
     for (const { refusal } of planned) if (refusal !== undefined) throw refusal;
-    // A tombstone for the write's own key bytes must be conditional, because they may have a newer value that this node has not read yet.
+    // If a tombstone goes to the same key bytes as the write itself, it must be conditional. Those bytes may have a newer value
+    // that this node has not read yet.
     const buriesOwn = planned.some(({ key, before }) => before.some((each) => each.key.equals(key)));
     const spellings = planned.flatMap(({ before }) => before);
     const tombstones = await this.#buryAll(spellings, manner, buriesOwn).catch((error: unknown) => {
@@ -219,12 +224,13 @@ export abstract class RowWrites extends Keys {
   async #sweep<T>({ result, deleted, buried }: Made<T>, manner: WriteSettings): Promise<T> {
     const changes = deleted.map(({ key }): RowChange => ({ key, effect: 'delete' }));
     const findHere = (): Promise<readonly Row[]> => this.#find(changes, View.all);
-    // This look-up is linearizable. A later write may be acknowledged but not applied yet, and a tombstone written after it would hide it.
+    // The look-up is linearizable, so that it sees a later write that is acknowledged but not applied yet. A further tombstone would hide such a write.
     const find = (): Promise<readonly Row[]> => this.#find(changes, View.all, linearizable);
     const leftIn = (rows: readonly Row[]): Spelled[] =>
       rows.flatMap(leftoversOf).filter(({ copy }) => !buried.has(versionOf(copy)));
     try {
-      // The node may not have read the latest writes to other partitions than the tombstone's, so it asks Kafka. If that fails, it relies on memory.
+      // With several partitions, look up linearizably: the node has read up to the tombstone, but may be behind in the others. If
+      // that fails, use memory as it is.
       const rows = await (this.#options.replica.partitions === 1 ? findHere() : find().catch(findHere));
       const run = (found: readonly Row[]) => this.#buryAll(leftIn(found), manner);
       if (leftIn(rows).length > 0)
@@ -236,7 +242,10 @@ export abstract class RowWrites extends Keys {
     return result;
   }
 
-  /** Writes a tombstone for each distinct spelling. Where conditions are in use, the result is undefined for a spelling that another node changed first. */
+  /**
+   * Writes a tombstone for each distinct spelling, and returns their results. If the tombstones are conditional, one is not written if its spelling has had a
+   * new record since the look-up. Its result is then undefined.
+   */
   #buryAll(
     spellings: readonly Spelled[],
     manner: WriteSettings,
@@ -270,7 +279,8 @@ function hasMoved(before: Row, now: Row): boolean {
 
 function purposeOf(changes: readonly RowChange[]): Purpose {
   if (changes.some(({ key, onlyIf }) => onlyIf !== undefined && !Buffer.isBuffer(key))) return 'condition';
-  // An operation counts as a put, because the key's owner checks its conditions. A node that is still reading the topic can therefore forward it.
+  // An operation (effect `unknown`) is looked up like a put, because the key's owner checks its conditions. So even a node that
+  // has not caught up can forward it.
   return changes.every(({ effect }) => effect === 'put' || effect === 'unknown') ? 'put' : 'change';
 }
 

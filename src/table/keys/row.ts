@@ -12,18 +12,21 @@ export interface Row {
   readonly value: string | undefined;
   /** The stored keys with this value, the current one first. */
   readonly spellings: readonly Spelled[];
-  /** Set if the key was given as text and the client has no such row, whatever the store has under these bytes. */
+  /** Set if the key was given as text, and the row does not exist for this client. The store may still have a record under `key`, which must be ignored. */
   readonly isAbsent?: boolean;
   /**
    * Set if the row's bytes differ from the agreed spelling. If the row were deleted, another node would recreate it under other bytes. A write
    * must therefore check that the row still exists.
    */
   readonly isAstray?: boolean;
-  /** Set if the text names no key within the client's prefixes. `key` is the text then. */
+  /** Set if the key was given as text, and no encoding of it is within the client's prefixes. `key` then holds the text itself. */
   readonly isRefused?: boolean;
-  /** Set if the key was given as bytes, and the client's row has its value under another spelling. */
+  /** Set if the key was given as bytes, but the row's current value is stored under another spelling that the client may see. */
   readonly isElsewhere?: boolean;
-  /** Set if the key was given as bytes that the table lacks, but that name a different row when they are read as text. */
+  /**
+   * Set if a write to these key bytes would hide another row. The bytes have no value yet, but a client that sends them as a
+   * key text now gets that other row.
+   */
   readonly wouldHide?: boolean;
 }
 

@@ -6,7 +6,7 @@ import type { Row } from './row.ts';
 
 /** Describes what a write does to a row, as far as that matters to the row's other spellings. */
 export interface Intent {
-  /** The effect is `unknown` if an operation decides it, and `expire` for the tombstone of an expired value. */
+  /** `unknown` stands for an operation, whose effect is decided only when it runs. `expire` stands for the tombstone of an expired value. */
   readonly effect: 'put' | 'change' | 'delete' | 'unknown' | 'expire';
   readonly onlyIf?: Condition | undefined;
 }
@@ -43,14 +43,14 @@ export function planWrite(row: Row, intent: Intent): WritePlan {
   const own = spellings.find((each) => each.key.equals(key));
   const others = spellings.length === Number(own !== undefined) ? none : spellings.filter((each) => each !== own);
   const holding = others.filter(holdsValue);
-  // These bytes may still have a value that another spelling hides. Their owner would mistake it for the row's value.
+  // The row may be deleted under another spelling, while `key` still has an old value. The owner checks only `key`, and would take the row to exist.
   const isDeleted = own?.copy.isLive === true && !first!.copy.isLive;
   const isHidden =
     own?.copy.isLive === true && (isAbsent || (isDeleted && !(effect === 'delete' && intent.onlyIf === 'present')));
   let { onlyIf } = intent;
   let refusal: BitacoraError | undefined;
   if (isElsewhere && effect === 'delete' && onlyIf === 'present') onlyIf = undefined;
-  // The write is refused if it would hide another row, or if the owner would check it against bytes that do not hold the row's value.
+  // Refuse the write if it would hide another row. Also refuse it if it depends on the row's value, but that value is stored under other bytes than `key`.
   else if (wouldHide || (isElsewhere && (onlyIf !== undefined || effect === 'change' || effect === 'unknown')))
     refusal = ambiguous();
   else if (isAstray) onlyIf = onlyIf === 'absent' ? impossible : (onlyIf ?? 'present');
@@ -92,8 +92,8 @@ export function leftoversOf({ spellings }: Row): readonly Spelled[] {
  * Without the condition, a second tombstone could come after the row's next value, and hide it.
  */
 export function tombstoneIfUnchanged({ key, copy }: Spelled, nowMs: number, author?: string): OwnedWrite {
-  // If the record has no live value, the tombstone is marked as an expiry. Only an expiry can be conditional on the version of such a record.
+  // If the spelling is already deleted or expired, the tombstone is marked as an expiry. Only an expiry may be conditional on the version of such a record.
   const expiresAtMs = copy.isLive ? undefined : nowMs;
-  // Without `beatsMs`, the owner would backdate the tombstone, which might then replace a later tombstone that hides another spelling.
+  // `beatsMs` stops the owner from backdating an expiry. A backdated tombstone could replace a later one that hides another spelling.
   return { key, value: null, author, onlyIf: copy, expiresAtMs, beatsMs: expiresAtMs };
 }

@@ -13,11 +13,14 @@ import { ConstantIndex, type Entered } from '../watch/constant-index.ts';
 import { IncludedReads } from './included-reads.ts';
 import type { Scheduler } from './scheduler.ts';
 
-/** For one changed value, the filters of all queries together may search this many bytes. The remaining queries run again without a check. */
+/**
+ * Limits the work of testing one changed value against the filters of all live queries, in bytes searched. Once the limit is reached, the remaining queries
+ * are assumed to be affected, and run again.
+ */
 const searchedBytesMax = 256 * 1024;
-/** A condition is charged at least this many bytes, however small the value is. */
+/** Testing one condition counts as at least this many bytes towards `searchedBytesMax`, however small the value is. */
 const passBytesMin = 256;
-/** A field of a sort costs as much as this many conditions. */
+/** Each sort field of a query counts as this many conditions towards `searchedBytesMax`. */
 const sortPasses = 2;
 
 /** A live query whose latest result is cached. */
@@ -51,10 +54,10 @@ export class Concerns {
     () => new Set(),
     (queries) => this.#found.add(queries),
   );
-  /** The changed keys that `included` has yet to check. They are in a set, because most changes are reported twice. */
+  /** The changed keys that have yet to be compared with the keys that includes have read. It is a set, because most changes are reported twice. */
   readonly #changedKeys = new Set<string>();
   #bytesLeft = 0;
-  /** Caches the shown form of the row that is being checked, once a query has needed it. */
+  /** Caches the row that is being checked, in the form in which responses show it. It is set when the first query needs that form. */
   #row: ShownRow | undefined;
   readonly stop: () => void;
 
@@ -70,7 +73,7 @@ export class Concerns {
     };
     const hear = (id: number): void => this.#onRowChange(id);
     const invalidated = (): void => this.#outdateAll();
-    // Most changes to a table with SHARD happen at other nodes, so its queries run at an interval.
+    // With SHARD, row changes are not listened for, because most happen at other nodes. The table's queries run at an interval instead.
     const ofRows = isWhole && { rowChanging: hear, rowChanged: hear, invalidated, keysChanged: invalidated };
     this.stop = table.store.listeners.add({ expired, ...onEnd, ...ofRows });
   }
@@ -112,7 +115,7 @@ export class Concerns {
     if (this.#armed.size > 0 || this.included.hasChildren) this.#sift(() => this.#siftRow(id));
   }
 
-  /** Calls `look` to find the queries that a change concerns. If changes come too fast for that, it outdates all queries instead. */
+  /** Calls `look` to find the queries that a change affects. If such checks have used up their time, it marks all queries as outdated instead. */
   #sift(look: () => void): void {
     if (!this.#scheduler.maySift) this.#outdateAll();
     if (this.#armed.size > 0 || this.included.armed.size > 0) this.#scheduler.sift(look);
@@ -187,8 +190,9 @@ export class Concerns {
 }
 
 /**
- * Returns a broader filter to check changes with, or undefined to use the query's own. A query on a named view with `$search` or `inner` paths reads
- * rows without their hidden fields. It is checked only with the view's filter, so a change to any row of the view outdates it.
+ * Returns a broader filter to test changed rows with, or undefined if the query's own filter will do. On a named view, a query with `$search` or `inner`
+ * paths must see rows without their hidden fields, so its filter cannot be tested on a stored row. The view's filter is used instead, so a change to any row
+ * of the view makes the query run again.
  */
 function coarseFilterOf({ view, inner, filter }: ViewedQuery): Filter | undefined {
   return inner.length > 0 || filter.hasSearch ? view.named?.filter : undefined;

@@ -8,7 +8,7 @@ import type { View } from '../view.ts';
 
 /** Recording the name of one read takes about this many bytes in addition to its characters. */
 const nameBytes = 120;
-/** A look-up of children is noted under `anyChild` if its values could match more index entries than this. */
+/** Limits the index entries that are tracked for one look-up of child rows. A look-up with more is tracked as `anyChild`, which every changed row matches. */
 const meaningsMax = 64;
 const anyChild = '';
 
@@ -48,7 +48,7 @@ class Readers {
     return this.#byName.size === 0;
   }
 
-  /** Notes the reader under the name. Returns false if it was noted there already. */
+  /** Records that the reader has read the key or index entry `name`. Returns false if that was recorded already. */
   add(name: string, reader: Reader): boolean {
     const known = this.#byName.get(name);
     if (known === reader || (known instanceof Set && known.has(reader))) return false;
@@ -105,8 +105,8 @@ export class IncludedReads {
   }
 
   /**
-   * Records that the reader has looked up a row by this key text. It registers the reader for each key that the text may name, now or after a write.
-   * If the text later comes to name further keys, the index of keys outdates all queries.
+   * Records that the reader has looked up a row by this key text, so that its query runs again when that row is written. It covers every key that the text
+   * may refer to, even one that does not exist yet. If the text later comes to refer to further keys, the key index makes all queries run again.
    */
   noteRow(reader: Reader, text: Buffer, view: View): void {
     if (!this.armed.has(reader)) return;
@@ -125,8 +125,8 @@ export class IncludedReads {
   }
 
   /**
-   * Notes the key as the latest schema encodes it, which may fill in omitted fields. The schema comes from the registry, so this may finish after the
-   * read.
+   * Records that the reader also depends on the key as the latest schema encodes it, because that schema may fill in fields that the key text omits. The
+   * schema comes from the registry, so this may finish after the read.
    */
   async #noteEncoded(reader: Reader, encoded: Buffer | Promise<Buffer>): Promise<void> {
     const [changes, key] = [this.#changes(), await encoded];
@@ -183,8 +183,8 @@ export class IncludedReads {
 }
 
 /**
- * Returns the index entries for the conditions, without their section byte. Every child that meets the conditions has one of them. Returns
- * `[anyChild]` if they cannot be listed.
+ * Returns the index entries under which a look-up of child rows is tracked, without their first byte (see `sections`). Every row that meets the conditions
+ * has one of these entries. Returns `[anyChild]` if the entries cannot be listed, or are too many.
  */
 function entriesOf(conditions: readonly Condition[]): string[] {
   let entries = [''];

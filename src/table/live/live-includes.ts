@@ -42,7 +42,10 @@ export class LiveIncludes {
     this.expiresAtMs = Number.POSITIVE_INFINITY;
   }
 
-  /** Starts the includes of one run, and notes all that they read. Rejects with `not_caught_up` or `schema_unavailable`. */
+  /**
+   * Returns the object that finds the included rows for one run. It records every read, so that a later change to those rows makes the query run again.
+   * Rejects with `not_caught_up` or `schema_unavailable`.
+   */
   async begin(deadline: Deadline): Promise<Inclusion> {
     for (const source of this.#includes.sources) {
       source.checkWhole();

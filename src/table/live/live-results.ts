@@ -74,7 +74,7 @@ export class LiveResults {
     if (isWhole && (needsRun || table.indexes === undefined)) await table.scanHere(first);
     for (const each of includes?.tables ?? []) if (each.indexes === undefined) await each.scanHere(local);
     if (includes !== undefined) await includes.reach(first);
-    // With SHARD, each run may ask other nodes, which may be behind.
+    // Later runs are local reads. With SHARD they keep the request's consistency, because each run may ask other nodes, which may be behind.
     const consistency = isWhole ? local : request.consistency;
     const lives = [...new Set([table, ...(includes?.tables ?? [])])].map((each) => this.#liveTable(each));
     const name = nameOf(lives, { ...request, consistency }, includes);
@@ -125,7 +125,8 @@ export class LiveResults {
 
   #liveTable(table: Table): LiveTable {
     const known = this.#tables.get(table);
-    // A withdrawn table gets a new entry. Its swap may have been undone while slow clients still hold the old entry.
+    // Do not reuse the entry of a table that was taken out of service. The table may be back, if its swap was undone, while slow
+    // clients still hold the old entry.
     if (known !== undefined && !known.isWithdrawn) return known;
     const queries = new Set<SharedQuery>();
     // Wakes all clients, so that each checks whether its subscription is over.
@@ -180,7 +181,7 @@ function nameOf(lives: readonly LiveTable[], request: LiveRequest, includes: Inc
   const positions = consistency.level === 'session' ? [...consistency.positions] : [];
   const keys = [query.texts.prefix?.toString('latin1'), query.view.name];
   const facts = [consistency.level, positions, Object.values(options)];
-  // The name of the includes is hashed, because it lists all relations of their tables, which must not count toward each query's text limit.
+  // `includes.name` is hashed to keep it short. It lists all relations of the included tables, and these must not count toward the limit on query texts.
   const included = includes && createHash('sha256').update(includes.name).digest('base64');
   return JSON.stringify([lives.map(({ id }) => id), { ...query.texts, prefix: undefined }, keys, facts, included]);
 }

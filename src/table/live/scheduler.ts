@@ -3,24 +3,24 @@ import { nextTurn, stepUnits, WorkBudget } from '../../runtime/turns.ts';
 
 /** Live queries get this share of the main thread, however busy it is. */
 const share = 0.25;
-/** The quickest lane also uses idle time while a job has waited in it for longer than this. */
+/** Once a job has waited this long in the queue for the quickest jobs, that queue may also use the thread's idle time, on top of `share`. */
 const lateMs = 25;
 /**
  * This share of the elapsed time never counts as idle. Even a busy node is idle for about that share, because clients wait for each response before
  * they send again.
  */
 const idleReserve = 0.2;
-/** One millisecond of idle time pays off this many milliseconds of debt. */
+/** For the queue of the quickest jobs, one millisecond of idle time makes up for this many milliseconds of run time (see `Account.debtMs`). */
 const idleWorth = 3;
-/** An account may run jobs until its debt exceeds this limit, so that a burst of changes or a garbage collection causes no delay. */
+/** Jobs may get this far ahead of their `share` of the time before they must pause. A burst of changes or a garbage collection then causes no delay. */
 const debtMsMax = 25;
 /** Quick jobs follow each other within one turn of the event loop for this long. */
 const turnMs = 2;
-/** A *lane* queues jobs that take about equally long. These are the longest expected times of each lane's jobs. */
+/** The scheduler has several queues, called *lanes*, for jobs that take about equally long. Each number is the longest expected run time in one lane. */
 const laneBoundsMs = [5, 50, 500, 5_000];
 /** A query's first run may begin this long after the previous first run began, even if that one has not ended. */
 const firstBoundMs = 20;
-/** A wait for other nodes is charged up to this time, or up to twice the job's expected time if that is more. */
+/** Limits how much of a run that waits for other nodes counts against `share`. If twice the job's expected time is more, that is the limit instead. */
 const usualWaitMsMax = 100;
 /** The weight of the latest run in the moving average that gives a job's expected time. */
 const weightOfLastRun = 0.25;
@@ -43,7 +43,7 @@ export class Job {
 }
 
 interface Account {
-  /** The time that the account has used and not yet earned back. */
+  /** The run time that elapsed time has not yet made up for, at the rate `share`. The account's work pauses while this exceeds `debtMsMax`. */
   debtMs: number;
 }
 
@@ -67,7 +67,7 @@ export class Scheduler {
   runs = 0;
   readonly #clock: Clock;
   readonly #busyMs: () => number;
-  /** The lane for first runs. They are not charged, because the client could as well send an ordinary query. */
+  /** The queue for the first run of each job. First runs do not count against `share`, because the client could as well send an ordinary query. */
   readonly #firstRuns = newLane(firstBoundMs);
   readonly #paying = laneBoundsMs.map(newLane);
   readonly #quickest = this.#paying[0]!;
@@ -77,14 +77,14 @@ export class Scheduler {
   readonly #accounts = [this.#sifting, ...this.#paying];
   readonly #timer: DeadlineTimer;
   #repaidMs: number;
-  /** The busy time at `#repaidMs`. */
+  /** How long the event loop had been busy in total when `#repay` last ran. */
   #repaidBusyMs: number;
-  /** Whether the quickest lane may use idle time. It may not while other nodes do its work, because they may have no idle time. */
+  /** Whether the quickest jobs may use this thread's idle time. It is false if other nodes did the work of the last one, because those nodes may be busy. */
   #usesIdleTime = true;
   #turn!: WorkBudget;
   #waitsForTurn = false;
   #lastLane = 0;
-  /** The busy time so far, with each interval divided by the number of jobs that ran in it. */
+  /** A clock that measures one job's part of the event loop's busy time. While n jobs are running, it advances by 1/n of the busy time. */
   #sharedMs = 0;
   #sharedUntilMs = 0;
 
@@ -112,7 +112,10 @@ export class Scheduler {
     this.#laneOf(job).queue.delete(job);
   }
 
-  /** Lets the jobs that are due run before the calling job continues, as far as they fit into this turn of the event loop without waiting. */
+  /**
+   * Pauses the calling job, so that other jobs that are due can run first. They run only as long as this turn of the event loop has time left, and the caller
+   * does not wait for a job that has to wait itself.
+   */
   async letOthersRun(job: Job): Promise<void> {
     if (!this.#turn.spend(stepUnits)) return;
     const lane = this.#laneOf(job);
@@ -130,7 +133,7 @@ export class Scheduler {
     return this.#sifting.debtMs <= debtMsMax;
   }
 
-  /** Runs `look`, and charges its work. */
+  /** Runs `look`, which finds the queries that a change affects, and counts its time against the live queries' share of the thread. */
   sift(look: () => void): void {
     const startMs = workMs(this.#clock);
     look();
@@ -168,7 +171,7 @@ export class Scheduler {
       const at = (this.#lastLane + i) % this.#lanes.length;
       const lane = this.#lanes[at]!;
       if (lane.queue.size === 0) continue;
-      // A run that takes longer than expected, or waits for a registry, must not block its lane.
+      // Each running job holds up the next one of its lane for only `boundMs`. So a run that is slow, or waits for a registry, cannot block the lane.
       const blocking = lane.running - lane.yielding;
       const blockedMs = blocking === 0 ? 0 : lane.lastStartMs + blocking * lane.boundMs - nowMs;
       const restMs = Math.max(blockedMs, (lane.debtMs - debtMsMax) / share);
@@ -194,7 +197,7 @@ export class Scheduler {
     const beforeMs = workMs(this.#clock);
     const countsWaits = await job.work();
     const goesOn = this.#turn.spend(stepUnits);
-    // This includes what other requests did between the slices of the run, so slow queries run less often on a busy node.
+    // The measured time includes other requests that ran while the job was paused. Slow queries therefore run less often on a busy node.
     const busyMs = this.#shareBusyTime() - sharedBeforeMs;
     const costMs = countsWaits ? workMs(this.#clock) - beforeMs : busyMs;
     // Cap the charge for a wait. All jobs wait together for a node that restarts, and charging each in full would stop live results for minutes.
@@ -215,7 +218,10 @@ export class Scheduler {
     else this.#wake();
   }
 
-  /** Updates and returns `#sharedMs`. Call it before a job begins or ends. The difference between the two results is that job's share of the busy time. */
+  /**
+   * Advances the clock `#sharedMs` and returns it. Call it just before a job begins and just before it ends: the difference is the
+   * busy time to charge to that job.
+   */
   #shareBusyTime(): number {
     const busyMs = this.#busyMs();
     const running = this.#lanes.reduce((sum, lane) => sum + lane.running, 0);
@@ -224,7 +230,10 @@ export class Scheduler {
     return this.#sharedMs;
   }
 
-  /** Divides the earned time among the accounts in debt. An account that needs less than its part leaves the rest to the others. Returns the current time. */
+  /**
+   * Reduces the accounts' debts by `share` of the time since the last call, in equal parts. An account that owes less than its part leaves the rest to the
+   * others. Returns the current time.
+   */
   #repay(): number {
     const [nowMs, busyMs] = [this.#clock.monotonicMs(), this.#busyMs()];
     const passedMs = nowMs - this.#repaidMs;

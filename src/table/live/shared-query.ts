@@ -40,7 +40,10 @@ export interface LiveRequest {
   readonly options: PageOptions;
   /** The query calls this when there may be an outcome to take. An outcome may also be ready before the first call. It must not throw. */
   readonly onNews: () => void;
-  /** Whether the client has further queries, and takes the outcomes of all of them whenever one has news. */
+  /**
+   * Whether the client has several live queries, and collects all their results whenever one has changed. If so, other queries that are due get a chance to
+   * run before the client is notified.
+   */
   readonly gathers?: boolean;
 }
 
@@ -54,7 +57,7 @@ export interface SharedQueryParts extends Omit<LiveRequest, 'onNews' | 'gathers'
   resize(moreBytes: number): void;
 }
 
-/** With SHARD or a relative constant, a query runs again after this time. */
+/** A query runs again at this interval if its result can change without a write at this node: with SHARD, or if it uses `$now`. */
 const intervalMs = 1_000;
 const retryMsMin = 100;
 const retryMsMax = 5_000;
@@ -107,7 +110,7 @@ export class SharedQuery implements Kept {
   join({ onNews, gathers }: LiveRequest, needsRun: boolean, isOver: () => boolean, left: () => void): Subscription {
     const { table, concerns, includes } = this.#parts;
     const { page, error } = this.#outcome ?? {};
-    // Hints may be stale even if the result is current, because they depend on rows that do not match, including rows of included tables.
+    // Hints can go stale while the result stays the same, because they also depend on rows that are not in the result, even rows of included tables.
     const hasOldHints = !!page?.hints.length && (includes !== undefined || concerns.changes !== this.#outcomeChanges);
     const isAging = table.shard !== undefined || this.query.filter.isRelative;
     if (needsRun || isAging || error !== undefined || hasOldHints) this.outdate();
@@ -231,7 +234,7 @@ export class SharedQuery implements Kept {
   #keep(outcome: LiveOutcome): void {
     const { includes, resize } = this.#parts;
     const isSame = outcome === this.#outcome;
-    // With includes, an equal result may have looked for other rows, so its size has to be counted again.
+    // With includes, the size is computed again even for an unchanged result, because the run may have recorded reads of other rows.
     if (isSame && includes === undefined) return;
     const bytes = outcome.page === undefined ? 0 : bytesOf(outcome.page) + (includes?.bytes ?? 0);
     resize(bytes - this.#outcomeBytes);
@@ -257,7 +260,7 @@ export class SharedQuery implements Kept {
     if (this.#isOutdated) return;
     let waitMs = intervalMs;
     if (page === undefined) {
-      // Only the timer starts the next attempt. Otherwise each record of a table that is being read would start one.
+      // Ignore changes until the timer starts the next attempt. Otherwise, while a table is being loaded, each record would start an attempt.
       concerns.disarm(this);
       waitMs = this.#backoff.nextMs();
     } else if (shard === undefined && !this.query.filter.isRelative) {
@@ -285,9 +288,9 @@ function digestOf(
   const hinted = explains ? JSON.stringify(hints.map(({ code, field }) => [code, field])) : '';
   let text = `${count} ${after} ${groups?.join()} ${hinted}`;
   for (const { key, stored, json, included } of entries) {
-    // The key's text is hashed too, because a schema may show the same record's key in another way.
+    // Hash the key as the response shows it, because a schema may change how the same key bytes are shown.
     const name = showsKeys && !keys.areBytes ? format.key.members(key.toString('latin1')) : key.toString('latin1');
-    // A named view ignores versions, because a write to a hidden field also gives the row a new one.
+    // For a named view, the hash omits the row's version. Otherwise a write to a hidden field would count as a change of the result.
     const version = view.named ? stored.expiresAtMs : `${stored.partition} ${stored.offset} ${stored.timestampMs}`;
     text += `\n${version} ${name.length} ${json.length} ${name}${json}`;
     if (included !== undefined) text += ` ${included.cut.join()} ${included.json.length} ${included.json}`;

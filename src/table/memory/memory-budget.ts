@@ -9,7 +9,9 @@ import { Allowance } from './allowance.ts';
 const defaultShare = 0.75;
 /** Writes are refused when rows alone take this share of the budget. Caches and index builds have the same limit. */
 const writableShare = 0.9;
-/** By default, tables of records together take `recordsShare` of the budget. They drop records to keep all tables below `withRecordsShare`. */
+/**
+ * By default, tables of records may together take `recordsShare` of the budget. They also drop old records if all tables together exceed `withRecordsShare`.
+ */
 const [recordsShare, withRecordsShare] = [0.5, 0.8];
 
 /** The part of the container's or machine's memory that keys and values may take by default. */
@@ -146,7 +148,7 @@ export class MemoryBudget {
   takeBack(): void {
     this.shed();
     for (const trim of this.#recordStores.values()) trim();
-    // Tables of records shrink in steps. Their bytes are not counted here, so that no index is lost because of them.
+    // Give up indexes only if the other tables exceed the budget by themselves. Tables of records are not counted, because they may still be shrinking.
     const keyed = this.#keyStores;
     while (bytesOf(keyed) > this.bytesMax) {
       const indexed = keyed.filter((store) => this.#indexesOf(store)?.bytes);
@@ -182,7 +184,9 @@ export class MemoryBudget {
     throw new BitacoraError('memory_full', detail);
   }
 
-  /** Call this when the store has grown. Returns whether it has to be given up. */
+  /**
+   * Call this when the store has grown. Returns true if the store does not fit into the budget, and has to be given up. Otherwise it frees memory as needed.
+   */
   isExceededBy(store: Counted): boolean {
     if (this.makeRoom?.(store) === false) return true;
     const isGuest = this.#guests.has(store);
