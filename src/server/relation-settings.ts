@@ -52,7 +52,8 @@ export function jsonOf(value: YamlValue, hasConstants: boolean, depth: number): 
 }
 
 function memberOf(entry: YamlValue, hasConstants: boolean, depth: number): string {
-  // Only `where` and `limit` have typed values, and only as settings, which are at even depths: 2 for a relation, and 4 for a nested include.
+  // Numbers and booleans keep their type only inside the settings `where` and `limit`. Settings are at even depths: 2 in a relation, and 4 in a nested
+  // include. At an odd depth, these words are just the name of a relation or an include.
   const isTyped = hasConstants || (depth % 2 === 0 && (entry.name === 'where' || entry.name === 'limit'));
   return `${JSON.stringify(entry.name)}:${jsonOf(entry, isTyped, depth)}`;
 }

@@ -22,7 +22,7 @@ export interface Unopened {
   names(): Promise<readonly string[]>;
   /** Opens the topic unless it is open, and resolves when it has been read. */
   open(name: string, signal: AbortSignal): Promise<void>;
-  /** Returns notes on what is uncertain about the guessed settings of an open topic. */
+  /** Returns warnings about an open topic's settings that were guessed, and may be wrong. */
   doubtsOf(name: string): readonly string[];
 }
 
@@ -93,7 +93,7 @@ export class Tables implements ClientTables {
     this.onChange?.();
   }
 
-  /** The tables that other nodes may ask for keys. */
+  /** The tables that this node offers to its peers for look-ups. A table that was opened after the start is left out until it is ready. */
   get announced(): readonly Table[] {
     return [...this.all, ...this.#beside].filter((table) => !this.changes.isLate(table) || table.isReadyHere);
   }
@@ -103,7 +103,7 @@ export class Tables implements ClientTables {
     return [...this.#byView.keys()];
   }
 
-  /** Returns the table or view with this name, with all rights. */
+  /** Returns the table or view with this name, without any check of access rights. */
   named(name: string | null | undefined, _need?: Need, mayBeTopic = false): TableApi {
     return this.#apiOf(name, mayBeTopic, undefined);
   }

@@ -33,7 +33,7 @@ export interface TopicLoadOptions
   readonly listsKeys: boolean;
 }
 
-/** A row to write. If `json` is null, the entry deletes the key, and `key` is an id from `storedKeys`. */
+/** A row to write, or a key to delete. For a deletion, `json` is null, and `key` must be one of the strings that `storedKeys` has listed. */
 interface Entry {
   readonly key: string;
   readonly json: string | null;
@@ -291,7 +291,7 @@ export class TopicLoad {
     if (json !== null) return { key: { text: Buffer.from(key) }, value: { text: this.#textOf(json), form: 'text' } };
     const bytes = Buffer.from(key, 'latin1');
     const { keyValues } = this.#format;
-    // Pass a key with a schema as text, because only then does its tombstone get the headers that name the schema.
+    // If the key was encoded with a schema, pass it as text, not as bytes. Only then does its tombstone get the headers that name the schema.
     const hasSchema = keyValues?.mayHaveValue(bytes) && typeof keyValues.valueOf(bytes, false) === 'string';
     return { key: hasSchema ? { text: Buffer.from(keyValues!.textOf(bytes)) } : bytes, value: null };
   }

@@ -14,7 +14,7 @@ import {
   type ToNode,
 } from './link.ts';
 
-/** The SQL process's side of a job. It sends the job's questions to the node, and matches the answers to them. */
+/** Represents one running statement (a job) inside the SQL process. It sends the job's requests, such as for rows, to the node, and matches the replies. */
 class ChildJob implements Task {
   readonly #id: number;
   readonly #ending = new AbortController();

@@ -17,7 +17,7 @@ export interface TransactionModes {
 /** The kind of a statement, with its arguments. `SqlService` runs `query` and `show`. The door that owns the session handles the other kinds. */
 export type Command =
   | { readonly kind: 'query' }
-  /** The names of settings are in lower case. */
+  /** `name` is the name of a setting, in lower case, here and in `set`. */
   | { readonly kind: 'show'; readonly name: string }
   /** `value` is undefined for RESET and for SET TO DEFAULT. */
   | { readonly kind: 'set'; readonly name: string; readonly value: string | undefined; readonly isLocal: boolean }

@@ -51,7 +51,7 @@ export interface Replies {
 /** A request from the SQL process to the node, on behalf of a job. */
 export type Question =
   | { readonly kind: 'tables' }
-  /** The statement's consistency level applies to `tables`. The list is empty for a statement on the catalogue. */
+  /** Asks for rows. `tables` lists the tables that must meet the statement's consistency level. It is empty for a statement on the catalogue. */
   | { readonly kind: 'feed'; readonly tables: readonly string[]; readonly requests: readonly FeedRequest[] };
 
 export type Outcome =
@@ -67,14 +67,15 @@ export type ToChild =
   | { readonly kind: 'answer'; readonly job: number; readonly id: number; readonly outcome: Outcome };
 
 /**
- * The state of a SQL process. The node kills a `broken` process at once. A `full` process lacked memory for a table, and the node kills it after its
- * last job, to free unused copies.
+ * The state of a SQL process. `broken` means that it cannot go on, and the node kills it immediately.
+ * `full` means that it lacked memory for a table. The node then kills it after its last job, to free the copies of tables that are no longer used.
  */
 export type Health = 'well' | 'full' | 'broken';
 
 /**
- * A call reports `working` once it has the copies of its tables; the time spent copying does not count against its limit. A call reports `blocking`
- * before PGlite runs it, because PGlite stops all other calls.
+ * The progress of a call, as the SQL process reports it to the node.
+ * `working`: the call's tables are copied. The time spent copying does not count against its time limit.
+ * `blocking`: PGlite is about to run the call, and the process can handle nothing else until that is done.
  */
 export type Phase = 'working' | 'blocking';
 

@@ -23,8 +23,8 @@ export type { ReadTable, RunOptions, SqlClient };
 export interface SqlResult extends Omit<ResultHead, 'positions'> {
   readonly tables: readonly ReadTable[];
   /**
-   * Returns the next batch, which is never empty, or undefined after the last one. Columns with a type in `binaryForms` may be text even if the
-   * client asked for binary.
+   * Returns the next batch of rows, which is never empty, or undefined after the last one.
+   * Values of the types in `binaryForms` may come as text even if the client asked for binary form. The caller must then convert them.
    */
   next(): Promise<Cell[][] | undefined>;
   /** Frees the result, and cancels a call of `next` that is under way. */

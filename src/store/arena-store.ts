@@ -50,7 +50,7 @@ export interface ArenaStoreOptions {
 
 const empty = Buffer.alloc(0);
 const emptyView = new DataView(empty.buffer, 0, 0);
-/** A sweep compacts one entry for every this many that it checks, because compacting an entry takes longer than checking it. */
+/** The periodic search for expired entries also compacts memory: one entry for every this many that it checks. Compacting takes longer than checking. */
 const sweptPerCompacted = 8;
 const droppedPerStepMax = 512;
 /** A page of `scan` ends after skipping this many keys without a value. Most keys have a value, so that is rare. */
@@ -62,12 +62,11 @@ const passedPerPageMax = 10_000;
 const unchangedPerPageMax = 2_000;
 
 /**
- * A store outside of V8's heap: entries in an arena of large chunks, a hash table that finds them, and an optional
- * index that keeps them in order. It has no object for each key, so the garbage collector has nothing to visit, and no
- * limit of 2^24 keys, which a Map has.
+ * Holds a table outside of V8's heap. The entries lie in an arena of large chunks, a hash table finds them, and an optional index keeps them in order.
+ * There is no object for each key, so the garbage collector has nothing to visit. Unlike a Map, the store is not limited to 2^24 keys.
  *
- * No call takes long. The table grows by segments and the arena by chunks, the memory of overwritten entries is
- * reclaimed as new ones are written (see `Compactor`), and the index is built in steps.
+ * No call takes long, because all work is done in small steps. The hash table grows by segments, the arena grows by chunks, and the index is built piece by
+ * piece. The memory of overwritten entries is reclaimed as new ones are written (see `Compactor`).
  */
 export class ArenaStore implements Store {
   tombstoneRetentionMs: number;
@@ -227,8 +226,8 @@ export class ArenaStore implements Store {
   }
 
   /**
-   * Drops the copies whose offsets are below `starts`, in steps. It iterates by hash, because iterating over the arena would miss entries that the
-   * compactor moves meanwhile.
+   * Drops, in steps, every record whose offset is below its partition's entry in `starts`.
+   * It walks the hash table, not the arena, because a walk over the arena would miss entries that the compactor moves between the steps.
    */
   *dropBefore(starts: readonly number[], dropped: Dropped): Generator<void, void> {
     for (let hash = 0; hash < 2 ** 32; yield) {
@@ -253,7 +252,7 @@ export class ArenaStore implements Store {
     }
   }
 
-  /** Runs a change. Readers in other threads see nothing of it until it has ended. */
+  /** Runs `change`, which modifies the store. Readers in other threads never see the store in a half-modified state. */
   #changing<T>(change: () => T): T {
     this.#share?.begin();
     try {
@@ -310,8 +309,8 @@ export class ArenaStore implements Store {
   }
 
   /**
-   * For each partition, the offset from which entries record whether they have headers. Older entries come from a snapshot that did not record that.
-   * A missing partition counts as 0.
+   * Each entry has a flag that says whether its record has headers, but entries restored from an old snapshot lack that flag.
+   * For each partition, this is the first offset from which the flag can be trusted. A partition that is missing from the list counts as 0.
    */
   get headersKnownFrom(): readonly number[] {
     return [...this.#entries.headersKnownFrom];
@@ -389,7 +388,7 @@ export class ArenaStore implements Store {
     return this.#index;
   }
 
-  /** Whether any copy of the key is at or after the position of its partition. */
+  /** Returns whether the key has changed since `positions`: whether, in any partition, its last record is at or after that partition's position. */
   #hasChangedSince({ chunk, keyStart, keyEnd, partition, offset }: EntryCursor, positions: readonly number[]): boolean {
     if (offset >= (positions[partition] ?? 0)) return true;
     if (this.#beatenCount === 0) return false;
@@ -420,7 +419,8 @@ export class ArenaStore implements Store {
       if (!isBeaten && winner.offset >= record.offset) return false;
       id = winner.id;
       if (isBeaten) {
-        // The record is from another partition than the winner. It is stored as a beaten copy, and `#elect` may promote it below.
+        // The key's winning copy is in another partition. So store the new record as a beaten copy for now. `#elect` below makes it the winner if it is
+        // better.
         const others = table.findAll(hash ^ 1, buffer, keyStart, keyEnd);
         oldReference = others.find((reference) => entries.read(reference).partition === partition) ?? 0;
         if (oldReference !== 0 && entries.cursor.offset >= record.offset) return false;
@@ -482,7 +482,7 @@ export class ArenaStore implements Store {
     this.#table.remove(hash ^ 1, best.reference);
     this.#table.add(hash, best.reference);
     this.#table.add(hash ^ 1, winner.reference);
-    // The copies swap ids, because the winner must have the id that the index knows.
+    // The ordered index lists the key under the old winner's id. So the two copies exchange their ids, and the index need not change.
     this.#toggleWinner(winner.reference, best.id);
     this.#toggleWinner(best.reference, winner.id);
   }
@@ -499,7 +499,7 @@ export class ArenaStore implements Store {
     entries.moveId(id, reference);
   }
 
-  /** Adds an entry to the counts, or removes it with a `sign` of -1. */
+  /** Updates the store's totals of bytes and entries. Pass a `sign` of 1 for an entry that is added, and -1 for one that is removed. */
   #count({ isBeaten, isTombstone, keyStart, keyEnd, valueStart, valueEnd }: EntryCursor, sign: 1 | -1): void {
     this.#keyBytes += sign * (keyEnd - keyStart);
     this.#valueBytes += sign * (valueEnd - valueStart);

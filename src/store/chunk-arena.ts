@@ -32,7 +32,7 @@ export class Chunk implements Memory {
   }
 }
 
-/** Rounds up to whole granules. */
+/** Rounds a size up to the next multiple of `granuleBytes`. */
 export function wholeGranules(bytes: number): number {
   return (bytes + granuleBytes - 1) & -granuleBytes;
 }
@@ -64,8 +64,8 @@ export class ChunkArena {
   #chunks: (Chunk | undefined)[] = [undefined];
   #freeNumbers: number[] = [];
   /**
-   * The memory of freed full-sized chunks, for reuse. One spare is enough for writing and compacting. A shared arena keeps them all, because V8
-   * collects shared memory late, if ever.
+   * The memory of freed full-sized chunks, kept for reuse. Normally only one is kept, which is enough for writing and compacting.
+   * An arena that is shared with other threads keeps them all, because V8 frees shared memory late, if ever.
    */
   #spares: ArrayBufferLike[] = [];
   readonly #sparesMax: number;
@@ -154,7 +154,7 @@ export class ChunkArena {
     return this.#chunks[number];
   }
 
-  /** The reference of `position` in a chunk. */
+  /** Returns the reference (the address within the whole arena) of the byte offset `position` in the chunk with this number. */
   referenceTo(number: number, position: number): number {
     return number * (this.#mask + 1) + position / granuleBytes;
   }
@@ -163,7 +163,7 @@ export class ChunkArena {
     if (capacity === this.chunkBytes && this.#spares.length < this.#sparesMax) this.#spares.push(bytes.buffer);
   }
 
-  /** Sends all chunks to a new reader in another thread. */
+  /** Shares the memory of all existing chunks with a new reader in another thread. */
   tell(reader: NewsPort): void {
     for (const [number, chunk] of this.#chunks.entries()) {
       if (chunk !== undefined) this.#share?.tell({ chunk: number, memory: chunk.bytes.buffer }, reader);

@@ -4,13 +4,17 @@ import { EntryCursor } from './entry-layout.ts';
 
 /** Compaction starts when this share of the used memory is dead, or sooner if memory is short. */
 const deadShareUsual = 0.2;
-/** The lowest target for the share of dead memory. At this target, compaction moves about ten bytes for each byte that is written. */
+/**
+ * When memory is short, compaction starts at a lower share of dead memory, but never below this one.
+ * At this share, it already moves about ten bytes for each byte that is written.
+ */
 const deadShareMin = 0.05;
 /** Compaction aims to reclaim this many dead bytes for each byte written. With a factor of 1, dead memory would stop growing but never shrink. */
 const reclaimedPerWritten = 1.6;
 /**
- * These three constants limit one call to some tens of microseconds, or to a millisecond or two after a record of one MiB. With records that large,
- * more than a fifth of the memory may be dead for a while. A call moves more bytes when memory is short.
+ * These three constants limit the work of one compaction step, so that it takes some tens of microseconds. After a record of one MiB, a step takes a
+ * millisecond or two. With records that large, compaction may fall behind, and more than a fifth of the memory may be dead for a while.
+ * When memory is short, a step may move more bytes.
  */
 const entriesPerCall = 128;
 const writtenBytesPerEntry = 256;
@@ -41,7 +45,10 @@ export class Compactor {
   /** After a search finds no chunk worth compacting, the compactor does not search again until this many bytes are dead. */
   #deadBytesAtNextLook = 0;
 
-  /** Compaction waits for `deadBytesMin` dead bytes. Otherwise, a small table that changes all the time would move four entries for each write. */
+  /**
+   * Compaction does not start until `deadBytesMin` bytes are dead. Without that minimum, a small table that changes all the time would move four entries for
+   * each write.
+   */
   constructor({ arena, hasIds }: Entries, relocate: Relocate, deadBytesMin = 0, room: Room = { freeShare: 1 }) {
     this.#room = room;
     this.#deadBytesMin = deadBytesMin;

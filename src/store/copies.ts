@@ -12,7 +12,7 @@ type Contender = Pick<Copy, 'partition' | 'timestampMs'> & Partial<Copy>;
 /** A time in the year 2109. A later timestamp is taken as a producer's mistake, such as sending microseconds. */
 const timestampMsMax = 2 ** 42;
 
-/** Returns the timestamp by which copies of a key are compared. A timestamp from `timestampMsMax` on counts as 0, so that it loses. */
+/** Returns the timestamp to use in deciding which copy of a key wins. An implausibly late one (`timestampMsMax` or more) counts as 0, so its copy loses. */
 export function rankMs(timestampMs: number): number {
   return timestampMs < timestampMsMax ? timestampMs : 0;
 }
@@ -33,7 +33,7 @@ export function bestOf<T extends Contender>([first, ...others]: readonly T[]): T
   return first && others.reduce((a, b) => (beats(b, a) ? b : a), first);
 }
 
-/** Returns how many keys have a value, from the counts of a store's entries. */
+/** Returns how many keys have a value. That is the number of a store's entries, minus its tombstones and its beaten copies. */
 export function valuesAmong(counts: {
   readonly entries: number;
   readonly tombstones: number;
@@ -44,14 +44,14 @@ export function valuesAmong(counts: {
 
 /** Counts beaten copies, and the keys that have any. The copies must be added in the order of their hashes. */
 export class CopyCount {
-  /** Copies that another partition's copy beats. */
+  /** The number of beaten copies. A copy is beaten if the same key has a winning record in another partition. */
   beaten = 0;
   /** Keys with records in several partitions. */
   splitKeys = 0;
   #pair = -1;
   readonly #keys = new Set<string>();
 
-  /** Counts a beaten copy. `hash` is the hash in its slot, which differs from the key's hash only in the last bit. */
+  /** Counts one beaten copy of `key`. `hash` is the hash under which the copy is stored, which differs from the key's hash only in the last bit. */
   add(hash: number, key: string): void {
     const pair = Math.floor(hash / 2);
     if (pair !== this.#pair) this.#keys.clear();

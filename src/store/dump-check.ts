@@ -34,7 +34,7 @@ export class DumpCheck {
   readonly #ids = new IdSet();
   #entries = 0;
   #lastHash = 0;
-  /** The copies seen so far with the hash `#lastHash`, to detect duplicates. */
+  /** Detects a key that occurs twice. Entries come sorted by hash, so it holds only the keys seen with the current hash, `#lastHash`. */
   #keys = new Set<string>();
 
   /** All ids must be below `idEnd`. Without `idEnd`, ids must count up from 0 in the order of the entries. */

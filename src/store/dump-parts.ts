@@ -4,7 +4,7 @@ import type { OrderedIndex } from './ordered-index.ts';
 export const idBytes = 4;
 const idsPerPiece = 65_536;
 
-/** Identifies a part of a dump. A reader ignores a part whose name or version it does not know. */
+/** Identifies an optional part of a dump, such as a saved index. When a dump is restored, a part with an unknown name or version is ignored. */
 export interface PartName {
   readonly name: string;
   readonly version: number;
@@ -16,15 +16,15 @@ export interface DumpPart extends PartName {
   readonly pieces: Iterable<Buffer>;
 }
 
-/** Keeps sort orders, such as indexes of fields, that live outside the store but are saved in its snapshots. */
+/** An owner of sort orders that live outside the store, such as indexes of fields. Through this interface, they are saved in snapshots and restored. */
 export interface PartKeeper {
   /** Starts saving the sort orders. It is called before the dump takes its first entry. `end` is always called afterwards, even if the dump fails. */
   beginDump(): { readonly parts: readonly DumpPart[]; end(): void };
-  /** The parts that the keeper would save if a dump began now. */
+  /** The names of the sort orders that could be saved if a dump began now. */
   readonly ready: readonly PartName[];
-  /** The parts that the keeper can use from a snapshot. */
+  /** The names of the sort orders that should be restored if a snapshot has them. */
   readonly wanted: readonly PartName[];
-  /** Hands a saved part to the keeper. It is called after the store has been filled, and before the store changes. */
+  /** Receives a sort order that was read from a snapshot. It is called after the store's entries have been restored, and before the store changes. */
   restored(name: PartName, pieces: readonly Buffer[]): void;
 }
 

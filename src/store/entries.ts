@@ -6,7 +6,7 @@ import type { Share } from './share.ts';
 
 const firstBit = 1 << 31;
 
-/** The order of the keys, as a snapshot saved it. */
+/** The sorted order of the keys that was read from a snapshot. It spares the store from sorting all keys again after a restore. */
 export interface SavedOrder {
   /** The ids in the order of their keys, as `keyOrderPieces` wrote them. */
   readonly pieces: readonly Buffer[];
@@ -41,29 +41,30 @@ export interface KeysById {
 
 /** Up to this length, a loop compares keys faster than `Buffer.compare`. For longer keys that begin alike, the call is many times faster. */
 const shortKeyBytes = 64;
-/** A typical key ends this many bytes into its entry. `touch` reads there too, in case the key spans two cache lines. */
+/** The distance in bytes from an entry's start to the end of a typical key. `touch` prefetches that place too, in case the key spans two cache lines. */
 const usualKeyEnd = 32;
 
 /**
- * Finds entries by reference and, in an ordered store, by *id*. A key keeps its id for as long as it is in the store, so the index does not change
- * when an entry is overwritten or moved. Each entry also stores its own id, which saves a cache miss in each look-up.
+ * Gives access to the store's entries. An entry is found by its *reference*, which is its address in the arena, or in an ordered store by its key's *id*.
+ * A key keeps its id for as long as it is in the store. The ordered index holds ids, so it need not change when an entry is overwritten or moved.
+ * Each entry also stores its own id, which saves a cache miss in each look-up.
  */
 export class Entries implements KeysByReference, KeysById {
   readonly arena: ChunkArena;
   readonly hasIds: boolean;
   /**
-   * For each partition, the offset from which entries record whether they have headers. Older entries come from a snapshot that did not record that.
-   * All cursors share this array.
+   * Each entry has a flag that says whether its record has headers, but entries restored from an old snapshot lack that flag.
+   * For each partition, this is the first offset from which the flag can be trusted. All cursors share this array.
    */
   readonly headersKnownFrom: number[] = [];
-  /** The key order from a snapshot. A restore sets it, and `buildIndex` takes it when it starts. */
+  /** The sorted order of the keys that was restored from a snapshot. It is kept here until `buildIndex` starts to build the ordered index from it. */
   savedOrder: SavedOrder | undefined;
-  /** The number of running dumps that keep ids. No id is reused meanwhile, so that each id means one key in the whole dump. */
+  /** The number of running dumps that refer to keys by their ids. While it is above 0, no freed id is reused, so an id means one key throughout a dump. */
   idHolders = 0;
   /** The reference of each id's entry, or 0 if no key has the id. */
   readonly #references = new PagedUint32();
   readonly #freeIds = new PagedUint32();
-  /** Stores the result of `touch`, so that the compiler cannot remove its reads. */
+  /** `touch` writes a value computed from its reads here. Nothing uses the value, but without it the compiler could optimize those reads away. */
   readonly #touched = new Int32Array(1);
   /** The most recently read entry. Every method that reads an entry overwrites it. */
   readonly cursor: EntryCursor;
@@ -105,7 +106,7 @@ export class Entries implements KeysByReference, KeysById {
     return this.#references.length - 1;
   }
 
-  /** Makes room for the ids of a dump, up to `idEnd`. The caller must then call `moveId` or `removeId` for each new id. */
+  /** Extends the range of ids up to `idEnd`, before a dump is restored. The caller must then assign each new id with `moveId`, or free it with `removeId`. */
   extendIds(idEnd: number): void {
     this.#references.extend(idEnd);
   }
@@ -176,7 +177,7 @@ export class Entries implements KeysByReference, KeysById {
 
   touch(ids: PagedUint32, start: number, end: number): void {
     let sum = 0;
-    // Load the references in a loop of their own, because they miss the cache too.
+    // Looking up an id's reference causes a cache miss too, so prefetch all references first, in a separate loop.
     for (let i = start; i < end; i += 1) sum |= this.#references.get(ids.get(i));
     for (let i = start; i < end; i += 1) {
       const reference = this.#references.get(ids.get(i));
@@ -211,7 +212,7 @@ export class EntryWalk {
     this.entry = new EntryCursor(hasIds, headersKnownFrom);
   }
 
-  /** The reference of the last entry. */
+  /** The reference of the entry that `step` has read most recently. */
   get reference(): number {
     return this.#reference;
   }
@@ -220,7 +221,7 @@ export class EntryWalk {
   step(): boolean {
     for (;;) {
       const chunk = this.#chunk;
-      // Test `isFree` on the chunk object itself, because a new chunk may have reused a freed chunk's number.
+      // The chunk may have been freed since the last step. Ask the chunk object, not the arena, because a new chunk may have the same number by now.
       if (chunk === undefined || chunk.isFree || this.#next >= chunk.end) {
         this.#chunkNumber += 1;
         this.#next = 0;

@@ -41,7 +41,7 @@ const idBytes = 4;
 const timestampBytes = 6;
 const timestampMsMax = 2 ** 48;
 const wordsUnit = 2 ** 32;
-/** The place value of a varint's eighth byte. Numbers below 2^53 need no more bytes. */
+/** The value of a 1 in the eighth byte of a varint, which has 7 bits per byte. Eight bytes are enough for every number below 2^53. */
 const varintUnitMax = 2 ** 49;
 /** A varint below this takes up to four bytes, and can be computed with 32-bit arithmetic. */
 const shortVarintMax = 1 << 28;
@@ -246,7 +246,10 @@ export class EntryCursor {
   #traits = 0;
   #at = 0;
 
-  /** `headersKnownFrom` has, for each partition, the offset from which entries record whether they have headers. Without it, `hasHeaders` is always true. */
+  /**
+   * Entries restored from an old snapshot lack the flag that says whether their record has headers. `headersKnownFrom` gives, for each partition, the first
+   * offset from which the flag can be trusted. If it is omitted, `hasHeaders` is always true.
+   */
   constructor(hasId: boolean, headersKnownFrom?: readonly number[]) {
     this.#hasId = hasId;
     this.#headersKnownFrom = headersKnownFrom;

@@ -124,7 +124,7 @@ export class Conversation {
     if (second !== undefined) throw failure('42601', 'cannot insert multiple commands into a prepared statement');
     session.checkUsable(parsed);
     const prepared: Prepared = { parsed, bytes: fields.size, parameterTypes };
-    // An unnamed statement is not checked here: it nearly always runs at once, which finds the same errors.
+    // Validate only a named statement now. An unnamed one is nearly always executed right after this message, and the execution reports the same errors.
     if (name !== '') prepared.told = await session.describe(prepared, signal);
     session.keep(name, prepared);
     this.#channel.put(message('1'));
@@ -160,8 +160,8 @@ export class Conversation {
     const { prepared } = portal;
     this.session.checkUsable(prepared.parsed);
     const columns = (await this.session.open(portal, signal))?.columns;
-    // A table's column types can widen as rows arrive. That is an error only if the client relies on the statement's earlier description.
-    // A client that describes each portal gets the new types, although PostgreSQL would return an error.
+    // A table's column types can widen as rows arrive. If the client has had the statement described, it relies on the old types, so a change is an error.
+    // A client that only has each portal described simply gets the new types. PostgreSQL would return an error in that case too.
     if (prepared.isDescribed) checkColumns(prepared, columns);
     else prepared.told = columns;
     portal.isDescribed = true;

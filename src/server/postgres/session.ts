@@ -45,7 +45,7 @@ export interface Portal {
   readonly step: number;
   readonly cursor?: { readonly isHeld: boolean; readonly isBinary: boolean };
   rows?: Rows | undefined;
-  /** The rights that the client had when the rows were read. */
+  /** The client's rights when the portal was first opened. If they change, the client gets no more of the portal's rows. */
   rights?: string;
   /** Whether the client has asked for the portal's columns. */
   isDescribed?: boolean;
@@ -177,7 +177,7 @@ export class Session {
     const { prepared, parameters, binary } = portal;
     const { parsed, parameterTypes } = prepared;
     if (parsed?.kind !== 'query' && parsed?.kind !== 'show' && parsed?.kind !== 'fetch') return undefined;
-    // The service checks the rights for each batch of rows, but a portal may hold a batch for a long time, so check again.
+    // Refuse to continue if the client's rights have changed. `SqlService` checks them for each new batch, but the portal may still hold an older batch.
     const rights = this.#options.client.rights();
     portal.rights ??= rights;
     if (portal.rights !== rights)
@@ -313,7 +313,7 @@ export class Session {
   /** Moves a cursor to the first row of a FETCH or MOVE. Returns the cursor's rows, and the maximum number of rows that the command consumes. */
   async #seek({ name, direction, count }: Fetch, signal: AbortSignal): Promise<{ rows: Rows; count: number }> {
     const portal = this.portal(name);
-    // Only a query is opened here: a portal whose statement is a FETCH could name itself, and recurse forever.
+    // FETCH and MOVE work only on the portal of a query. A portal whose own statement is a FETCH could name itself, and opening it would recurse forever.
     const rows = portal.prepared.parsed?.kind === 'query' ? await this.open(portal, signal) : undefined;
     if (rows === undefined) throw failure('55000', `portal "${name}" cannot be run`);
     const ahead = direction === 'absolute' ? count - rows.position : direction === 'backward' ? -count : count;

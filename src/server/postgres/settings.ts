@@ -62,7 +62,7 @@ export const ownSettings: ReadonlyMap<string, OwnSetting> = new Map<string, OwnS
     {
       initial: 'UTF8',
       read(value) {
-        // SQL_ASCII can be accepted, because it means that the server converts no text, in PostgreSQL too.
+        // Accept SQL_ASCII as well as UTF-8. It asks the server to send text without any conversion, in PostgreSQL too, and this server never converts text.
         if (/^sql_ascii$/i.test(value)) return 'SQL_ASCII';
         if (/^(utf8|unicode)$/i.test(value.replace(/\W/g, ''))) return 'UTF8';
         throw unsupported(`The encoding "${value}"`, 'Set client_encoding, or PGCLIENTENCODING, to UTF8.');
@@ -75,7 +75,8 @@ export const ownSettings: ReadonlyMap<string, OwnSetting> = new Map<string, OwnS
   ['idle_in_transaction_session_timeout', duration],
   ['transaction_isolation', isolation],
   ['default_transaction_isolation', isolation],
-  // Some drivers ask for READ WRITE although they only read, so these settings may be turned off. Writes are still refused, as if a right were missing.
+  // A client may turn these two settings off, because some drivers ask for READ WRITE although they only read.
+  // That does not enable writes: they are still refused, as if the client lacked the right.
   ['default_transaction_read_only', { initial: 'on', read: onOrOff }],
   ['transaction_read_only', { initial: 'on', read: onOrOff }],
 ]);

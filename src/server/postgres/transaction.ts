@@ -15,7 +15,7 @@ interface Mark {
 }
 
 const savepointsMax = 10_000;
-/** A mark takes at most about this much memory, with the values of its settings. */
+/** The approximate upper bound on the memory of one `Mark`: the settings that are saved at a savepoint or at the start of a transaction. */
 const markBytes = 4_096;
 
 /** Keeps a session's settings and savepoints. SQL writes nothing, so a transaction consists only of these and its open cursors. */
@@ -63,7 +63,7 @@ export class Transaction {
     this.#current = {};
   }
 
-  /** Ends the transaction, and returns the step at which it began. */
+  /** Ends the transaction. Returns the value that the counter `step` had at its start, so that the caller can find the portals created since. */
   end(outcome: 'commit' | 'rollback'): number {
     const first = this.#marks[0]!;
     if (outcome === 'rollback') this.#lasting = first.lasting;
@@ -88,7 +88,7 @@ export class Transaction {
     this.#marks.length = this.#find(name);
   }
 
-  /** Rolls back to the savepoint, and returns its step. */
+  /** Rolls back to the savepoint. Returns the value that the counter `step` had there, so that the caller can close the portals created since. */
   rollbackTo(name: string): number {
     this.#marks.length = this.#find(name) + 1;
     const { step, lasting, current } = this.#marks.at(-1)!;

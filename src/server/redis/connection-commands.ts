@@ -140,7 +140,7 @@ function track({ args: [, state, ...options], table, session, shared: { tracker 
   });
   before?.end();
   session.tracking = tracking;
-  // The new tracking does not know which keys the client has read so far, so the client must drop its cache.
+  // Tracking was already on, and has just been restarted. The keys that the client read earlier are no longer tracked, so tell it to drop its cache.
   if (before !== undefined) tracking.cleared();
   return ok;
 }
@@ -171,7 +171,7 @@ function trackingInfo({ tracking }: Session): Reply {
   ];
   return new Map<string, Reply>([
     ['flags', flags],
-    // The messages are never redirected to another connection.
+    // The node never redirects invalidations to another connection. As in Redis, 0 means "no redirection", and -1 means "tracking is off".
     ['redirect', tracking === undefined ? -1 : 0],
     ['prefixes', (prefixes ?? []).map((prefix) => prefix.toString('latin1'))],
   ]);

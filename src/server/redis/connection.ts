@@ -82,7 +82,7 @@ export class Connection implements Session {
     name: undefined,
     found: undefined,
   };
-  /** Whether the connection waits, either for a command that must run alone or for its next turn. */
+  /** Whether the connection starts no new command for now. It either waits for a running command to finish, or has yielded to other connections. */
   #isBusy = false;
   readonly #changes = new SideBySide(() => this.#endChanges());
   /** A batch of consecutive plain writes, such as `SET key value`. The batch is written in one call, before another command begins or `#pump` returns. */
@@ -114,7 +114,7 @@ export class Connection implements Session {
     this.#activeMs = clock.monotonicMs();
     socket.on('data', (chunk: Buffer) => this.#take(chunk));
     socket.on('drain', () => {
-      // Invalidations go first. Otherwise a client that sends requests all the time would never get them.
+      // Send the invalidations for the client's cache before running more commands. Otherwise a client that never pauses would never get them.
       this.notify();
       this.#pump();
     });
@@ -146,7 +146,7 @@ export class Connection implements Session {
     if (isOver(this.#endedMs, lingerMs) && socket.writableLength === 0) socket.destroy();
     else if (this.#isBusy || this.#changes.length > 0 || socket.writableLength > 0) this.#activeMs = nowMs;
     else if (isOver(this.#requestBeganMs, messageTimeoutMs)) socket.destroy();
-    // A reader thread may answer some of this client's commands. In that case the thread decides whether the client is idle.
+    // Close an idle connection, but not if a reader thread may be answering its reads. We do not see those reads, so that thread checks for idleness.
     else if (isOver(this.#activeMs, idleTimeoutMs) && !(this.#tunnel && this.#isPlain)) this.drain();
   }
 
@@ -216,7 +216,7 @@ export class Connection implements Session {
     return tracking?.options.noLoop ? table.telling((record) => tracking.wrote(record)) : table;
   }
 
-  /** Whether a reader thread may respond to the next reads. */
+  /** Whether a reader thread may answer this client's next reads by itself. It may not during writes, CLIENT TRACKING, MULTI or WATCH. */
   get #isPlain(): boolean {
     const { queue, isWatching } = this.pending;
     return this.#changes.length === 0 && this.tracking === undefined && queue === undefined && !isWatching;
@@ -261,7 +261,7 @@ export class Connection implements Session {
         }
         if (key !== undefined && this.#addSet(found!, key, request)) continue;
         if (this.#sets !== undefined) void this.#writeSets();
-        // GET skips the check, because reading the clock would take a noticeable part of its time.
+        // Yield to other connections if the time slice is used up. GET skips this check, because reading the clock would slow it noticeably.
         if (found?.command.name !== 'get' && this.#isTurnOver()) {
           this.#next = request;
           this.#awaitTurn();
@@ -286,7 +286,7 @@ export class Connection implements Session {
       this.#refuse(error);
     }
     if (this.#sets !== undefined) void this.#writeSets();
-    // Replies through a tunnel must be sent at once, because `settled` below reports how many bytes have been sent.
+    // Replies that go through a reader thread must not be delayed, because `settled` below tells that thread how many bytes have been sent.
     if (this.tracking === undefined && this.#tunnel === undefined && !this.#isEnding) this.#replies.sendSoon();
     else this.notify();
     this.#hold(this.#reader.heldBytes + this.#changes.bytes + this.pending.bytes);
@@ -331,7 +331,7 @@ export class Connection implements Session {
     );
   }
 
-  /** Adds a command that only sets a key to `#sets`. Returns false if the command has to run by itself. */
+  /** Adds a plain write, such as `SET key value`, to the batch in `#sets`. Returns false if the command cannot be batched and must run by itself. */
   #addSet({ command, index, plainWriteOf }: Served, key: number, args: readonly Buffer[]): boolean {
     if (plainWriteOf === undefined || this.pending.queue !== undefined || isTracing()) return false;
     if (this.#sets !== undefined && this.#sets.writes.length >= this.#sets.writesMax) return false;
@@ -417,7 +417,7 @@ export class Connection implements Session {
     try {
       if (counts) this.countRequest();
       const table = this.#tableFor(command.needs);
-      // Skip MULTI and similar commands, so that a CLIENT CACHING before MULTI applies to the whole transaction.
+      // `begins` uses up a preceding CLIENT CACHING. MULTI and similar commands skip it, so a CLIENT CACHING before MULTI applies to the whole transaction.
       if (!command.isAtOnce) tracking?.begins(keysReadBy({ command, args }));
       const call = { args, table, session: this, shared: this.#options.shared };
       return isTracing() ? tracedCall(`redis ${command.name}`, () => run(call)) : run(call);
@@ -434,7 +434,7 @@ export class Connection implements Session {
   }
 
   #failureOf({ command }: Served, args: readonly Buffer[], error: unknown): ErrorReply {
-    // Clear the choice of CLIENT CACHING. It was meant for the refused command, and must not apply to the next one.
+    // Discard a preceding CLIENT CACHING YES or NO. It was meant for the refused command, and must not apply to the next one.
     if (hasCode(error, 'too_many_requests')) this.tracking?.begins([]);
     // Stop tracking the keys, so that the client gets no invalidations for keys that it may not read.
     if (error instanceof BitacoraError && error.code === 'access_denied') {
@@ -497,7 +497,7 @@ export class Connection implements Session {
     held.bytes += bytes - this.#heldBytes;
     this.#heldBytes = bytes;
     if (held.bytes <= held.bytesMax) return;
-    // The connection that crosses the limit need not be the one that has filled the memory.
+    // Close the connection that holds the most memory. That may be another one than this connection, which merely crossed the limit.
     const largest = [...held.connections].reduce((a, b) => (b.#heldBytes > a.#heldBytes ? b : a), this as Connection);
     const client = largest.#options.socket.remoteAddress;
     logger.warn(

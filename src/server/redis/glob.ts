@@ -26,9 +26,9 @@ export interface Glob {
 export function parseGlob(pattern: string): Glob | ErrorReply {
   if (pattern.length > patternBytesMax) return new ErrorReply(`ERR a pattern has at most ${patternBytesMax} bytes`);
   const words = (pattern.length >> 5) + 1;
-  /** For each byte value, the bits of the parts that match it. */
+  /** A bit set for each of the 256 byte values. Bit n is set if that byte matches the pattern's nth part (a character, `?` or a class). */
   const partsByByte = new Int32Array(256 * words);
-  /** The bits of the parts that a `*` follows. */
+  /** A bit set in which bit n is set if the pattern has a `*` after its first n parts. */
   const stars = new Int32Array(words);
   let count = 0;
   let prefix = '';

@@ -24,7 +24,7 @@ export interface Watched extends Keyed {
   readonly partition: number;
   /** The offset of the key's value, or undefined if it had no value. */
   readonly offset: number | undefined;
-  /** How far the partition had been read. */
+  /** The next offset that the node had to read in the key's partition at the time of WATCH. Records from this offset on are newer than the WATCH. */
   readonly position: number;
 }
 
@@ -161,7 +161,7 @@ function timeLimit(keys: Keyspace): () => boolean {
   const endMs = performance.now() + keys.msMax;
   const before = process.cpuUsage();
   return () => {
-    // The first script sets `keys.endMs`, a later deadline, which then applies.
+    // Once a script has started, it has set its own, later deadline in `keys.endMs`. That deadline then applies to the whole transaction.
     if (performance.now() <= (keys.endMs ?? endMs)) return false;
     const { user, system } = process.cpuUsage(before);
     return (user + system) / 1_000 > keys.msMax;
@@ -244,7 +244,7 @@ function allOf({ reads, writes }: OperationKeys): readonly Buffer[] {
 function hasChanged(transaction: Transaction, { key, partition, offset, position }: Watched): boolean {
   const last = transaction.last(key);
   if (offset !== undefined) return !(last?.isLive && last.partition === partition && last.offset === offset);
-  // The key had no value at WATCH, but it may have been set and deleted again since.
+  // The key had no value at WATCH. It has changed if it has a value now, or if its tombstone is newer than the WATCH: it was then set and deleted again.
   return last !== undefined && (last.isLive || (last.partition === partition && last.offset >= position));
 }
 

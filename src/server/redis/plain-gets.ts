@@ -5,7 +5,10 @@ import { ReplyWriter } from './reply-writer.ts';
 
 export interface PlainGetsOptions {
   readonly socket: Socket;
-  /** Calls `take` with the value of the key `bytes[start, end)`, and returns its result. Returns undefined if only the main thread can respond. */
+  /**
+   * Looks up the key `bytes[start, end)` in memory, passes its value to `take`, and returns the result of `take`.
+   * Returns undefined if this thread cannot answer, so that the GET must go to the main thread.
+   */
   recall(bytes: Buffer, start: number, end: number, take: (value: ValueView) => number): number | undefined;
   count(): void;
 }
@@ -34,7 +37,10 @@ export class PlainGets {
     this.#replies = new ReplyWriter(options.socket);
   }
 
-  /** Answers the leading GETs, unless `mayRespond` is false. Returns the remaining bytes for the main thread, or undefined if there are none. */
+  /**
+   * Answers the GET commands at the start of the input. Returns the rest of the input, which the main thread must handle, or undefined if nothing is left.
+   * If `mayRespond` is false, it answers nothing and returns the whole input.
+   */
   respond(received: Buffer, mayRespond: boolean): Buffer | undefined {
     const { socket, recall, count } = this.#options;
     const bytes = this.#begun === undefined ? received : Buffer.concat([this.#begun, received]);

@@ -6,7 +6,7 @@ import { served } from './commands.ts';
 import { Connection, type ConnectionOptions } from './connection.ts';
 import { Shared, type SharedOptions } from './shared.ts';
 
-/** Allows an MSET of 5,000 keys, as many as a batch may have over HTTP. */
+/** Limits the arguments of one request. It allows an MSET of 5,000 keys, as many as a batch may have over HTTP. */
 const argumentsMax = 10_001;
 /** The default size limit of a request. The actual limit is larger if VALUE_BYTES_MAX plus `aroundValueBytes` exceeds it. */
 const requestBytes = 16 * 1024 * 1024;

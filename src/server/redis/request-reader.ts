@@ -18,7 +18,7 @@ export interface RequestLimits {
 }
 
 const nothing: Buffer = Buffer.alloc(0);
-/** No valid number has more digits, so a longer one is refused before it ends. */
+/** The most digits of a count or a length in a request. A longer number cannot be valid, so it is refused without waiting for its end. */
 const digitsMax = 10;
 /** Hard limits, as in Redis. A request that exceeds one closes the connection. A request that exceeds only `RequestLimits` just gets an error reply. */
 const announcedMax = { arguments: 1024 * 1024, bytes: 512 * 1024 * 1024, lineBytes: 64 * 1024 } as const;

@@ -64,7 +64,7 @@ export async function runTogether(
   return result?.map((bytes) => new Encoded(bytes.toString('latin1')));
 }
 
-/** Returns the keys that the commands only overwrite, without regard to their current values. */
+/** Returns the keys whose current values the commands do not need, because every command that names them just overwrites them, as a plain SET does. */
 function replacedBy(requests: readonly Request[]): Buffer[] {
   const replaces = ({ command: { name }, args }: Request): boolean =>
     /^(mset|p?setex)$/.test(name) ||
@@ -170,8 +170,8 @@ async function byValue(call: Call, text: Buffer): Promise<Item | undefined> {
   try {
     ({ found } = (await table.reads.get(text, levelOf(call))).reading);
   } catch (error) {
-    // The client was allowed to read the literal key, so these errors come from decoding it. If the text is not a valid key,
-    // or names a row that the client may not read, treat the key as missing.
+    // Treat the key as missing if its text is not valid in the table's key format, or if it names a row that the client may not read.
+    // The client's right to the key as it was sent has been checked already, so these two errors can only come from decoding the key.
     const isNoRow =
       error instanceof BitacoraError && (error.code === 'parameter_invalid' || error.code === 'access_denied');
     if (!isNoRow) throw error;

@@ -31,7 +31,7 @@ async function scan({ table, args, shared: { cursors } }: Call): Promise<Reply> 
       'ERR invalid cursor: a scan continues only at the node where it began, and not after a long pause. Start again with 0',
     );
   }
-  // TYPE needs each key's content type. With SHARD, other nodes send the content type only together with the value, so values are requested then.
+  // With the option TYPE, fetch the values too. The filter needs each key's content type, and with SHARD, other nodes send that only with the value.
   const range = { prefix: glob?.prefix, after, limit: Math.min(limit, scanLimitMax), keysOnly: type === undefined };
   const page = (await (await table.scans.bytes(range, local)).first())();
   const typed = page.entries.flatMap(([key, value]) =>

@@ -39,7 +39,9 @@ export class Shared {
 /** Maps SCAN cursors to keys. Clients expect a number as a cursor, but a scan continues after a key. */
 class Cursors {
   readonly #places = new Map<string, { readonly after: Buffer; readonly before: string }>();
-  /** Limits the number of stored cursors. Each scan has at most two. The oldest cursors are dropped first, so active scans are not affected. */
+  /**
+   * Limits the number of stored cursors. A scan keeps at most two. Above the limit, the oldest cursor is dropped, which is likely that of an abandoned scan.
+   */
   readonly #countMax = 1_000;
   /** The last cursor given out. It starts at random, so that a cursor from another node, or from before a restart, is not mistaken for a valid one. */
   #last = randomInt(2 ** 47);
@@ -55,7 +57,7 @@ class Cursors {
     return cursor;
   }
 
-  /** Returns the key after which the cursor continues. It drops the scan's previous cursor, which the client no longer needs. */
+  /** Returns the key after which a SCAN with this cursor resumes, or undefined if the cursor is unknown. Also frees the cursor of the previous page. */
   continue(cursor: string): Buffer | undefined {
     const place = this.#places.get(cursor);
     if (place !== undefined) this.#places.delete(place.before);

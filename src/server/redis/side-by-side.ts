@@ -11,16 +11,16 @@ export interface Change {
   reply: Reply | ValueView | undefined;
 }
 
-/** Tracks one connection's concurrent changes of different keys, and the replies queued behind them. Replies keep the order of the commands. */
+/** Lets one connection run writes to different keys concurrently. It queues their replies, so that the client gets them in the order of its commands. */
 export class SideBySide {
-  /** The total size of the arguments of the running changes. */
+  /** The total size of the arguments of the write commands that are running. */
   bytes = 0;
   readonly #changes: Change[] = [];
   readonly #keys = new Set<number>();
   readonly #onEnded: () => void;
   #isWoken = false;
 
-  /** `onEnded` is called once for all changes that end in the same tick. It must call `takeReplies`. */
+  /** `onEnded` is called when writes have finished, once for all that finish in the same tick. It must collect their replies with `takeReplies`. */
   constructor(onEnded: () => void) {
     this.#onEnded = onEnded;
   }
@@ -69,7 +69,7 @@ export class SideBySide {
   }
 }
 
-/** Hashes a key to a small integer, which costs less than a string. A collision only makes two changes wait for each other. */
+/** Hashes a key to a small integer, which is cheaper to keep than a string. A collision is harmless: the two writes just do not run concurrently. */
 export function keyHashOf(key: Buffer): number {
   let hash = 0;
   for (let i = 0; i < key.length; i += 1) hash = (Math.imul(hash, 31) + key[i]!) | 0;

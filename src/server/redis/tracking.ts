@@ -134,7 +134,7 @@ export class Tracking implements KeyListener {
     this.#tracker.remove(this);
   }
 
-  /** Says whether to remember what the next command reads. */
+  /** Applies `CLIENT CACHING YES` or `NO`: sets whether the keys that the next command reads are tracked. */
   cacheNext(isCached: boolean): void {
     this.#isNextCached = isCached;
   }
@@ -153,7 +153,10 @@ export class Tracking implements KeyListener {
     for (const key of keys) this.#drop(key.toString('latin1'));
   }
 
-  /** Drops the invalidation for the client's own write (`noLoop`). The client may have cached the value, so the key stays tracked. */
+  /**
+   * Implements the option NOLOOP: discards the pending invalidation that the client's own write has caused.
+   * The key stays tracked, because the client may have cached the value that it wrote.
+   */
   wrote({ key, partition, offset }: Pick<Written, 'key' | 'partition' | 'offset'>): void {
     const name = key.toString('latin1');
     const last = this.#invalid.get(name);

@@ -77,7 +77,8 @@ function discard({ session: { pending } }: Call): Reply {
 async function watch({ args, table, session }: Call): Promise<Reply> {
   const { pending } = session;
   if (pending.queue !== undefined) return new ErrorReply('ERR WATCH inside MULTI is not allowed');
-  // A failed WATCH must abort the EXEC, because many clients pipeline WATCH, MULTI and EXEC. So `topic` is set again only on success.
+  // If WATCH fails, the following EXEC must abort, because many clients send WATCH, MULTI and EXEC without awaiting the replies.
+  // EXEC aborts while `pending.topic` is undefined. So clear it now, and set it again only when this WATCH has succeeded.
   const wasSound = !pending.isWatching || pending.topic === table.topic;
   pending.isWatching = true;
   pending.topic = undefined;

@@ -1,6 +1,9 @@
 import type { Clock } from '../../runtime/clock.ts';
 
-/** A gap this long between two calls of `pending` means that the node was frozen. It must be under a second, when peers consider a silent node gone. */
+/**
+ * A gap this long between two calls of `pending` means that the process was frozen.
+ * The value must be under a second, because peers consider a node gone after a second of silence.
+ */
 const pauseMsMin = 750;
 
 /**
@@ -22,8 +25,8 @@ export class CatchUp {
   }
 
   /**
-   * Calls `learn` if the node has just started or was frozen. Call this several times a second.
-   * Returns undefined if the node is up to date. Otherwise returns the promise of the running attempt, or of the last one if that has failed.
+   * Checks whether the node may have missed a swap, because it has just started or was frozen, and if so calls `learn`. Call this several times a second.
+   * Returns undefined if the node is up to date. Otherwise returns the promise of `learn`, which is a rejected one if the last attempt has failed.
    */
   pending(): Promise<void> | undefined {
     this.#notice();
@@ -34,11 +37,11 @@ export class CatchUp {
         [this.#learning, this.#failed, this.#isDue] = [undefined, learning, true];
       });
     }
-    // After a failure, callers get that failure at once, and do not wait for a retry that is likely to fail too.
+    // While a retry runs, return the previous attempt's rejection. Callers then fail immediately, instead of waiting for a retry that will likely fail too.
     return this.#failed ?? this.#learning;
   }
 
-  /** Resolves when the current call of `learn` has succeeded or failed. */
+  /** Starts an attempt to learn of missed swaps if one is due, and waits for the running attempt to end. It resolves even if the attempt fails. */
   async attempted(): Promise<void> {
     void this.pending();
     await this.#learning?.catch(() => {});

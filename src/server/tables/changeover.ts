@@ -125,7 +125,8 @@ export class Changeover {
         const coming = usesOf(table, relation, (name) => this.#wanted.get(name));
         const needs = coming.map((use) => ({ ...use, parent: table, relation }));
         if (before.get(relation) === after.get(relation)) {
-          // An unchanged relation does not force its tables to switch together. But if a table is swapped, its new topic needs the relation's index too.
+          // The relation is unchanged, so its tables need not switch at the same moment.
+          // But if one of them is swapped, its switch must wait until the index that the relation needs is built for the new topic.
           for (const need of needs) if (isSwapped(need.table)) add({ names: [need.table], needs: [need] });
           continue;
         }
@@ -153,7 +154,7 @@ export class Changeover {
       // Do not wait for an index whose build has failed. It may fit into memory once the swap has freed the old topic.
       if (incoming !== undefined && indexOf(incoming, index)?.failure !== undefined) continue;
       const why = whyUnusable(incoming ?? serving, index);
-      // Writes are refused while a swap waits, so wait only if switching now would break a relation that currently works.
+      // The table or index is not usable yet. Delay the switch only if the relation works at present, because the table refuses writes during the delay.
       if (why !== undefined && this.#works(parent, relation)) return why;
     }
     return undefined;
@@ -172,7 +173,7 @@ export class Changeover {
     const areWhole = await Promise.all(incoming.map((reading) => reading.isWhole())).finally(() => {
       for (const reading of incoming) this.#checking.delete(reading);
     });
-    // A new configuration may have replaced the groups during the check.
+    // Check again that the group still exists and is ready, because the configuration may have changed during the `await`.
     if (areWhole.every(Boolean) && this.#groups.includes(group) && this.#whyWait(group) === undefined)
       this.#commit(group);
   }
@@ -186,8 +187,8 @@ export class Changeover {
   }
 
   /**
-   * Returns a function that looks up a table by name, as requests currently see it.
-   * With `lasting`, the table lists only the indexes that are built and still configured.
+   * Returns a function that looks up a table by name, with the topic and relations that requests use at present.
+   * `indexes` selects which indexes the table appears to have: `all`, or with `lasting` only those that are built and still in the configuration.
    */
   #view(indexes: 'all' | 'lasting'): View {
     return (name) => {
@@ -202,7 +203,7 @@ export class Changeover {
     };
   }
 
-  /** Marks the tables and indexes that the chosen relations currently read as in use, for the next `graceMs`. */
+  /** Protects the tables and indexes that relations read from being freed for the next `graceMs`. Only relations that `isChosen` accepts are considered. */
   #noteUses(isChosen: (table: string, relation: string) => boolean): void {
     const untilMs = this.#options.clock.monotonicMs() + this.#options.graceMs;
     const usesAt = (table: string, relation: string): Use[] => {
@@ -213,7 +214,7 @@ export class Changeover {
     const uses = [...this.#wanted.keys()].flatMap((table) =>
       namesAt(table).flatMap((relation) => (isChosen(table, relation) ? usesAt(table, relation) : [])),
     );
-    // A nested include may follow the relations of a removed table, so the tables that those relations read are in use too.
+    // A relation may lead to a table that is no longer configured. A nested include can follow that table's relations too, so keep what they read.
     const removed = new Set(uses.map(({ table }) => table).filter((table) => !this.#wanted.has(table)));
     for (const table of removed) uses.push(...namesAt(table).flatMap((relation) => usesAt(table, relation)));
     for (const { table, index } of uses) this.#usedUntilMs.set(keyOf(table), untilMs).set(keyOf(table, index), untilMs);
@@ -231,7 +232,7 @@ export class Changeover {
         close(slot);
         continue;
       }
-      // Keep an old index while its replacement is being built. Even if no relation needs it, an include defined in a request may use it.
+      // Keep an old index until its replacement is built. Even if no configured relation needs it, a request may define an include that does.
       for (const index of serving.replacedIndexes) this.#usedUntilMs.set(keyOf(name, index), nowMs + graceMs);
       serving.dropIndexes(serving.spareIndexes.filter((index) => !isUsed(keyOf(name, index))));
     }

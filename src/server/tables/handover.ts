@@ -13,9 +13,9 @@ export interface HandoverOptions extends OwnEntryOptions {
   readonly clock: Clock;
 }
 
-/** The facts that a handover needs about the table at this node. */
+/** Tells a `Handover`, which coordinates a table's swap, about the state of that table at this node. */
 export interface Situation {
-  /** Whether this node has no swap pending, and no known node serves another topic for the table or is about to. */
+  /** Whether this node and all nodes that it knows serve the same topic for the table, and none of them is about to switch to another topic. */
   isAgreed(): boolean;
   /** Whether the node has finished reading this table, and is loading no other table. */
   isLoaded(): boolean;
@@ -23,9 +23,9 @@ export interface Situation {
 
 /** The progress of this node's announcement, in the register, that the table will switch to the wanted topic. */
 interface Move {
-  /** The time at which this node saw the announcement in the register. */
+  /** The time at which this node found its announcement of the swap in the register. It is undefined until the swap has been announced. */
   atMs?: number;
-  /** Whether this node has asked all other nodes for their state, after they had time to read the announcement. */
+  /** Whether this node has asked all other nodes which topic they serve. It asks only after they have had time to read its announcement of the swap. */
   isHeard?: boolean;
   /** Whether the announcement is this cluster's first record for the table, so that any earlier records belong to other clusters. */
   isFirst?: boolean;
@@ -67,7 +67,7 @@ export class Handover {
   /** The time at which this starting node began to wait for other nodes to notice it and stop their writes. */
   #unnoticedSinceMs: number | undefined;
   #isBusy = false;
-  /** The time since which the register has named a topic that no running node has. */
+  /** Set while the register names a topic for the table that no running node serves. It is the time at which that began, to detect an abandoned swap. */
   #orphanedSinceMs: number | undefined;
 
   constructor(name: string, topic: string, options: HandoverOptions, situation: Situation) {
@@ -117,19 +117,20 @@ export class Handover {
     const topic = this.#topic;
     if (this.#served === topic) return undefined;
     await register.refresh();
-    // If the register has several records, the one that names this topic may be outdated or belong to another cluster. So ask the peers then, too.
+    // Ask the peers once which topic they serve if the register does not confirm this topic.
+    // Also ask if the register has several records for the table, because the confirming one may be outdated or belong to another cluster.
     const mustAsk = !this.#hasAsked && (!this.#isSettledOn(topic) || register.of(this.#name).length > 1);
-    // Catch up now, so that the table can take writes as soon as it is ready.
+    // Also learn of any swaps now. Writes have to wait for that, so the table can then take writes as soon as it is ready.
     await Promise.all([catchUp.attempted(), mustAsk && cluster.askAll()]);
     this.#hasAsked ||= mustAsk;
     const { choice } = this;
     if (this.#isSettledOn(topic) && !this.#move?.isFirst && !this.#awaitsNotice()) return undefined;
     this.isSwap ||= choice?.from !== undefined || this.#others.some((other) => other.topic !== topic);
-    // If another node has announced a swap away from this topic, this node's configuration file may just be out of date.
-    // A restart with the old topic cancels the swap only if this node announced the swap itself.
+    // Another node may have announced a swap away from this topic. This node's configuration file is then probably just out of date, so the node opens the old
+    // topic and leaves the swap alone. Restarting with the old topic cancels a swap only at the node that announced it.
     const isBehind = choice?.from === topic && choice.topic !== topic && choice.node !== cluster.ownId;
     if (isBehind && this.#move === undefined) return exists ? undefined : missingTopic(topic);
-    // Also consider a record that seems to belong to another cluster. It may turn out to be this cluster's, if its nodes were only slow to respond.
+    // If this cluster has no record in the register, use the latest record of any cluster. It may be ours after all, if its nodes were only slow to respond.
     const last = choice ?? register.of(this.#name).at(-1);
     if (!this.isSwap && last === undefined) return undefined;
     if (!this.isSwap && !exists) return this.#whyNotCreate(last!);
@@ -137,19 +138,20 @@ export class Handover {
     return exists ? this.whyNotServe() : missingTopic(topic);
   }
 
-  /** Returns why the node must not begin to serve the wanted topic, or undefined if it may. */
+  /** Returns why the node must not yet begin to serve the topic that its configuration names, or undefined if it may. */
   whyNotServe(): string | undefined {
     const isKnown = this.#move?.isHeard === true && !this.#isWithdrawn && this.#unnamed === undefined;
     if (!isKnown || this.#options.catchUp.pending() !== undefined) return 'the other nodes are learning of the swap';
-    // An unlisted node that is starting does not wait. Other nodes can never learn of it, and it has no old topic to serve meanwhile.
+    // If the registry refuses to list this node, the other nodes can never learn of it, so waiting for them is pointless.
+    // A starting node then goes ahead, because it has no old topic to serve in the meantime.
     if (this.#served === undefined && this.#options.cluster.isUnlisted) return undefined;
-    // A node that is unaware of the swap would acknowledge writes to the old topic while readers see the new one here.
+    // Wait until no other node takes writes to another topic. Such a node would acknowledge writes that readers of the new topic here would never see.
     const counted = this.#served !== undefined || this.#awaitsNotice() ? this.#others : this.#entry.colleagues;
     const unaware = counted.find(({ topic, takesWrites }) => takesWrites && topic !== this.#topic);
     return unaware && `node ${unaware.id} has not learned of the swap yet`;
   }
 
-  /** Returns the register's record that forbids writes to the topic, or undefined if there is none. */
+  /** Checks whether the register allows writes to the topic. Returns undefined if it does, and otherwise the record that names a swap or another topic. */
   objection(topic: string): TopicChoice | undefined {
     return this.#isSettledOn(topic) ? undefined : this.choice;
   }
@@ -159,7 +161,7 @@ export class Handover {
     const { catchUp, clock } = this.#options;
     const isCurrent = catchUp.pending() === undefined;
     const isAgreed = isCurrent && this.#served === this.#topic && this.#situation.isAgreed();
-    // The register's topic is not orphaned while a node fails to respond, because that node may still serve the topic.
+    // A topic is orphaned if the register names it but no node serves it. Do not conclude that while a node fails to respond, because it may serve the topic.
     const isOrphaned = isAgreed && (this.choice?.topic ?? this.#topic) !== this.#topic && !this.#entry.hasUnheard;
     this.#orphanedSinceMs = isOrphaned ? (this.#orphanedSinceMs ?? clock.monotonicMs()) : undefined;
     const step = isCurrent && !this.#isBusy ? this.#nextStep(isAgreed) : undefined;
@@ -257,8 +259,9 @@ export class Handover {
   }
 
   /**
-   * A node of this cluster that serves another topic and is missing from this node's announcement, because the two met only later.
-   * The announcement must be written again with that node's id. Otherwise that node would ignore the announcement after a restart.
+   * Finds a node that this node's announcement of the swap should list but does not, because the two nodes met only afterwards.
+   * It is a node of this cluster that serves another topic. The announcement must then be written again with that node's id, or that node would ignore it
+   * after a restart.
    */
   get #unnamed(): Standing | undefined {
     const { choice } = this;

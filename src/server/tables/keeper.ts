@@ -34,7 +34,7 @@ export interface TableKeeperOptions {
 }
 
 const advanceEveryMs = 100;
-/** After a freeze, a node needs this long to see in the list of members which nodes have joined in the meantime. */
+/** After its process was frozen, a node waits this long for its list of members to show the nodes that have joined in the meantime. */
 const relistedWithinMs = 1_000;
 
 const notServed = new BitacoraError(
@@ -69,7 +69,7 @@ export class TableKeeper implements Service {
   #hasLearned = false;
   /** The reason why the node cannot read the register. While it is set, the node may miss a swap, so it accepts no writes. */
   #whyUninformed: string | undefined;
-  /** Whether the tables that the node started with are still being read concurrently. */
+  /** Whether the node is still loading its initial tables, all at the same time. If memory runs out in that phase, it reloads them one at a time. */
   #isStarting = true;
 
   constructor(options: TableKeeperOptions) {
@@ -218,7 +218,7 @@ export class TableKeeper implements Service {
 
   #advance(): void {
     const { register, memory, clock, logger } = this.#options;
-    // A node that is shutting down answers no id checks, so that its replacement can take over the same id.
+    // Tell any other process with this node's id that the id is taken. Skip that during shutdown, so that this node's replacement can use the same id.
     if (!this.#isRetired) register?.answer();
     for (const slot of this.#slots.values()) {
       slot.advance();

@@ -17,7 +17,7 @@ interface Topics {
   readonly served: string | undefined;
 }
 
-/** The address of a node that has been gone for this long may belong to a node of another cluster by now. */
+/** A node that has not been seen for this long no longer counts as part of this cluster. A node of another cluster may have its address, and so its id. */
 export const forgottenAfterMs = 600_000;
 
 /**
@@ -30,12 +30,12 @@ export class OwnEntry {
   readonly #topics: () => Topics;
   /** The nodes that this node has met, each with the time at which it was last seen. */
   readonly #metAtMs = new Map<string, number>();
-  /** The records that have named this node or a node of its cluster. */
+  /** The register's records that are known to be this cluster's, because they list this node or another node of its cluster. */
   readonly #own = new WeakSet<TopicChoice>();
   readonly #noted = new WeakSet<TopicChoice>();
   /**
-   * The record that the node presumes to be its cluster's because the topics match, although the record names no known node.
-   * This covers a cluster whose nodes have all been replaced since the record was written.
+   * A record of the register that lists no known node, but is presumed to be this cluster's because its topics match those of the cluster.
+   * It is needed when all nodes of the cluster have been replaced since the record was written.
    */
   #presumed: TopicChoice | undefined;
 
@@ -60,8 +60,8 @@ export class OwnEntry {
   }
 
   /**
-   * Returns whether, since the last call, a record has arrived that is newer than `choice` and names only unknown nodes.
-   * Such a record becomes the new `choice` if this node meets one of those nodes.
+   * Returns whether the register has gained a record, since the last call, that is newer than this cluster's (`choice`) and lists only unknown nodes.
+   * Such a record may turn out to be this cluster's: it becomes `choice` if this node meets one of those nodes.
    */
   noteForeignRecords(): boolean {
     const { choice } = this.#survey();
@@ -82,7 +82,8 @@ export class OwnEntry {
     let entry = 0;
     if (choice !== undefined && isFree(choice)) entry = choice.entry;
     else while (used.has(entry)) entry += 1;
-    // The record that begins a swap also lists known nodes that are down. The record that ends the swap omits them, so that the list does not keep growing.
+    // Choose the nodes that the record lists. At the start of a swap, these include known nodes that are down.
+    // The record that ends the swap omits those, so that the list does not keep growing.
     const bound = from === undefined ? present.filter((id) => known.has(id)) : known;
     const nodes = [...new Set([cluster.ownId, ...colleagues.map(({ id }) => id), ...bound])].slice(0, choiceNodesMax);
     return { topic: this.#topics().wanted, from, node: cluster.ownId, nodes, entry };
@@ -102,7 +103,8 @@ export class OwnEntry {
       for (const id of record.nodes) known.add(id);
     }
     const colleagues = standings.filter(({ id }) => known.has(id));
-    // Records are matched by topic only until the node begins to serve. A later record from nodes that have never met this one belongs to another cluster.
+    // Guess this cluster's record by its topics only until the node begins to serve.
+    // After that, a new record whose nodes have never met this one must belong to another cluster.
     if (this.#topics().served === undefined) this.#presumed = this.#presume(records, colleagues);
     return { choice: own ?? records.find((record) => record === this.#presumed), known, colleagues };
   }
@@ -111,7 +113,8 @@ export class OwnEntry {
     const { cluster, clock } = this.#options;
     const { wanted, served = wanted } = this.#topics();
     const nowMs = clock.monotonicMs();
-    // A node that takes writes to another topic has not met this node, or it would have stopped its writes.
+    // Count a node as met if it has stopped its writes, or serves the same topic as this node.
+    // A node that still takes writes to another topic cannot have met this node, or it would have stopped its writes.
     for (const { id, takesWrites } of standings) if (!takesWrites) this.#metAtMs.set(id, nowMs);
     for (const id of cluster.serving(this.#name, served)) this.#metAtMs.set(id, nowMs);
     for (const [id, atMs] of this.#metAtMs) if (nowMs - atMs > forgottenAfterMs) this.#metAtMs.delete(id);
@@ -120,12 +123,13 @@ export class OwnEntry {
   #presume(records: readonly TopicChoice[], colleagues: readonly Standing[]): TopicChoice | undefined {
     const { wanted } = this.#topics();
     const topics = new Set([wanted, ...colleagues.map(({ topic }) => topic)]);
-    // If a node of the cluster takes writes, the cluster is not in a swap.
+    // Nodes stop their writes during a swap. So if a node of this cluster takes writes, a record of a running swap cannot be this cluster's.
     const maySwap = !colleagues.some(({ takesWrites }) => takesWrites);
     const fitting = records.filter(({ topic, from }) =>
       from === undefined ? topics.has(topic) : maySwap && (topics.has(topic) || topics.has(from)),
     );
-    // If a node of this cluster serves another topic, a record that has settled on the wanted topic is probably not this cluster's. So prefer the others.
+    // If a node of this cluster still serves another topic, this cluster has probably not finished a swap to the wanted topic.
+    // So a record that names the wanted topic with no swap under way is chosen only if no other record fits.
     const likely = fitting.filter(({ topic, from }) => topics.size === 1 || from !== undefined || topic !== wanted);
     return likely.at(-1) ?? fitting.at(-1);
   }

@@ -9,7 +9,7 @@ import type { OpenTable } from './opener.ts';
 export interface ReadingOptions {
   readonly settings: TableSettings;
   readonly opened: OpenTable;
-  /** Resolves when no other reading of the same topic is left. Two readings of one topic would share a snapshot file. */
+  /** Resolves when any earlier `Reading` of the same topic has closed. This one must not start before, because both would use the same snapshot file. */
   readonly vacated: Promise<unknown> | undefined;
   readonly logger: Logger;
 }
@@ -30,7 +30,7 @@ export class Reading {
     this.table = options.opened.table;
   }
 
-  /** Whether this reading can adopt the settings without reading the topic again. */
+  /** Whether the new settings can be applied to the table as it is in memory. If not, the topic must be read again. */
   fits(settings: TableSettings): boolean {
     const { readOnly, indexes, columns, relations, views } = settings;
     return isDeepStrictEqual(
@@ -53,7 +53,10 @@ export class Reading {
     return this.#spare.map(({ name }) => name);
   }
 
-  /** The names of the spare indexes that are being replaced. An index counts as replaced if its first field is part of an index that is being built. */
+  /**
+   * The names of the indexes that are no longer configured, and whose replacement is still being built.
+   * An index that is being built counts as a replacement if it includes the old index's first field.
+   */
   get replacedIndexes(): string[] {
     const building = this.table.indexes?.status.filter(({ state }) => state === 'building') ?? [];
     const coming = building.flatMap(({ fields }) => fields);
@@ -87,8 +90,8 @@ export class Reading {
   }
 
   /**
-   * Awaits `asked`, which gives the reason why the topic must not be read yet, or undefined. Logs that reason, shows it in the status, and returns it.
-   * If `asked` rejects, the reason is cleared and the error is rethrown, for the table to report.
+   * Reports why the topic must not be read yet. `asked` resolves to that reason, or to undefined if there is none.
+   * The reason is logged, shown in the table's status, and returned. If `asked` rejects, the reason is cleared and the error is rethrown.
    */
   async delayed(asked: Promise<string | undefined>): Promise<string | undefined> {
     const { table } = this;
@@ -117,7 +120,7 @@ export class Reading {
     }
   }
 
-  /** Stops the reading when the node shuts down. It frees no memory, because the process is about to end. */
+  /** Stops reading the topic when the node shuts down. Unlike `close`, it frees no memory, because the process is about to end. */
   async stop(): Promise<void> {
     this.#ending.abort();
     await this.#starting;

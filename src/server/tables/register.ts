@@ -61,7 +61,7 @@ export class Register {
     return (this.isKept && this.#side!.records.tables.get(this.#keyOf(table))) || [];
   }
 
-  /** Resolves when `of` includes every record that was written before the call. Rejects with `log_unavailable`. */
+  /** Reads the register to its end, so that the method `of` sees every record that was written before this call. Rejects with `log_unavailable`. */
   async refresh(): Promise<void> {
     const { timeoutMs, clock } = this.#options;
     if (!(await withDeadline(this.#opened, timeoutMs, clock))) {
@@ -70,7 +70,10 @@ export class Register {
     if (!this.#isStopped) await this.#side?.refresh();
   }
 
-  /** Writes a record. Resolves when `of` includes it, or `isKept` is false. Rejects with a `BitacoraError`. */
+  /**
+   * Writes a table's choice of topic to the register. Resolves when this node has read the record back, or has found that it cannot use the register.
+   * Rejects with a `BitacoraError`.
+   */
   async write(table: string, choice: TopicChoice): Promise<void> {
     await this.#side!.append(tableRecord(this.#keyOf(table), choice));
     const { refusal } = this.#side!;
@@ -81,11 +84,11 @@ export class Register {
 
   /**
    * Checks whether another running node has this node's id, which happens if two clusters start from copies of one Compose file.
-   * If so, `isKept` is false from then on. Otherwise the other cluster would mistake this node's records for its own, and stop its writes.
-   * Rejects with a `BitacoraError`.
+   * If so, this node stops using the register (`isKept` becomes false). If it went on, the other cluster would mistake this node's records for its own, and
+   * stop its writes. Rejects with a `BitacoraError`.
    */
   checkId(): Promise<void> {
-    // Concurrent calls share one check, because a second table's question would overwrite the answer to the first.
+    // Concurrent calls share one check. Each check writes a record under the same key, so a second check would overwrite the reply to the first.
     this.#asking ??= this.#askForId().finally(() => {
       this.#asking = undefined;
     });

@@ -17,7 +17,7 @@ export type Occasion = 'start' | 'added' | 'again' | 'retry' | 'swap';
 /** The services that a slot needs from the node. */
 export interface SlotHost {
   readonly ownId: string;
-  /** The grace period for running reads. After a swap, the old topic stays in memory for this long once no node serves it. */
+  /** How long the old topic stays in memory after a swap, counted from when the last node stops serving it. This lets running reads finish. */
   readonly graceMs: number;
   /** The options for swaps. They are undefined if the tables do not come from a file, in which case this node never changes a topic. */
   readonly handover: HandoverOptions | undefined;
@@ -31,11 +31,14 @@ export interface SlotHost {
   isLoading(): boolean;
   /** Returns why the table waits for another table before it switches, or undefined if it does not wait. */
   whyHeld(name: string): string | undefined;
-  /** Routes requests to the slots' current readings from now on. */
+  /** Makes changes of the tables visible: from now on, each request goes to the topic that its table's slot serves at this moment. */
   publish(): void;
 }
 
-/** Holds the readings behind one table name: normally one topic, and several during a swap. See docs/adr/0026-swaps.md. */
+/**
+ * Holds the topics that are loaded under one table name, each as a `Reading`. There is normally one, and several during a swap.
+ * See docs/adr/0026-swaps.md.
+ */
 export class Slot {
   readonly name: string;
   serving: Reading;
@@ -72,7 +75,7 @@ export class Slot {
     return this.#handover?.choice !== undefined;
   }
 
-  /** Returns whether, since the last call, an unknown node has written a record for the table to the register. */
+  /** Returns whether the register has gained a record for this table, since the last call, that lists only nodes which this node has not met. */
   noteForeignRecords(): boolean {
     return this.#handover?.noteForeignRecords() ?? false;
   }
@@ -90,7 +93,7 @@ export class Slot {
     this.#ahead = [];
     if (this.next !== undefined && !this.#handover!.hasServed(topic)) return `it is going to have topic "${this.next}"`;
     const why = this.next === undefined ? await this.#handover?.whyNotOpen(exists) : undefined;
-    // Wait for an unfinished load, as a swap does. Otherwise a node that restarts during a swap could serve a half-loaded topic.
+    // Do not serve a topic that `bitacora load` is still filling. A swap waits for the load, and a node that restarts during the swap must wait too.
     const mayBeLoaded = topic !== this.name || this.#handover?.isSwap;
     const delay = why ?? (mayBeLoaded ? await reading.whyNotLoaded() : undefined);
     if (delay !== undefined || !exists || this.#handover?.hasServed(topic) !== false) return delay;
@@ -105,7 +108,7 @@ export class Slot {
     this.#reopen(this.serving.settings, 'retry', 'The table is read again, because memory is short.');
   }
 
-  /** The readings of a swap's incoming and outgoing topics. They answer only requests of other nodes, not those of clients. */
+  /** The topics that a swap keeps in memory besides the served one: the next topic and former ones. Only other nodes can read them, not clients. */
   get beside(): Reading[] {
     return [...(this.#incoming === undefined ? [] : [this.#incoming]), ...this.#outgoing.keys()];
   }
@@ -114,7 +117,7 @@ export class Slot {
     return this.#incoming;
   }
 
-  /** Whether the incoming topic is ready for the switch, apart from the final check by `Reading.isWhole`. */
+  /** Whether the table may switch to its new topic. Just before the switch, the caller must still check that topic with `Reading.isWhole`. */
   get canSwitch(): boolean {
     return this.#incoming !== undefined && this.#whyNotSwitch(this.#incoming) === undefined;
   }
@@ -155,7 +158,7 @@ export class Slot {
     this.#outgoing.clear();
   }
 
-  /** Closes any outgoing reading of the topic, because a new reading is going to use that topic. */
+  /** Closes the topic if the table has swapped away from it and still keeps it in memory. Call this before the topic is opened again. */
   vacate(topic: string): void {
     for (const reading of this.#outgoing.keys()) {
       if (reading.table.topic === topic && this.#outgoing.delete(reading)) this.#host.close(reading, 'keep');
@@ -189,7 +192,7 @@ export class Slot {
 
   /** The status of the swap. It is undefined if all nodes serve the same topic, and none is about to switch. */
   get status(): SwapStatus | undefined {
-    // Update the refusal first: a client that sees that the swap is over expects its next write to succeed.
+    // First update whether writes are refused. A client that sees in this status that the swap is over expects its next write to succeed.
     this.judge();
     const own = { id: this.#host.ownId, topic: this.serving.table.topic };
     const other = this.#dissenter;

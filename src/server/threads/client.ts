@@ -8,7 +8,10 @@ export interface ClientOptions extends Pick<Greeting, 'protocol' | 'thread' | 'c
   /** The path of the socket on which the main thread accepts tunnels. */
   readonly path: string;
   readonly idleTimeoutMs: number;
-  /** Answers the leading requests in `bytes` if `mayRespond` is true. Returns the bytes to pass to the main thread, or undefined if there are none. */
+  /**
+   * Answers as many requests at the start of `bytes` as this thread can, or none if `mayRespond` is false.
+   * Returns the remaining bytes, which must go to the main thread, or undefined if there are none.
+   */
   readonly respond: (bytes: Buffer, mayRespond: boolean) => Buffer | undefined;
 }
 
@@ -43,8 +46,8 @@ export class Client {
   }
 
   /**
-   * The credentials of the client's login, for Redis, where a login lasts for the whole connection.
-   * They are undefined while the main thread has a newer login that has not reached this thread yet.
+   * The credentials with which a Redis client has logged in. The main thread handles logins, and then sends the credentials to this thread.
+   * While the credentials of the latest login are still on their way, this is undefined.
    */
   get credentials(): Credentials | undefined {
     const isLatest = this.#state === undefined || Atomics.load(this.#state, loginAt) === this.#login;

@@ -33,7 +33,7 @@ export type ToReaderThread = TunnelNews | 'drain' | { readonly tables: ThreadTab
 /** A thread's report after its start: undefined if it listens, and otherwise an error message for the user. */
 export type FromReaderThread = string | undefined;
 
-/** Indexes into `counts`, after the durations. */
+/** The indexes of the counters for Redis GETs and Redis connections in a thread's `counts` array. They follow the HTTP response times. */
 export const getsAt = durationsLength;
 export const redisClientsAt = durationsLength + 1;
 export const threadCountsLength = durationsLength + 2;

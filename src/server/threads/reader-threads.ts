@@ -123,7 +123,10 @@ export class ReaderThreads implements Service {
     return join(this.#folder!, 'tunnels');
   }
 
-  /** Throws if the port is in use. The threads listen with `reusePort`, so they would get no error if another program of the same user did so too. */
+  /**
+   * Throws if the port is in use. The threads cannot detect that themselves: they listen with `reusePort`, and would silently share the port with another
+   * program of the same user that also sets `reusePort`.
+   */
   async #requireFree(host: string, port: number, portOption: string): Promise<void> {
     const probe = createServer();
     await listen(probe, { host, port, portOption, name: 'probe', logger: this.#options.logger });
@@ -131,7 +134,7 @@ export class ReaderThreads implements Service {
     await once(probe, 'close');
   }
 
-  /** Describes the current tables for a thread. Stores are attached only for tables that are not in `known`. */
+  /** Builds the list of tables to send to a reader thread. It shares a table's store only if the table is not in `known`, which the thread has already. */
   #tablesFor(thread: number, known: readonly Table[]): { tables: ThreadTables; ports: TransferListItem[] } {
     const { all } = this.#options.tables;
     const ports: TransferListItem[] = [];

@@ -61,7 +61,7 @@ export class Tunnel {
 
   /** Tells the reader thread that every request so far has been answered, and which credentials the client has now. */
   settled(credentials?: Credentials): void {
-    // Some received bytes have not been parsed yet, so the tunnel is not settled.
+    // Report nothing while the socket has unread bytes, because they belong to requests that have not been answered yet.
     if (this.#socket.readableLength > 0) return;
     if (credentials !== this.#credentials) {
       this.#credentials = credentials;

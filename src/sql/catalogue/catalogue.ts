@@ -78,7 +78,10 @@ export class Catalogue {
     this.#defined.set(name, definition);
   }
 
-  /** Selects the tables whose columns the statement may need: all open tables, and any table whose name or OID is in a constant or a parameter. */
+  /**
+   * Selects the tables whose columns must be defined in PGlite before a catalogue statement runs. These are all open tables, and any unopened topic whose name
+   * or OID appears in one of the statement's constants or parameters.
+   */
   concerned(tables: readonly ListedTable[], { constants }: Route, { parameters = [] }: Statement): ListedTable[] {
     if (tables.every(({ isOpen }) => isOpen)) return [...tables];
     const texts = [...constants, ...parameters.flatMap(readingsOf)];

@@ -22,7 +22,7 @@ interface Reply {
 }
 
 const { serialize } = protocol;
-/** Selects PostgreSQL's built-in locale, because PGlite's C library would turn ß into a capital, unlike the C library of Linux. */
+/** Selects PostgreSQL's built-in locale. With PGlite's C library, `upper` would change the letter ß, which PostgreSQL on Linux leaves as it is. */
 const initDbStartParams = ['--locale-provider=builtin', '--builtin-locale=C.UTF-8'];
 const rowsMax = 100_000;
 const replyBytesMax = 64 * 1024 * 1024;
@@ -50,8 +50,9 @@ const setConfig = `alter function set_config rename to real_set_config;
     raise feature_not_supported using message = 'The function set_config is not supported.', hint = 'Use SET.';
   end $$;`;
 /**
- * Prepares the database. psql 15 and 16 read the columns `daticulocale` and `colliculocale`, which were renamed since. Functions stand in for them,
- * because PostgreSQL reads `d.name` as `name(d)` if there is no such column.
+ * The SQL that prepares PGlite's database.
+ * It includes a workaround for psql 15 and 16, which read the columns `daticulocale` and `colliculocale`. PostgreSQL has renamed those since.
+ * Functions with the old names replace them, because PostgreSQL reads `d.name` as the call `name(d)` if there is no such column.
  */
 const setUp = `create role reader;
   create function pg_catalog.deparse(text, oid) returns text language internal strict as 'pg_get_expr';

@@ -39,8 +39,8 @@ export type DuckResult = Omit<Rows, 'close'> & Omit<ResultHead, 'columns'>;
 /** Node.js, PGlite and DuckDB's code take about this much memory. */
 const baseBytes = 448 * 2 ** 20;
 /**
- * DuckDB's memory limit is this share of the memory beyond `baseBytes`, because DuckDB does not count all the memory that it uses. The margin lets
- * DuckDB report its own error before the watchdog kills the process.
+ * DuckDB's memory limit is set to this share of what remains of the process's memory after `baseBytes`. DuckDB does not count all the memory that it uses, so
+ * it needs a margin to report its own error before the watchdog kills the process.
  */
 const countedShare = 0.75;
 /** Interrupts are repeated at this interval, because DuckDB forgets one that comes before a query has begun. */
@@ -140,8 +140,8 @@ async function startInstance(bytesMax: number): Promise<DuckDBInstance> {
 }
 
 /**
- * Runs `work`, which copies tables from the node. The copying does not count against the statement's time limit. The statement's consistency level
- * applies to `tables`.
+ * Runs `work`, which copies tables from the node. The copying does not count against the statement's time limit.
+ * `tables` lists the tables that must meet the statement's consistency level before they are copied.
  */
 function copying<T>(task: Task, tables: readonly string[], work: (ask: Ask) => Promise<T>): Promise<T> {
   // Requests made in the same tick are sent in one message, so opening all tables of a statement takes one round trip.

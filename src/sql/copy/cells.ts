@@ -1,8 +1,8 @@
 import { type ColumnType, storedType } from './shape.ts';
 
 /**
- * The format of a cell's text. `epochMs` is a `timestamptz` written as milliseconds since 1970. Other times with a zone are in UTC, and bytes are in
- * base64.
+ * Says how a column's values are written as text for DuckDB. `epochMs` is a `timestamptz` written as milliseconds since 1970.
+ * Other times with a zone are written in UTC, and bytes in base64.
  */
 export type CellType = ColumnType | 'epochMs';
 
@@ -11,8 +11,8 @@ const nullMark = 1;
 const noBytes = Buffer.alloc(0);
 
 /**
- * Collects the cells of one column into a single text, which DuckDB later splits and casts. Calling DuckDB for each cell would take much longer. Each
- * cell ends with a NUL, which no SQL value contains.
+ * Buffers the values of one column for DuckDB. A *cell* is the text of one row's value. All cells are joined into one text, which DuckDB later splits and
+ * casts, because calling DuckDB for each value would take much longer. Each cell ends with a NUL, which no SQL value contains.
  */
 export class Cells {
   #bytes = noBytes;

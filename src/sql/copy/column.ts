@@ -46,23 +46,26 @@ const declaredKinds: Readonly<Record<Extract<DeclaredType, string>, number>> = {
   ...{ jsonText: kinds.nested, zonedClock: kinds.oddTime },
 };
 
-/** A column tracks which rows have each kind of value, up to this many rows per kind. Once all those rows are gone, the kind no longer affects the type. */
+/**
+ * A kind of value (number, text and so on) is *rare* in a column if at most this many rows have it. The column tracks those rows, so that its type can narrow
+ * again once they are all gone.
+ */
 const rareRowsMax = 100;
 const uuidText = /^[\da-f]{8}(-[\da-f]{4}){3}-[\da-f]{12}$/i;
 const base64Text = /^[A-Za-z\d+/]*={0,2}$/;
 const notFinite = /^(?:"(NaN|-?Infinity)"|(-?)1e99999)$/;
 
-/** Receives a column's reports about rare values and changes of type. */
+/** A `Column` calls this listener when it finds a value of a kind that few rows have, and when its type changes so that rows must be copied again. */
 export interface ColumnListener {
-  /** Reports that the current row is one of the few with this kind of value. Call `column.forget(kind)` when the row is gone. */
+  /** Reports that the current row has a kind of value that few rows have in this column. The listener must call `column.forget(kind)` when the row is gone. */
   foundRare(column: Column, kind: number): void;
-  /** Reports that a change of the column's type has invalidated its cells, so they must be rebuilt. */
+  /** Reports that the column's type has changed so that the values converted so far are invalid. All rows must then be copied again. */
   lostCells(): void;
 }
 
 /**
- * Infers the SQL type of one field from its values, and converts the values to cells. If a value does not fit the type, the type widens: no value is
- * rounded or dropped.
+ * Infers the SQL type of one field from its values, and buffers those values as texts (cells) for DuckDB.
+ * If a value does not fit the type, the type widens: no value is rounded or dropped.
  */
 export class Column {
   readonly field: string;
@@ -72,7 +75,7 @@ export class Column {
   type: ColumnType = 'text';
   /** Counts the rows that have had the field. */
   rowCount = 0;
-  /** The serial number of the last row that had the field. */
+  /** The serial number of the last parsed row that had this field. It serves to detect a field that occurs twice in one row. */
   lastRow = -1;
   /**
    * These two predict the fields of the next row, to speed up parsing. `next` is the column whose field followed this one last time. `writtenName` is
@@ -86,10 +89,10 @@ export class Column {
   #schema: DeclaredFields | undefined;
   #declared: DeclaredType | undefined;
   #kinds = 0;
-  /** A bit set of the kinds that occur in too many rows to track each row. For the other kinds, `#rareCounts` counts the rows. */
+  /** A bit set of the kinds of value that more than `rareRowsMax` rows have in this column. Rows with any other kind are counted in `#rareCounts`. */
   #commonKinds = 0;
   readonly #rareCounts = new Map<number, number>();
-  /** `#kindOf` leaves a cell's text here if the text cannot be copied straight from the JSON. */
+  /** A second result of `#kindOf`: the current value's text for DuckDB, if that differs from its bytes in the JSON, as for a string with escapes. */
   #text: string | undefined;
 
   constructor(field: string, storedName: string, setting: FieldType | undefined, listener: ColumnListener) {
@@ -140,7 +143,7 @@ export class Column {
     this.#retype();
   }
 
-  /** Updates the column's type for the value in `document.bytes[start, end)`. Unless `row` is negative, it also writes the value as that row's cell. */
+  /** Updates the column's type to fit the value in `document.bytes[start, end)`. If `row` is not negative, it also buffers the value under that row number. */
   take(document: Document, start: number, end: number, schema: DeclaredFields | undefined, row: number): void {
     if (document.bytes[start] === 0x6e) return;
     const converted = this.#setting?.convert(document, start);
@@ -155,7 +158,7 @@ export class Column {
     const { bytes } = value;
     if (type === 'json') this.#putJson(document, start, end, declared, row);
     else if (type === 'text' && (kind & textKinds) === 0) {
-      // If the setting `types` makes the field a time, the cell shows the converted time, which is more useful than a count since 1970.
+      // The column is text, but this value is not. If the setting `types` declares the field a time, store the readable time, not the count since 1970.
       const json = this.#setting?.name === 'time' ? jsonOf(document, start, end) : jsonOf(value, from, to);
       cells.putText(row, json.startsWith('"') ? (JSON.parse(json) as string) : json);
     } else if (this.#text !== undefined) cells.putText(row, this.#text);
@@ -168,7 +171,7 @@ export class Column {
     addToCount(this.#rareCounts, kind, -1);
   }
 
-  /** Forgets the tracked rows before all rows are read again. The column keeps its type. */
+  /** Resets the counts of how many rows have each kind of value. Call it before all rows are read again. The column keeps its type. */
   forgetRows(): void {
     this.#commonKinds = 0;
     this.#rareCounts.clear();
@@ -255,7 +258,7 @@ export class Column {
     return fits ? kinds[declared] : kinds.text;
   }
 
-  /** Returns the kind of a time. Between its quotes, the value has a byte that marks its form, and then a `comparableText`. */
+  /** Returns which of `kinds` a time is, such as a date. In the JSON, the time is a string: one byte that indexes `timeForms`, and then a `comparableText`. */
   #timeKindOf(bytes: Buffer, start: number, end: number): number {
     const form = timeForms[bytes[start + 1]! - 1]!;
     const at = start + 2;

@@ -81,7 +81,10 @@ export class Copies {
     }
   }
 
-  /** Refreshes the copies and begins a transaction on them. Returns undefined if a feed has ended, and the caller must then retry. */
+  /**
+   * Updates the copies of the tables, and begins a DuckDB transaction on them. Returns undefined if the node has ended its stream of rows (feed) for one of
+   * the tables. The caller must then try again.
+   */
   async #tryToOpen(
     names: readonly string[],
     ask: Ask,
@@ -92,7 +95,7 @@ export class Copies {
     const feeds = await Promise.all(sorted.map((name) => openFeed(name, ask)));
     const copies = sorted.map((name) => this.#copy(name));
     const refresh = (copy: Copy, i: number): Promise<boolean> => copy.refresh(feeds[i]!, ask, true);
-    // With several tables, first refresh each under its own lock only. Otherwise, copying one large table would keep the others locked.
+    // With several tables, first update them one by one, locking only one at a time. Otherwise, copying one large table would keep the others locked.
     const hasSeveral = copies.length > 1;
     for (const [i, copy] of copies.entries())
       if (hasSeveral && !(await locking([copy], signal, () => refresh(copy, i)))) return undefined;
@@ -112,7 +115,10 @@ export class Copies {
     });
   }
 
-  /** Refreshes the columns of a table, and calls `use` under its lock. It starts over if the feed has ended or `use` returns undefined. */
+  /**
+   * Brings the column types of a table's copy up to date, and calls `use` while holding the copy's lock.
+   * It tries again if the node has ended its stream of the table's rows, or if `use` returns undefined.
+   */
   async #withCopy<T>(
     name: string,
     ask: Ask,

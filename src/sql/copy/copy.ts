@@ -17,8 +17,8 @@ import { aboutUndecoded } from './undecoded.ts';
 export type OpenedFeed = NonNullable<FeedReply['opened']>;
 
 /**
- * If a change of type invalidates the cells within this many batches, copying restarts at once. If it happens later, the current pass finishes first,
- * so that the restart knows the types of all rows.
+ * When a column changes its type, the rows copied so far may become invalid, and copying must start over. Within this many batches, it starts over
+ * immediately. After that, the remaining rows are read first, so that the second attempt knows the types of all rows.
  */
 const earlyBatches = 4;
 const examplesMax = 20;
@@ -29,7 +29,7 @@ const examplesMax = 20;
  */
 export class Copy {
   readonly name: string;
-  /** The positions and the time at which the copy matches its table. It is undefined during a pass over the feed, and after a failed pass. */
+  /** The positions and the time of the table's state that the copy shows. It is undefined while an update is running, and after an update has failed. */
   moment: Moment | undefined;
   readonly #snapshots: Snapshots;
   #opened: OpenedFeed | undefined;
@@ -101,7 +101,7 @@ export class Copy {
     return this.#stored !== undefined && this.#lockCount === 0;
   }
 
-  /** Returns whether the copy has all rows of this feed, as they were at one moment. */
+  /** Returns whether DuckDB has a complete and consistent copy of the table, and that copy was filled from this feed (stream of rows from the node). */
   isWhole({ feed }: OpenedFeed): boolean {
     return feed === this.#opened?.feed && this.moment !== undefined && this.#stored !== undefined;
   }
@@ -120,7 +120,10 @@ export class Copy {
     return resolve;
   }
 
-  /** Brings the copy up to date. Returns false if the feed has ended. If it rejects, the next call resumes where it stopped. */
+  /**
+   * Brings the copy up to date from the feed, which is the node's stream of the table's rows and changes.
+   * Returns false if that feed has ended, so that the caller must open a new one. If it rejects, the next call resumes where it stopped.
+   */
   async refresh(opened: OpenedFeed, ask: Ask, needsRows: boolean): Promise<boolean> {
     if (opened.feed < (this.#opened?.feed ?? 0)) return false;
     if (opened.feed !== this.#opened?.feed) {
@@ -130,7 +133,8 @@ export class Copy {
     }
     this.#opened = opened;
     if (opened.expectedFields !== undefined) this.#reader.declare(opened.expectedFields);
-    // This loop ends, because types can narrow only after the first pass. In later passes they can only widen.
+    // Copy again until no change of a column's type has invalidated the rows. The loop ends, because types may narrow only in its first round, and after that
+    // can only widen.
     for (let mayNarrow = true; ; mayNarrow = false) {
       if (needsRows && this.#stored === undefined) {
         this.#stored = new StoredRows(this.#snapshots);
@@ -143,20 +147,23 @@ export class Copy {
     }
   }
 
-  /** Fetches the rows with this key into a temporary view named `relation`. Returns the moment of the read, or undefined if the feed has ended. */
+  /**
+   * Fetches the rows with this key from the node into a temporary view named `relation`. Returns the positions and the time at which they were read.
+   * Returns undefined if the node has ended the table's feed, so that the caller must open a new one.
+   */
   async find(key: string, ask: Ask, connection: DuckDBConnection, relation: string): Promise<Moment | undefined> {
     const { found } = await ask({ kind: 'find', table: this.name, feed: this.#opened!.feed, key });
     if (found === undefined) return undefined;
     const reader = this.#reader;
     const bytes = bufferOf(found.rows);
-    // Read the rows once without making cells. They may be newer than the last pass, and so may widen a column's type.
+    // First read the rows only to update the column types. They may be newer than the copy, and so may need a wider type.
     const rows = [...found.rows.ids.keys()].filter((i) => {
       reader.forget(found.rows.ids[i]!);
       return reader.read(found.rows, bytes, i, -1);
     });
     reader.endBatch();
     this.#dropRowsIfCellsLost();
-    // Set aside the cells of other rows that are not flushed yet, and restore them afterwards.
+    // The columns' buffers may hold values of other rows that are not written to DuckDB yet. Set those aside, and restore them afterwards.
     const { columns } = reader;
     const restorers = columns.map(({ cells }) => cells.setAside());
     for (const [row, i] of rows.entries()) reader.read(found.rows, bytes, i, row);
@@ -182,7 +189,7 @@ export class Copy {
     await stored?.drop().catch(() => {});
   }
 
-  /** Resets the copy, so that the next pass asks for all rows again. */
+  /** Resets the copy's progress, so that the next update asks the node for all rows again, and not only for the changed ones. */
   #restart(): void {
     [this.#received, this.#batchCount, this.#undecodedCount] = [0, 0, 0];
     this.#undecoded = new Uint8Array(0);
@@ -196,11 +203,14 @@ export class Copy {
     this.#reader.hasLostCells = false;
   }
 
-  /** Advances the copy to the moment at which the feed was opened, without a pass. Returns false, and does nothing, if a row may have changed. */
+  /**
+   * A shortcut for a table that has not changed since the last update: marks the copy as current, without fetching rows from the node.
+   * Returns false, and does nothing, if a row may have changed.
+   */
   #skipPass({ unchanged }: OpenedFeed): boolean {
     if (this.moment === undefined || unchanged?.serial !== this.#received) return false;
     const { moment } = unchanged;
-    // A later statement may already have advanced the copy beyond this moment.
+    // Never move the copy back in time: a later statement may already have updated it beyond these positions.
     if (this.moment.positions.some((position, i) => position > moment.positions[i]!)) return false;
     this.#expire(moment.nowMs);
     this.moment = moment;
@@ -208,13 +218,14 @@ export class Copy {
   }
 
   /**
-   * Pulls and applies batches until the copy is up to date. Returns false if the feed has ended. If a change of type drops the needed rows within the
-   * first `earlyBatches` batches, it returns true early and leaves `moment` undefined.
+   * Fetches batches of rows from the node and applies them, until the copy is up to date. Returns false if the node has ended the feed.
+   * If a column's change of type invalidates the stored rows within the first `earlyBatches` batches, it stops early so that the caller can start over.
+   * It then returns true, but leaves `moment` undefined.
    */
   async #pass(ask: Ask, needsRows: boolean): Promise<boolean> {
     const pull = (received: number, beginsPass: boolean): Promise<FeedReply> => {
       const reply = ask({ kind: 'pull', table: this.name, feed: this.#opened!.feed, received, beginsPass });
-      // The pass may end without awaiting this reply, so a rejection must not go unhandled.
+      // The loop below may return without awaiting this reply. Prevent an unhandled rejection in that case.
       reply.catch(() => {});
       return reply;
     };
@@ -238,7 +249,7 @@ export class Copy {
     const bytes = bufferOf(rows);
     for (const id of removedIds) this.#remove(id);
     for (let i = 0; i < rows.ids.length; i += 1) {
-      // Flush in the middle of a batch if needed. A batch of sparse rows has millions of cells, more than DuckDB can split at once.
+      // Write to DuckDB in the middle of a batch if needed. With many columns, a batch can have millions of values, too many for one DuckDB statement.
       if (stored?.needsFlush && !reader.hasLostCells) await this.flush(false);
       const id = rows.ids[i]!;
       this.#remove(id);

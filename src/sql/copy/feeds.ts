@@ -15,7 +15,7 @@ interface OpenFeed {
   lastCall: Promise<unknown>;
 }
 
-/** The node's side of the feeds that send rows to one SQL process. There is one feed for each table. */
+/** Runs in the node, and answers one SQL process's requests for rows. For each table it keeps a feed, which sends all rows first, and changed rows later. */
 export class Feeds {
   readonly #feeds = new Map<string, OpenFeed>();
   #count = 0;

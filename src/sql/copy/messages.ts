@@ -1,8 +1,8 @@
 import type { FeedBatch, FeedFacts, Moment, RowBatch, RowFeed } from '../../table/api/table-api.ts';
 
 /**
- * A request for rows, from the SQL process to the node. `open` waits until the table meets the statement's consistency level, and returns the feed
- * number that `pull` and `find` need.
+ * A request from the SQL process to the node for a table's rows. The node sends them through a *feed*: first all rows, and later the changed ones.
+ * `open` waits until the table meets the statement's consistency level, and returns the feed's number. `pull` and `find` need that number.
  */
 export type FeedRequest = { readonly table: string } & (
   | { readonly kind: 'open' }
@@ -11,11 +11,11 @@ export type FeedRequest = { readonly table: string } & (
 );
 
 /**
- * The node's reply to a `FeedRequest`, with one member for each kind of request. If the feed has ended, that member is undefined, and the SQL process
- * must open a new feed.
+ * The node's reply to a `FeedRequest`. Only the member that matches the kind of the request is set.
+ * If that member is undefined too, the node has ended the feed, and the SQL process must send `open` again.
  */
 export interface FeedReply {
-  /** `feed` is the feed's number. A later feed of a table has a higher number. */
+  /** The reply to `open`. `feed` is the number for later requests. If the node opens a new feed for the table, that one gets a higher number. */
   readonly opened?:
     | (FeedFacts & { readonly feed: number; readonly unchanged: ReturnType<RowFeed['unchanged']> })
     | undefined;

@@ -21,7 +21,7 @@ import { Column, type ColumnListener, jsonOf } from './column.ts';
 import { columnNames } from './names.ts';
 import type { ColumnType, WidenedColumn } from './shape.ts';
 
-/** A column's names and type, with the cells that wait to be written to DuckDB. */
+/** A column of a copied table: its names, its type, and its buffered values (cells) that have not been written to DuckDB yet. */
 export interface ReadColumn {
   readonly name: string;
   readonly storedName: string;
@@ -52,9 +52,9 @@ const recordColumns: ReadonlyMap<string, readonly [name: string, type?: 'text' |
 const ownNames: readonly string[] = ['_rest', '_value', '_key', '_version', '_timestamp'];
 const recordNames = [...ownNames, '_partition', '_offset', ...[...recordColumns.values()].map(([name]) => name)];
 
-/** Parses the rows of one table. It infers their columns and, on request, converts their values to cells. */
+/** Parses the rows of one table, and infers its SQL columns from them. On request, it also buffers each row's values, column by column, for DuckDB. */
 export class RowReader implements ColumnListener {
-  /** Set when the cells that were made so far have become invalid. The caller resets it. */
+  /** Set when the columns have changed so that the values converted so far are invalid, and the rows must be copied again. The caller resets it. */
   hasLostCells = false;
   readonly #facts: FeedFacts;
   readonly #fields = new Map<string, Column>();
@@ -68,9 +68,9 @@ export class RowReader implements ColumnListener {
   /** The cells of the column `_rest`, which exists only if the table has too many fields. It holds the fields that have no column of their own. */
   #rest: Cells | undefined;
   readonly #rareKinds = new Map<number, [column: Column, kind: number][]>();
-  /** The start of the row's key for each id in `#rareKinds`, for use in error hints. */
+  /** The keys of the rows in `#rareKinds`, by row id, cut if they are long. An error's hint uses them to name a row that has an unusual value. */
   readonly #rareKeys = new Map<number, string>();
-  /** Caches the names of the columns by their fields. */
+  /** Caches the SQL column name of each field. */
   #names: Map<string, string> | undefined;
   #first: Column | undefined;
   #schema: DeclaredFields | undefined;
@@ -103,7 +103,7 @@ export class RowReader implements ColumnListener {
     ];
   }
 
-  /** Estimates the bytes that a row's cells take in addition to its key and value. It grows with the number of columns, because a NULL takes space too. */
+  /** Estimates the bytes that a row takes in DuckDB besides its key and value. It grows with the number of columns, because a NULL takes space too. */
   get emptyRowBytes(): number {
     return 64 + 4 * this.#fields.size;
   }
@@ -132,7 +132,7 @@ export class RowReader implements ColumnListener {
     for (const column of this.#all) {
       const { field, storedName, type, whyWidened } = column;
       const name = names.get(storedName)!;
-      // A name that was only shortened needs no notice, because PostgreSQL shortens the name in a statement in the same way.
+      // Report a column whose name differs from its field's name. A name that was only cut still works, because PostgreSQL cuts it in statements too.
       if (this.#fields.get(field) === column && !field.startsWith(name))
         notices.push(`The field ${shown(field)} of "${table}" is the column "${name}".`);
       if (whyWidened !== undefined)
@@ -142,7 +142,10 @@ export class RowReader implements ColumnListener {
     return notices;
   }
 
-  /** Reads the batch's row `i`. Unless `row` is negative, it also writes the cells of that row. Returns false if the value is not JSON. */
+  /**
+   * Parses row `i` of the batch, and updates the column types. Returns false if the row's value is not JSON.
+   * If `row` is not negative, it also writes the values into the columns' buffers, under that row number.
+   */
   read(batch: RowBatch, bytes: Buffer, i: number, row: number): boolean {
     const form = batch.forms[i]!;
     const start = batch.keyEnds[i]!;
@@ -196,7 +199,7 @@ export class RowReader implements ColumnListener {
     this.lostCells();
   }
 
-  /** Forgets the rare kinds of a row. Call it when the row is gone, or is about to be read again. */
+  /** Stops counting this row's unusual values, which may have widened the type of a column. Call it when the row is gone, or is about to be read again. */
   forget(id: number): void {
     const found = this.#rareKinds.get(id);
     if (found === undefined) return;
@@ -281,8 +284,8 @@ export class RowReader implements ColumnListener {
     const fields = this.#fields;
     const hasRoom = this.#rest ? fields.size < fieldsMax && this.#schema?.has(field) : fields.size < candidatesMax;
     if (!hasRoom || fields.has(field)) return fields.get(field);
-    // Invalidate the cells in two cases. If `_rest` exists, earlier rows may have this field there. If there are too many columns, their cells would
-    // take much memory before the batch ends.
+    // Adding this column forces the rows to be copied again in two cases. If the column `_rest` exists, earlier rows may have stored this field in it.
+    // If there are too many columns, buffering values for all of them until the batch ends would take too much memory.
     if (this.#rest || fields.size >= fieldsMax) this.lostCells();
     return getOrAdd(fields, field, () => this.#newColumn(field, field));
   }

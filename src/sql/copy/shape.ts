@@ -28,7 +28,7 @@ export interface WidenedColumn {
   readonly why: string;
   /** Most values are of this kind. A `numeral` is a number that may be written as a text. */
   readonly usual: 'number' | 'numeral' | 'boolean' | 'string' | 'time';
-  /** Returns the key of a row whose value is not of the usual kind, or undefined if there are too many such rows to track. */
+  /** Returns the key of an example row whose value is not of the `usual` kind. Returns undefined if such rows are so many that they are not tracked. */
   oddKey(): string | undefined;
 }
 

@@ -7,7 +7,10 @@ export interface Snapshot {
   close(isClean?: boolean): void;
 }
 
-/** Begins the transactions of statements. While no copy changes, it keeps one transaction, with its prepared statements, for reuse. */
+/**
+ * Gives each statement a DuckDB connection with an open transaction. As long as no copied table changes, one such connection is kept and reused, together with
+ * its prepared statements.
+ */
 export class Snapshots {
   readonly instance: DuckDBInstance;
   #spare: Snapshot | undefined;

@@ -23,7 +23,7 @@ export class StoredRows {
   readonly #connection: Promise<DuckDBConnection>;
   /** The type of each column in DuckDB by its stored name, as it will be after the writes that are under way. */
   #types: Map<string, ColumnType> | undefined;
-  /** The ids of the pending rows, by row number. An id is -1 if its row has changed again since. */
+  /** The ids of the rows that wait to be written to DuckDB, in the order of their buffered values. An entry is -1 if that row was changed or removed since. */
   #addedIds: number[] = [];
   /** Maps each id to its latest row number in `#addedIds`. */
   #addedRows = new Int32Array(0);
@@ -41,7 +41,7 @@ export class StoredRows {
     this.#connection = snapshots.instance.connect();
   }
 
-  /** The row number under which the next row's cells must be written. */
+  /** The row number that the caller must use when it writes the next row's values into the columns' buffers. */
   get nextRow(): number {
     return this.#addedIds.length;
   }
@@ -50,7 +50,10 @@ export class StoredRows {
     return this.#waitingBytes > waitingBytesMax;
   }
 
-  /** Adds the row whose cells the caller has just written at `nextRow`. `bytes` is their approximate size. The id must not have another row. */
+  /**
+   * Adds a row whose values the caller has just buffered under the number `nextRow`. `bytes` is their approximate size.
+   * Any earlier row with this id must have been removed.
+   */
   add(id: number, bytes: number): void {
     this.#addedRows = withRoomFor(id, this.#addedRows);
     this.#addedRows[id] = this.#addedIds.push(id) - 1;

@@ -29,7 +29,10 @@ export interface Aggregation {
   readonly order: readonly Sort[];
   /** The order of the input rows. It breaks ties in aggregates whose result depends on the order. */
   readonly inputOrder: readonly Sort[];
-  /** Completes `sql`, a call of a DuckDB aggregate, and returns the SQL for its result. `filter` is an extra condition on the aggregated rows. */
+  /**
+   * Takes `sql`, a bare call of a DuckDB aggregate such as `sum(x)`, and returns the SQL for its result in this query's groups or window.
+   * `filter` is an extra condition on the aggregated rows.
+   */
   apply(sql: string, filter?: string): string;
 }
 
@@ -137,7 +140,7 @@ function ordered(call: Aggregation, value: Value, rest = ''): string | undefined
     const sorts = [...call.order, ...call.inputOrder];
     return sorts.every((sort) => sortKey(sort.value)) ? `${value.sql}${rest}${orderBy(sorts)}` : undefined;
   }
-  // PostgreSQL finds distinct values by sorting them, so the result must be sorted here too.
+  // With DISTINCT, PostgreSQL aggregates the values in sorted order, because it sorts to find duplicates. Sort here too, to get the same result.
   if (sortKey(value) !== value.sql || call.order.length > 1) return undefined;
   return `distinct ${value.sql}${rest} order by ${value.sql} ${call.order[0]?.direction ?? 'asc nulls last'}`;
 }

@@ -38,8 +38,8 @@ export function cast(session: Session, value: Value, type: string, isByText = fa
 }
 
 /**
- * Returns the SQL of a comparison key for each value. DuckDB can apply the operator to the first key and each of the others. Returns undefined if the
- * operator is not a comparison, or DuckDB cannot compare these values.
+ * Prepares values for a comparison in DuckDB. Returns an SQL expression for each value, such that applying the operator to the first expression and any other
+ * gives PostgreSQL's result. Returns undefined if the operator is not a comparison, or DuckDB cannot compare these values.
  */
 export function comparisonKeys(
   translation: Translation,

@@ -75,7 +75,10 @@ export class Dialect {
     this.#zones = zones;
   }
 
-  /** Runs a statement. The caller must have just defined the tables in PostgreSQL's schema `public`. The definitions may change after the first await. */
+  /**
+   * Runs a statement. The caller must define its tables in PostgreSQL's schema `public` right before the call, with no `await` in between.
+   * The definitions are read synchronously, so other statements may change them as soon as this method has returned its promise.
+   */
   async run(statement: Statement, tables: readonly CopiedTable[], connection: DuckDBConnection): Promise<Rows> {
     const fail = (error: unknown): never => {
       throw sqlErrorOf(error);
@@ -134,7 +137,7 @@ export class Dialect {
       prepared?.destroySync();
       known.delete(oldest);
     }
-    // DuckDB plans the statement only once if it gets the text as a parameter of its function `query`.
+    // Pass the SQL as a parameter of DuckDB's function `query`, because DuckDB then plans the statement just once.
     return connection.stream('from query($1)', [sql]);
   }
 

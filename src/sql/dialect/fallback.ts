@@ -24,7 +24,7 @@ import {
 
 /** Describes a computation that DuckDB delegates to PostgreSQL. The task is embedded in DuckDB's SQL as a literal, so no state outlives a statement. */
 interface Task {
-  /** The statement reads the inputs of many rows from a JSON array in `$1`. */
+  /** The statement that PostgreSQL runs. It handles many rows in one call, and gets their inputs as a JSON array in `$1`. */
   readonly text: string;
   readonly settings: Settings;
   /** The types of the statement's columns. */
@@ -35,12 +35,12 @@ interface Task {
   readonly operator?: Operator | undefined;
 }
 
-/** An expression in PostgreSQL's SQL that reads its inputs from columns of text. */
+/** An expression prepared for PostgreSQL to evaluate. Each operand that DuckDB computes has been replaced by a reference to an input column of text. */
 export interface Flattened {
   readonly text: string;
   /** The SQL that declares the input columns. */
   readonly columns: string;
-  /** The SQL for a struct of DuckDB with a field for each column. */
+  /** The DuckDB SQL that computes the inputs, as a struct with one field for each input column. */
   readonly inputs: string;
 }
 

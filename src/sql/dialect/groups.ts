@@ -56,7 +56,7 @@ export function group(scope: Scope, isCorrelated: () => boolean): (from: string,
     const sets = product(query.list('groupingSets').map(setsOf)).map(
       (set) => `(${[...new Set(set)].sort().map(groups.keyName).join(', ')})`,
     );
-    // If there are no rows, DuckDB would return only one group for all the empty grouping sets.
+    // Refuse a repeated `()` in a correlated subquery. If the input has no rows, PostgreSQL returns a row for each `()`, but DuckDB only one in all.
     if (!query.has('groupDistinct') && sets.indexOf('()') !== sets.lastIndexOf('()') && isCorrelated())
       throw unsupported(
         'A repeated empty grouping set in a correlated subquery',

@@ -71,9 +71,9 @@ function reciprocalOf(divisor: Value): Value | undefined {
 }
 
 /**
- * Truncates a numeric to a DECIMAL with `scale + 1` places. The last place is nonzero if the numeric has any nonzero digit beyond `scale` places. So
- * the result behaves like the numeric when it is compared with numbers of that scale, or rounded to fewer places. `beyond` gets the text of a number
- * that does not fit, and returns the SQL to use instead.
+ * Shortens a numeric of any length to a DECIMAL that gives the same results when it is compared with numbers of `scale` places, or rounded to fewer.
+ * The DECIMAL keeps `scale` places, plus one more that is nonzero if any nonzero digit was cut off.
+ * If a number does not fit the DECIMAL, `beyond` gets the SQL of its text, and returns the SQL to use instead.
  */
 export function cut(value: Value, scale: number, beyond = (text: string): string => text): Value {
   const type = decimalType({ precision: 38, scale: scale + 1 });
@@ -88,7 +88,7 @@ export function cut(value: Value, scale: number, beyond = (text: string): string
   const digits = commonDigits([shifted, divisor!]);
   const sql = bind([shifted, divisor!], (a, b) => {
     const exact = bindSql(`(${widened(a, digits)} % ${widened(b, digits)})`, (rest) => {
-      // The remainder is subtracted first, so a division of doubles gives the right whole number.
+      // Compute the whole part of the quotient. Subtracting the remainder first makes the division come out even, so doubles give the right integer.
       const whole = `((${widened(a, digits)} - ${rest})::double / ${b.sql}::double)::bigint`;
       return `(${whole} * 10 + sign(${rest}) * sign(${b.sql}))::decimal(18,0) * ${(10 ** -(scale + 1)).toFixed(scale + 1)}`;
     });

@@ -24,9 +24,9 @@ const entryKinds = ['table', 'subquery', 'join', 'function', 'table function', '
 const joinKinds = ['inner', 'left', 'full', 'right'];
 const setOperators = ['', 'union', 'intersect', 'except'];
 /**
- * For each set operation, the condition that selects its result from the combined rows of both sides. It replaces DuckDB's own operation if equal
- * values can have different texts, such as 1.5 and 1.50. `place` numbers the rows within a group of equal rows, left side first. `rights` counts the
- * group's rows from the right side.
+ * Used to emulate UNION, INTERSECT and EXCEPT where DuckDB's own would be wrong, because equal values can have different texts, such as 1.5 and 1.50.
+ * The rows of both sides are combined and grouped by equality. For each operation, this is the condition for the rows to keep.
+ * `place` numbers the rows within a group, left side first. `rights` is the number of the group's rows that come from the right side.
  */
 const keptRows: Readonly<Record<string, string>> = {
   union: 'place = 1',
@@ -64,8 +64,8 @@ function aliased({ sql, columns, order, presence, isScalar }: Relation): Source 
 }
 
 /**
- * Builds a query that selects the values. `wrap` gets the select list and returns the whole query. Extra columns are harmless, since DuckDB drops
- * unused ones.
+ * Builds a query with a column for each value and each sort key. `wrap` gets the select list, and returns the SQL of the whole query.
+ * Columns that turn out to be unused cost nothing, because DuckDB drops them.
  */
 function select(
   { translation }: Scope,
@@ -324,7 +324,8 @@ function arranged(scope: Scope, rows: Relation): Relation {
   const hasTies = query.number('limitOption') === 1 && limit !== undefined;
   if (hasTies && distinct) throw unsupported('WITH TIES together with DISTINCT', 'Put the DISTINCT into a subquery.');
   const ties = hasTies ? ` qualify ${limit} > 0 and rank() over (${orderBy(order)}) <= ${limit} + ${offset ?? 0}` : '';
-  // PostgreSQL sorts before it calls the functions that return sets, so their rows stay together and in order.
+  // Decide whether to add the input order to the sort keys. With ORDER BY, a set-returning function needs it: PostgreSQL sorts before it calls such a
+  // function, so the rows of one call stay together and in order. Without ORDER BY, a correlated query needs it, because DuckDB would lose its order.
   const keepsInputOrder = order.length > 0 ? query.has('hasTargetSRFs') : isCorrelated(query);
   const sorts = keepsInputOrder && !distinct ? [...order, ...inputOrder] : order;
   const rest = `${ties}${orderBy(sorts)}${limit && !hasTies ? ` limit ${limit}` : ''}${offset ? ` offset ${offset}` : ''}`;
@@ -368,7 +369,7 @@ function relation(translation: Translation, query: Node, parent?: Scope, isExist
   const items = joins.list('fromlist').map((node) => fromItem(scope, node));
   if (query.has('setOperations')) {
     const source = aliased(setOperation(scope, query.child('setOperations')));
-    // The targets of a set operation refer to its first query.
+    // In PostgreSQL's tree, the output columns of a UNION, INTERSECT or EXCEPT refer to its first query. Make them refer to the combined result instead.
     scope.sources.set(targets[0]?.child('expr').number('varno') ?? 0, source);
     scope.order = source.order;
     items.push(source.sql);

@@ -17,9 +17,12 @@ export interface Source {
   readonly columns: readonly Value[];
   /** The order in which PostgreSQL would return the rows. Aggregates such as `json_agg` depend on it. */
   readonly order: readonly Sort[];
-  /** The query without its alias, set only if it has exactly one column. Using it saves a level of nesting, so DuckDB plans faster. */
+  /**
+   * The SQL of the subquery without its alias. It is set only if the subquery has exactly one column.
+   * An expression can then use the subquery directly instead of selecting from it, which DuckDB plans faster.
+   */
   readonly bare?: string | undefined;
-  /** The SQL for a column that is null only where an outer join has found no row. */
+  /** The SQL for a marker column that is never null in this item's own rows. If it is null after an outer join, the join has found no matching row. */
   readonly presence?: string | undefined;
 }
 
@@ -49,7 +52,7 @@ export interface Scope {
 export interface Groups {
   /** Adds an aggregate to the query, and returns its column. */
   aggregate(sql: string): string;
-  /** Adds a key to all sets of GROUP BY, and returns its column. */
+  /** Adds the expression `sql` to GROUP BY, in every grouping set. Returns the column that holds its value after the grouping. */
   addKey(sql: string): string;
   /** Returns the column name of the GROUP BY key with this reference number (`tleSortGroupRef`). */
   keyName(reference: number): string;

@@ -33,7 +33,7 @@ export function elementTexts(text: string): (string | null)[] {
   });
 }
 
-/** Turns PostgreSQL's text of a value into the text that `fromText` reads. */
+/** Rewrites a value as PostgreSQL prints it into a text that DuckDB can parse with the SQL from `fromText`. For example, an array becomes JSON. */
 export function duckText(type: string, text: string | null): string | null {
   if (text === null) return null;
   const element = elementType(type);
@@ -78,7 +78,7 @@ export function constantInPostgres(type: string, text: string | null): string {
 export function numericText({ sql, digits, spelling, constant }: Value): string {
   if (digits === undefined) return sql;
   if (typeof constant === 'string') return `${quoted(constant)}::varchar`;
-  // DuckDB prints the zero before the point only if the type has room for it.
+  // If a DECIMAL's type has no digits before the point, DuckDB prints `.5` where PostgreSQL prints `0.5`. The zero is then added here.
   const text = `${sql}::varchar`;
   return spelling ?? (digits.precision > digits.scale ? text : `regexp_replace(${text}, '^(-?)\\.', '\\10.')`);
 }

@@ -25,9 +25,9 @@ export function zoneNamed(zones: Session['zones'], name: string | null | undefin
 }
 
 /**
- * Translates a call that depends on the local time of the argument at `index`. `fast` returns DuckDB's SQL, which is used for the years of
- * `isUsualTime`. `zoneArg` overrides the session's time zone. The zone matters only if the argument or the result is a `timestamptz`. Returns
- * undefined if DuckDB does not know the zone.
+ * Translates a call that depends on the local time of its argument at `index`. Returns undefined if DuckDB does not know the time zone.
+ * `fast` returns the SQL by which DuckDB computes the call. PostgreSQL computes it instead for years on which the two disagree (see `isUsualTime`).
+ * `zoneArg` overrides the session's time zone. The zone matters only if the argument or the result is a `timestamptz`.
  */
 function onClock(
   call: Call,
@@ -49,7 +49,7 @@ function onClock(
   );
 }
 
-/** Converts the local time of the argument at `index` to the call's type. */
+/** Translates a conversion between types of time, such as `timestamptz` to `date`. The argument at `index` is converted by way of its local time. */
 function converted(call: Call, index: number, zoneArg?: Value): Value | undefined {
   const fast = (time: string, zone: string) =>
     call.type === 'timestamptz' ? instantOf(zone, `${time}::timestamp`) : `${time}::${call.type}`;
@@ -63,7 +63,8 @@ const truncate: Native = (call) => {
     const start = (sql: string) => `date_trunc('${unit}', ${sql})::timestamp`;
     if (call.type === 'timestamp') return start(time);
     if (zone === 'UTC' || /^(day|week|month|quarter|year)$/.test(unit)) return instantOf(zone, start(time));
-    // Truncating to an hour or less keeps the UTC offset, even in the hour that repeats when the clocks go back.
+    // For units up to an hour, subtract the time since the start of the unit from the instant, instead of converting the truncated local time back.
+    // That keeps the UTC offset, even in the hour that repeats when the clocks go back.
     const passed = bindSql(time, (sql) => `epoch_us(${sql}) - epoch_us(${start(sql)})`);
     return `make_timestamptz(epoch_us(${instant}) - ${passed})`;
   };

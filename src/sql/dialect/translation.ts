@@ -59,7 +59,7 @@ export class Translation {
     this.definitions = definitions;
     this.session = run.session;
     this.hasWholeRow = hasWholeRow(run.tree);
-    // PostgreSQL's tree has a space in place of a line break, so the row's field would get a wrong name.
+    // A whole row used as a value takes its field names from PostgreSQL's tree. The tree shows a line break as a space, so such a name would be wrong.
     if (this.hasWholeRow && run.tables.some(({ columns }) => columns.some(({ name }) => name.includes('\n'))))
       throw unsupported('A whole row beside a column with a line break in its name', 'Name the columns of the row.');
     this.#remembered = run.remembered;
@@ -170,8 +170,8 @@ export class Translation {
   }
 
   /**
-   * Marks the translation as varying if the node may have another value in the next run. For a parameter or the current time, it returns SQL for this
-   * run's value.
+   * Handles a tree node whose value may differ between runs of the statement, and notes that the translation must then not be cached.
+   * For a parameter or the current time, it returns SQL for the value in this run. Otherwise it returns undefined.
    */
   #varying(node: Node): string | undefined {
     if (node.kind === 'PARAM') return constantInPostgres(this.typeOf(node), this.#parameter(node));

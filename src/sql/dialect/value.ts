@@ -17,7 +17,10 @@ export interface Value {
   readonly sql: string;
   /** Set if a numeric is held as a DECIMAL. Every other numeric is held as its text, also in arrays and rows. */
   readonly digits?: Digits | undefined;
-  /** SQL for the text that PostgreSQL would print for a DECIMAL. It is set if that text may have other trailing zeros than the DECIMAL's scale gives. */
+  /**
+   * SQL that prints this DECIMAL as PostgreSQL would. A DECIMAL has a fixed scale, whereas each numeric in PostgreSQL has its own, as in 1.5 and 1.50.
+   * So this is set if printing the DECIMAL itself could give the wrong number of trailing zeros.
+   */
   readonly spelling?: string | undefined;
   /** The dividend and the divisor, if the value is the quotient of two DECIMALs. */
   readonly quotient?: readonly [Value, Value] | undefined;
@@ -25,7 +28,10 @@ export interface Value {
   readonly fields?: readonly Field[] | undefined;
   /** The text of the value, if it is the same in all rows. */
   readonly constant?: string | null | undefined;
-  /** The expression in PostgreSQL's SQL, if PostgreSQL computes it. An enclosing expression that also needs PostgreSQL then computes both in one call. */
+  /**
+   * Set if DuckDB has to call PostgreSQL to compute this value. It holds the expression in PostgreSQL's SQL.
+   * An enclosing expression that also needs PostgreSQL can embed it, so that one call computes both.
+   */
   readonly remote?: readonly Part[] | undefined;
 }
 

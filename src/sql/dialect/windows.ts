@@ -13,7 +13,7 @@ const ends = { 'unbounded following': 0x100, 'current row': 0x400, preceding: 0x
 const exclusions = { 'exclude current row': 0x8000, 'exclude group': 0x10000, 'exclude ties': 0x20000 };
 
 export interface Window {
-  /** The clauses PARTITION BY and ORDER BY. */
+  /** The SQL of the window's PARTITION BY and ORDER BY clauses. */
   readonly rows: string;
   /** The same PARTITION BY and ORDER BY as in `rows`, with extra sort keys so that ties keep their input order. */
   readonly stableRows: string;
@@ -60,7 +60,7 @@ export function windowOf(scope: Scope, reference: number, translate: (node: Node
   let sqls = offsets.map(({ sql }) => sql);
   if (chosen(modes) === 'range' && offsets.length > 0) {
     const [key, ...rest] = ranged(scope, sorts[0]!.value, offsets);
-    // The type int8 makes `orderBy` use the key as it is.
+    // The key is already in a form that DuckDB can sort. Label it as int8, whatever its real type, so that `orderBy` does not convert it again.
     sorts = [{ ...sorts[0]!, value: { type: 'int8', sql: key! } }];
     sqls = rest;
   }

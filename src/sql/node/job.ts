@@ -38,7 +38,7 @@ export interface ReadTable {
   /** For a view, this names the table to which the positions belong. */
   readonly tableName?: string;
   readonly topic: string;
-  /** Holds the position of each partition. */
+  /** For each partition, the offset below which the statement saw all records. */
   readonly positions: readonly number[];
   readonly staleMs: number | undefined;
 }

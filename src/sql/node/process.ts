@@ -20,7 +20,7 @@ export type EndReason = 'idle' | 'room' | 'time' | 'memory' | 'crash' | 'stop';
 
 /** The callbacks by which a `SqlProcess` reports events to a job. */
 export interface JobEvents {
-  /** The job's call has been sent, and the process has started. */
+  /** Called when the child process can begin to work on the job's call: the call has left the queue, and the process has finished starting. */
   onRunning(): void;
   /** The call has finished copying tables, so its time limit applies again. */
   onWorking(): void;
@@ -37,12 +37,12 @@ export interface SqlProcessOptions {
   readonly logger: Logger;
 }
 
-/** At most this many statements run at once. Each takes one of libuv's four threads, and one thread stays free for short calls. */
+/** At most this many statements run concurrently in one SQL process. Each takes one of libuv's four threads, and one must stay free for short calls. */
 const runningMax = 3;
 const jobsMax = 100;
 /**
- * The process is killed if a cancelled call runs on for this long. DuckDB stops within milliseconds, except inside a call of a function. PGlite
- * cannot be interrupted.
+ * The SQL process is killed if a cancelled call is still running after this long. That happens if the call is in PGlite, which cannot be interrupted, or
+ * inside one long function call in DuckDB. Otherwise DuckDB stops within milliseconds.
  */
 export const graceMs = 5_000;
 const startWithinMs = 120_000;

@@ -22,7 +22,7 @@ export interface Route {
   /** Holds the names of all relations, columns, functions and types. */
   readonly words: ReadonlySet<string>;
   readonly constants: readonly string[];
-  /** Whether an alias has a line break, which PostgreSQL's analysed tree cannot tell from a space. */
+  /** Whether an alias in the statement contains a line break. PostgreSQL's analysed tree would show it as a space, and so give the wrong name. */
   readonly hasBrokenName: boolean;
   /** Set if the statement reads only one `_key`. A string is the key itself. A number is that of the parameter with the key, such as 1 for `$1`. */
   readonly key: string | number | undefined;
@@ -52,7 +52,7 @@ export function routeOf(text: string): Route {
   const shortened = withShortNames(text, relations);
   if (shortened !== text) return routeOf(shortened);
   const key = 'SelectStmt' in node && relations.length === 1 ? keyIn(node.SelectStmt) : undefined;
-  // A parameter that is used twice is not treated as the key. Its other use could give it another type, which could change its text.
+  // A parameter counts as the statement's `_key` only if it is used once. A second use could give it another type than text, and so change its value's text.
   return {
     text,
     relations,
@@ -67,7 +67,7 @@ export function routeOf(text: string): Route {
 export function keyOf({ key }: Route, { parameters = [], parameterTypes = [] }: Statement): string | undefined {
   if (typeof key !== 'number') return key;
   if (!textTypes.includes(parameterTypes[key - 1] ?? 0)) return undefined;
-  // No row's key equals NULL, so any key can stand in for a NULL parameter.
+  // For a NULL parameter, look up the empty key. It does not matter which row that finds, because `_key = NULL` matches no row.
   return Buffer.from(parameters[key - 1] ?? '').toString();
 }
 

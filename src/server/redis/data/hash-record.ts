@@ -124,7 +124,7 @@ function isPlain(json: string): boolean {
 }
 
 function isObject(json: string): boolean {
-  // The fast check rejects deep nesting and invalid UTF-8, which a hash may have. So if it fails, the slower `JSON.parse` decides.
+  // `isValid` is fast, but it rejects deep nesting and invalid UTF-8, which a hash may have. So if it says no, the slower `JSON.parse` decides.
   if (!json.trimStart().startsWith('{')) return false;
   return isValid(documentOf(Buffer.from(json, 'latin1'))) || isJson(json);
 }

@@ -43,7 +43,7 @@ function fieldReader(name: string, reply: (value: string | undefined) => Reply):
 }
 
 function valuesOf(fields: Fields, names: readonly string[]): Reply[] {
-  // Each field is decoded once. A request may name it many times, and each copy would take memory.
+  // Decode each field only once. A request may name one large field many times, and a separate copy for each would take much memory.
   const values = new Map([...new Set(names)].map((name) => [name, fields.get(name) ?? null]));
   return names.map((name) => values.get(name) ?? null);
 }

@@ -20,7 +20,7 @@ interface Slot {
   fields: Fields | undefined;
   /** Whether `fields` has changed. The fields are turned back into JSON only when it is needed. */
   isEdited: boolean;
-  /** Whether a command has already looked up one field without parsing the others. */
+  /** Whether one field of this hash has already been looked up by a text search. Further look-ups then parse the whole hash, and cache the result. */
   isSearched: boolean;
   writtenBytes: number;
   isChanged: boolean;
@@ -28,7 +28,10 @@ interface Slot {
   isReplaced: boolean;
 }
 
-/** The default time limit of a transaction. In a read-only transaction, only the time of scripts counts. The limited work blocks the main thread. */
+/**
+ * The default time limit of a transaction. A limit is needed because a transaction blocks the main thread.
+ * In a read-only transaction, only the time spent in scripts counts toward it.
+ */
 export const defaultTransactionMsMax = 1_000;
 
 /** The settings of a node that limit a transaction. */
@@ -53,7 +56,7 @@ export class Keyspace {
   endMs: number | undefined;
   readonly #newHashBytesMax: number;
   readonly #slots: readonly Slot[];
-  /** The slots by key. The map is built on demand, because most commands have one key and need none. */
+  /** Finds a key's entry in `#slots`. The map is built on demand, because most commands have only one key and do not need it. */
   #byName: Map<string, Slot> | undefined;
   readonly #read: (key: Buffer) => Item | undefined;
   /** The keys that the running script has declared. */
@@ -101,7 +104,7 @@ export class Keyspace {
     const slot = this.#slot(key);
     if (slot.fields !== undefined) return slot.fields;
     const bytes = slot.item?.latin1.length ?? 0;
-    // A script can make a string far larger than any value of the table.
+    // A script can build a string far larger than any value of the table. Refuse to parse such a string as a hash, which would take too much memory.
     if (bytes > this.#newHashBytesMax && slot.isChanged && !isHash(slot.item)) {
       throw new Refusal(
         `A new string of more than ${this.#newHashBytesMax} bytes cannot be read as a hash. Raise VALUE_BYTES_MAX.`,
@@ -180,7 +183,7 @@ export class Keyspace {
     this.#sourceBytes = 0;
   }
 
-  /** Gives the slot a new value. If `edited` is given, those fields replace the bytes of the item. */
+  /** Sets the new value of a key. For an edited hash, `edited` has the fields, and the bytes in `given` are ignored. */
   #set(slot: Slot, given: Item | undefined, edited?: Fields): void {
     const item = given?.expiresAtMs !== undefined && given.expiresAtMs <= this.nowMs ? undefined : given;
     const bytes = item === undefined ? 0 : (edited?.bytes ?? item.latin1.length);

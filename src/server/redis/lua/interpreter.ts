@@ -139,7 +139,7 @@ class Interpreter {
       const reply = this.#call!([name!, key]);
       const isError = reply instanceof ErrorReply;
       this.#push(state, isError ? reply : (reply as readonly Reply[])[0]!);
-      // The error is on top of the stack, so it becomes the result.
+      // Stop at the first error. It was just pushed on top of Lua's stack, so the script gets it in place of the table of values.
       if (isError) return;
       this.#api.lua_rawseti(state, -2, i + 1);
     }

@@ -9,8 +9,8 @@ const pageBytes = 65_536;
 /** The number of function calls and loop iterations between two checks of the time limit. */
 const stepsAtOnce = 20_000;
 /**
- * The name of the import that the metered code calls when its steps run out.
- * This existing import is reused because it returns an integer, and only Lua's library `os` needs its original function.
+ * Lua's WebAssembly code is instrumented to call an imported function at intervals, so that the time limit can be checked. This is that import's name.
+ * We take over an existing import. This one fits because it returns an integer, and only Lua's library `os` needs its original function.
  */
 const refillName = '_emscripten_get_now_is_monotonic';
 const scratchBytes = 4_096;
@@ -27,7 +27,7 @@ type Api = Record<
   (...args: number[]) => number
 > & { readonly memory: Memory; readonly __indirect_function_table: Table };
 
-// TypeScript declares WebAssembly only with the types of browsers.
+// We declare these WebAssembly types ourselves, because TypeScript has them only in its type library for browsers.
 interface Memory {
   readonly buffer: ArrayBuffer;
   grow(pages: number): number;
