@@ -40,7 +40,7 @@ const typeLengthMax = 1_000;
 const unframedByteMin = 2;
 /** The lowest first byte of a Protobuf message. If data begins with a lower byte, it begins with the message indexes of Confluent's framing. */
 const protobufTagMin = 8;
-/** The indexes that name the first message of a file. */
+/** The message indexes by which Confluent's framing selects the first message of a .proto file. */
 const firstMessage = Buffer.of(0);
 
 export interface RegistryFormatOptions {
@@ -63,7 +63,7 @@ interface Candidate {
   readonly path: string;
   readonly name: SchemaName;
   readonly data: Buffer;
-  /** Set if one of Apicurio's serializers has written the bytes. */
+  /** How the value is framed and encoded. It is set only if one of Apicurio's serializers has written the value. */
   readonly apicurio?: ApicurioManner & Pick<Target, 'framing'> & { readonly isInHeaders: boolean };
 }
 
@@ -176,7 +176,10 @@ export class RegistryFormat implements Format {
     return undefined;
   }
 
-  /** Returns the framing of a value for a field reader. It uses only the first candidate, since the others apply only while the registry lacks a schema. */
+  /**
+   * Returns the framing bytes that begin a value, and a field reader for the data after them. It considers only the preferred schema from `#candidates`,
+   * because the others apply only while the registry lacks that schema.
+   */
   #framingOf(root: Field, value: Buffer, contentType: string | undefined): Framing | undefined {
     const beginning = value.toString('latin1', 0, typeBytesMax);
     const [given] = this.#candidates(beginning, contentType);
@@ -203,7 +206,8 @@ export class RegistryFormat implements Format {
   bytesOf(text: Buffer, form: Form, likeness: Likeness | undefined): Encoded | Promise<Encoded>;
   bytesOf(text: Buffer, form: Form, likeness?: Likeness): Encoded | Promise<Encoded> {
     const { part, isAuto, registry } = this.#options;
-    // Bytes that already have a framing are stored unchanged. A key that does not fit its schema is shown as bytes, and a client must find it by those bytes.
+    // Do not encode bytes that already begin with a schema id. Responses show a key that does not fit its schema as raw bytes, and a client must
+    // be able to look it up by those bytes.
     if ((part === 'key' || (isAuto && form === 'text')) && framed(text, registry.apicurioId) !== undefined) return text;
     if (likeness !== undefined && this.#followsApicurio(likeness))
       return this.#encodeLikeApicurio(text, form, likeness);
@@ -228,7 +232,7 @@ export class RegistryFormat implements Format {
     }
     const { json, codec, candidate } = found;
     const as = { name: codec.nameOf?.(candidate.data), like: { codec, bytes: candidate.data }, isEdit: true };
-    // This length is negative if Protobuf message indexes were added to the data, which the stored value itself lacks.
+    // This length is negative if `#readerOf` has put Protobuf message indexes before the data. They are removed again before the value is stored.
     const framingBytes = latin1.length - candidate.data.length;
     const write = (changed: string): Buffer => {
       const data = codec.write(changed, as);
@@ -245,8 +249,8 @@ export class RegistryFormat implements Format {
   }
 
   /**
-   * Returns the headers that name a key's schema. An existing key keeps its own headers. A new key is written with the subject's latest schema, so
-   * it copies the headers of another key that has this schema.
+   * Returns the record headers to write with a key, for tables whose keys name their schema in a header. An existing key keeps its own headers. A new key
+   * is written with the subject's latest schema, so it gets the headers of another key that has this schema.
    */
   async #keyHeadersLike({ stored, others }: Likeness): Promise<IdHeaders> {
     const { registry, subject } = this.#options;
@@ -277,8 +281,8 @@ export class RegistryFormat implements Format {
   }
 
   /**
-   * Encodes a value as Apicurio's serializers do. It tries the schema of the key's current value, and then the schemas of other values, the newest
-   * first. No other schema can be used, because Confluent's API does not return Apicurio's ids.
+   * Encodes a value as Apicurio's serializers do. It tries the schema of the key's current value, and then the schemas of other stored values, the newest
+   * first. Only stored values reveal Apicurio's schema ids, because Confluent's API does not return them.
    */
   async #encodeLikeApicurio(text: Buffer, form: Form, { stored, others, name }: Likeness): Promise<Encoded> {
     const idOf = ({ latin1, contentType }: Bytes): number => this.#candidates(latin1, contentType)[0]!.name.id!;
@@ -294,7 +298,7 @@ export class RegistryFormat implements Format {
       const bytes = choices[0] === kept ? attempt(() => written(choices[0]!, text, form, 'value')) : undefined;
       return bytes ?? writtenAsOne(choices, text, form) ?? written(choices[0]!, text, form, 'value');
     }
-    // The registry's answer may have shown meanwhile that the stored bytes only resemble Apicurio's framing. The value is then encoded in the usual way.
+    // The registry may just have answered that the stored values' ids do not exist. Then they only look like Apicurio's, so encode in the usual way.
     if (!this.#followsApicurio({ stored, others })) return this.bytesOf(text, form, { stored, others, name });
     const { latin1, contentType } = stored ?? newestFirst[0]!;
     const found = this.#decode(latin1, contentType);
@@ -311,28 +315,31 @@ export class RegistryFormat implements Format {
   }
 
   /**
-   * Encodes a value with the record type of the key's current value. If that does not fit, it tries the types of other values, and then the subject's
-   * schema.
+   * Encodes a value for a table that may hold several record types. It first tries the type of the key's current value, then the types of other stored
+   * values, and last the subject's latest schema.
    */
   async #encodeLike(text: Buffer, form: Form, { stored, others }: Likeness): Promise<Encoded> {
     const latest = await this.#options.registry.find(this.#latest);
     const [own] = await this.#choices(stored === undefined ? [] : [stored], latest, true);
     const kept = own && attempt(() => written(own, text, form, 'value'));
     if (kept !== undefined) return kept;
-    // With `auto`, if the key's current value has no schema, the types of other values are not tried.
+    // With the format `auto`, a key whose current value has no schema does not borrow a record type from other values.
     const isPlain = stored !== undefined && own === undefined && this.#options.isAuto;
     const hasOneType = 'codec' in latest && (latest.codec.names?.length ?? 1) === 1;
     const choices = isPlain || hasOneType ? [] : await this.#choices(others, latest, false);
     const bytes = writtenAsOne(choices, text, form);
     if (bytes !== undefined) return bytes;
-    // No stored type fits. Writing with the expected type gives an error that says why.
+    // The value fits none of the stored types. Encode it with the most likely type anyway, so that the error tells the client what does not fit.
     const expected = hasOneType
       ? undefined
       : (own ?? (this.#options.isAuto && !('codec' in latest) ? undefined : choices[0]));
     return expected === undefined ? this.#encode(text, form, latest) : written(expected, text, form, 'value');
   }
 
-  /** Encodes a value as the named type. It looks for the type under the subject that each of Confluent's naming strategies would give. */
+  /**
+   * Encodes a value as the record type `name`. It looks for that type's schema under the subjects TOPIC-value, TOPIC-NAME and NAME (Confluent's three
+   * naming strategies), and then among the stored values.
+   */
   async #encodeAs(text: Buffer, form: Form, name: string, { stored, others }: Likeness): Promise<Encoded> {
     const { registry, subject } = this.#options;
     for (const each of [subject, subject.replace(/-value$/, () => `-${name}`), name]) {
@@ -357,7 +364,7 @@ export class RegistryFormat implements Format {
     const choices = new Map<string | undefined, Target[]>();
     for (const { latin1, contentType } of values) {
       const found = this.#isPlain(latin1, contentType) ? undefined : this.#decode(latin1, contentType);
-      // The write fails while the current value's schema is unavailable, because the new value might otherwise get a different record type.
+      // Refuse the write while the schema of the key's current value is unavailable. Otherwise, the new value might get a different record type.
       if (keepsUnions && typeof found === 'string' && this.lacksSchema(latin1, contentType))
         throw new BitacoraError('schema_unavailable', found);
       if (typeof found !== 'object') continue;
@@ -403,11 +410,12 @@ export class RegistryFormat implements Format {
         const { codec, candidate } = this.#readerOf(given, schema);
         const { data } = candidate;
         const json = view === 'queried' && codec.queried !== undefined ? codec.queried(data) : codec.read(data);
-        // Protobuf skips unknown fields, so unrelated bytes could decode as an empty message. Bytes without framing are refused in that case.
+        // Refuse Protobuf data without framing if it decodes to an empty message. Protobuf skips unknown fields, so the bytes may be something else entirely.
         if (candidate !== given && given.data.length > 0 && (view === 'shown' ? json : codec.read(data)) === '{}')
           throw new Error('it has no framing, and none of its fields is in the first message');
         const lengthMax = jsonLengthMaxOf(data.length);
-        // The limit applies to the shown JSON, without the defaults that queries add. So queries see every value that reads can show.
+        // Queries get longer JSON than responses, because it includes defaults. Limit the length of the response's JSON, so that
+        // queries see all that reads show.
         if (json.length > lengthMax && (view === 'shown' || codec.read(data).length > lengthMax))
           throw new Error(`its JSON has ${json.length} bytes`);
         return { json: findsRow ? rowOf(json.trim(), view) : json, schema, codec, candidate };
@@ -429,7 +437,7 @@ export class RegistryFormat implements Format {
     return { codec, candidate: lacksIndexes ? { ...candidate, data: Buffer.concat([firstMessage, data]) } : candidate };
   }
 
-  /** Returns the JSON of a response's member `schema`. It includes `recordName` if the value's type is not the schema's first. */
+  /** Returns the JSON for the `schema` member of a response. It includes `recordName` only if the value's type is not the first type in its schema. */
   #schemaJson({ schema: { id: ownId, type }, codec, candidate: { name, data } }: Decoded): string {
     const id = name.id ?? ownId;
     const recordName = codec.nameOf?.(data);
@@ -437,7 +445,10 @@ export class RegistryFormat implements Format {
     return JSON.stringify({ ...(id === undefined ? name : { id }), type, ...(isOther && { recordName }) });
   }
 
-  /** Whether the format is `auto` and nothing shows that a schema was used. This is true for most values of most tables. */
+  /**
+   * Whether the bytes need no schema: the format is `auto`, and neither their first byte nor a header names one. This is
+   * true for most values of most tables.
+   */
   #isPlain(latin1: string, contentType: string | undefined): boolean {
     return this.#beginsPlain(latin1.charCodeAt(0), contentType);
   }

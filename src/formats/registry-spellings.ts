@@ -15,8 +15,8 @@ export interface RegistrySpellingsOptions {
 }
 
 /**
- * After this many schemas have turned out not to exist, the format `auto` stops asking for more. Binary keys may each look like a different schema
- * id by chance.
+ * With the format `auto`, the node stops fetching key schemas after this many have turned out not to exist. The limit is needed because binary keys may
+ * each look like a different schema id by chance.
  */
 const absentMax = 200;
 
@@ -51,7 +51,7 @@ export class RegistrySpellings implements Spellings {
     if (isAuto && key[0]! > 1) return undefined;
     const framing = framingOf(key, registry.apicurioId !== undefined);
     const spelling = this.#withFraming(framing);
-    // A key without a framing may begin like one by chance, for example if its first field is the number 0.
+    // If the registry lacks the id, treat the key as having no framing. It may only look framed, for example if its first field is the number 0.
     const isUnframed = spelling === undefined && !isAuto && isAbsent(this.#schemas.known(this.#pathOf(framing)));
     return isUnframed ? this.#withFraming('') : spelling;
   }

@@ -15,7 +15,10 @@ export interface Target extends WriteAs {
 /** The schemas to try for writing one record type, the preferred one first. */
 export type Choice = readonly Target[];
 
-/** Encodes the text with the first target that it fits. If none fits, throws `value_mismatch` or `parameter_invalid` with the first target's reason. */
+/**
+ * Encodes the text with the first schema in `choice` that it fits. If none fits, throws `value_mismatch` or
+ * `parameter_invalid` with the first one's reason.
+ */
 export function written(choice: Choice, text: Buffer, form: Form, part: Part): Encoded {
   let failure: unknown;
   for (const target of choice) {
@@ -33,7 +36,7 @@ export function written(choice: Choice, text: Buffer, form: Form, part: Part): E
   throw refusal(part, failure);
 }
 
-/** Encodes a value as the one type that it fits. Returns undefined if it fits none. Throws `value_mismatch` if it fits several. */
+/** Encodes a value if it fits exactly one of the record types in `choices`. Returns undefined if it fits none. Throws `value_mismatch` if it fits several. */
 export function writtenAsOne(choices: readonly Choice[], text: Buffer, form: Form): Encoded | undefined {
   const fitting = choices.flatMap((choice) => {
     const bytes = attempt(() => written(choice, text, form, 'value'));
@@ -46,8 +49,8 @@ export function writtenAsOne(choices: readonly Choice[], text: Buffer, form: For
 }
 
 /**
- * Encodes text that may be either a bare string or JSON. A key is tried as a string first, so that each key has only one text. A value is tried as
- * JSON first. Throws the codec's error if nothing fits.
+ * Encodes a client's text, which may be meant as a bare string or as JSON. A key is tried as a string first, so that `abc` and `"abc"` do not name the
+ * same key. A value is tried as JSON first. Throws the codec's error if nothing fits.
  */
 function encodeText(target: Target, text: string, part: Part): Buffer {
   const string = JSON.stringify(text);

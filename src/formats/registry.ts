@@ -65,9 +65,9 @@ const knownMax = 10_000;
 const unasked: NoSchema = { problem: 'The node has not fetched the schema yet.', isFinal: false };
 
 /**
- * A client and cache for a schema registry with Confluent's API. Schemas are identified by their paths (`registry/paths.ts`). Each is fetched once,
- * and again by `refresh`. A copy on disk is used only if the registry does not return the schema, because a registry that was set up again gives the
- * same ids to other schemas.
+ * A client and cache for a schema registry with Confluent's API. Schemas are identified by their paths (`registry/paths.ts`). Each is fetched once, and
+ * again by `refresh`. The copy on disk is only a fallback for when the registry does not return the schema. That copy may be wrong, because a registry
+ * that was rebuilt from scratch gives the same ids to other schemas.
  */
 export class SchemaRegistry {
   /** The kind of id that an 8-byte framing holds. It is undefined if the registry is not Apicurio. */
@@ -80,7 +80,7 @@ export class SchemaRegistry {
   readonly #known = new Map<string, Known>();
   readonly #used = new Set<string>();
   readonly #pending = new Map<string, Promise<Answer>>();
-  /** The paths that got a fallback answer while the registry was down. Once it is back, the next reader of each waits for the registry's answer. */
+  /** The paths that were answered without the registry while it was down. Once it is back, the next `find` of each waits for the registry's own answer. */
   readonly #unconfirmed = new Set<string>();
   /** The subjects for which a 403 has already been logged. */
   readonly #forbidden = new Set<string>();
@@ -107,7 +107,7 @@ export class SchemaRegistry {
     if (isFresh && !isUnconfirmed) return known.answer;
     const pending = this.#loadOnce(path);
     if (known === undefined || isUnconfirmed) return pending;
-    // An expired answer is returned while the new request runs. The exception is a subject that was missing: it may exist by now, so the caller waits.
+    // Return the expired answer while the new request runs. But if that answer says that a subject is missing, wait, because the subject may exist by now.
     return isUp && isAbsent(known.answer) && subjectOfLatest(path) !== undefined ? pending : known.answer;
   }
 
@@ -165,8 +165,8 @@ export class SchemaRegistry {
         if (error instanceof BadResponseError) {
           const isForbidden = error instanceof ForbiddenError;
           if (isForbidden) this.#reportForbidden(path, error);
-          // After a 403, a copy that was saved by its id alone is not used. The registry may have several contexts, so the copy
-          // could be another context's schema.
+          // After a 403, do not use a copy on disk that was saved under the id alone. The registry may have several contexts (namespaces of ids), so
+          // that copy could be a different schema.
           const last = await this.#lastKnown(path, { byIdAlone: !isForbidden });
           return this.#remember(path, last ?? failure(error), latestMs);
         }
@@ -185,7 +185,7 @@ export class SchemaRegistry {
     const isSame = 'codec' in before && before.digest === digestOf(bundle);
     const answer = isSame ? before : await compile(bundle);
     const isSaved = isSame && subject !== undefined && !this.#unconfirmed.has(path);
-    // Values that are written with the latest schema will be read by its id.
+    // Cache a subject's latest schema under its id too, because the values that are written with it will name it by that id.
     const paths = subject === undefined ? [path] : [path, pathOf({ id: bundle.id! }, subject)];
     for (const each of isSaved ? [] : paths) await this.#folder?.write(each, bundle);
     const forMs = 'codec' in answer ? foreverMs : missingMs;

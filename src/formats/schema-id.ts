@@ -12,7 +12,7 @@ import {
 export interface SchemaName {
   readonly id?: number;
   readonly guid?: string;
-  /** Set if `id` is one of Apicurio's own. */
+  /** Which kind of Apicurio id `id` is. It is absent for an id of Confluent's API. */
   readonly apicurio?: ApicurioId;
 }
 

@@ -26,12 +26,12 @@ const aboveByte = tags.above.charCodeAt(0);
 const belowByte = tags.below.charCodeAt(0);
 const numberBytes = Buffer.alloc(plainNumberBytesMax);
 const asciiWithoutEscapes = /^[ -[\]-~]*$/;
-/** Limits the field orders that are learned, because keys may be maps that each have different names. */
+/** The most field orders that `FieldOrders` remembers. The limit is needed because keys may be maps that each have different names. */
 const ordersMax = 64;
 
 /** A JSON value, with the sort texts of its parts. */
 export interface SortedValue {
-  /** The sort texts of an object's fields, in the order of its shape. Any other value has one part, which is its own sort text. */
+  /** For an object, the sort text of each field, in the order of `shape.names`. For any other value, only the sort text of that value. */
   readonly parts: readonly string[];
   /** The object's shape, or undefined if the value is not an object. */
   readonly shape: Shape | undefined;
@@ -51,7 +51,7 @@ export interface Shape {
 export class FieldOrders {
   /** Counts the changes that make earlier sort texts invalid. */
   version = 0;
-  /** The learned orders, keyed by the field names in their written order. */
+  /** Each order of fields that has been seen in a key. The map's key is made from the field names in that order. */
   readonly #learned = new Map<string, readonly string[]>();
   /** The shapes, keyed by their sorted field names. */
   readonly #shapes = new Map<string, Shape>();
@@ -72,7 +72,7 @@ export class FieldOrders {
     return this.#shapes.size;
   }
 
-  /** Notes that a key has these fields in this order. */
+  /** Records the order of a stored key's fields. If the same fields were seen in another order, they compare in the order of their names from now on. */
   learn(names: readonly string[]): void {
     if (this.#learned.size >= ordersMax || this.#learned.has(nameOf(names))) return;
     this.#learned.set(nameOf(names), names);
@@ -88,7 +88,7 @@ export class FieldOrders {
     return this.#shapes.get(nameOf(sorted)) ?? shapeOf(sorted);
   }
 
-  /** Returns the shape of a key with one field, and remembers the shape if `learns` is set. This is a fast path for the most common keys. */
+  /** Does what `shapeOf` does, but faster, for the most common keys: those with one field. If `learns` is set, it also calls `learn` for that field. */
   shapeOfOne(name: string, learns: boolean): Shape {
     if (this.#single?.names[0] === name) return this.#single;
     if (learns) this.learn([name]);
@@ -104,7 +104,7 @@ export class FieldOrders {
   }
 }
 
-/** Returns the sort text of a whole key. `42` and `{"id":42}` differ, but sort next to each other. No result is a prefix of another. */
+/** Returns the sort text of a whole key. `42` and `{"id":42}` get different texts that sort next to each other. No key's text is a prefix of another's. */
 export function keySortText({ parts, shape }: SortedValue): string {
   return (
     (parts.length === 1 ? parts[0]! : parts.join('')) + (shape === undefined ? `${end}\x00` : `${end}\x01${shape.mark}`)
@@ -112,8 +112,8 @@ export function keySortText({ parts, shape }: SortedValue): string {
 }
 
 /**
- * Converts valid JSON to sort texts. Set `learns` for a stored key, so that `orders` learns from it. Throws if a name occurs twice, a string has
- * half of a surrogate pair, a number has an exponent of more than four digits, or the value is nested too deep.
+ * Converts valid JSON to sort texts. Set `learns` for a stored key, so that `orders` records the order of its fields. Throws if a name occurs twice, a
+ * string has half of a surrogate pair, a number has an exponent of more than four digits, or the value is nested too deep.
  */
 export function sortedValue(json: string, orders: FieldOrders, learns: boolean): SortedValue {
   const only = oneInteger.exec(json);
@@ -175,8 +175,8 @@ export function closed(bytes: string): string {
 }
 
 /**
- * Returns the sort text of a number. Throws if the exponent is beyond ±32,767, unless `clamps` is set. The number then counts as 1e32000 or 1e-32000,
- * which is beyond any number that a filter may have.
+ * Returns the sort text of a number. An exponent beyond ±32,767 makes it throw. With `clamps`, such a number counts as 1e32000 or 1e-32000 instead, which
+ * is beyond any number that a filter may have.
  */
 export function numberText(number: string, clamps = false): string {
   if (number === '0') return tags.zero;
@@ -238,7 +238,10 @@ export function shortText(bytes: Buffer, start: number, end: number): string {
   return String.fromCharCode(...codes);
 }
 
-/** Encodes a number as its power of ten, and then its digits in pairs, without trailing zeros. For a negative number, `mask` inverts all bytes. */
+/**
+ * Returns the sort text of a non-zero number: its sign, its power of ten, and then one byte for each pair of digits, without trailing zeros. `mask` is
+ * 0xff for a negative number. That inverts the bytes, so that larger magnitudes sort first.
+ */
 function digitsText(digits: string, exponent: number, mask: number): string {
   if (Math.abs(exponent) > exponentMax) throw new RangeError('a number is too large or too small');
   let { length } = digits;

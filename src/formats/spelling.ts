@@ -5,17 +5,23 @@ export interface Spellings {
    * fetched yet.
    */
   of(key: Buffer): Spelling | 'unknown' | undefined;
-  /** Fetches the key's schema, after which `of` no longer returns `unknown`. Rejects with `schema_unavailable` if the registry gives no answer. */
+  /** Fetches the key's schema, so that `of` can tell the key's spelling. Rejects with `schema_unavailable` if the registry gives no answer. */
   prepare?(key: Buffer): Promise<void>;
   /** Called when a schema has arrived or changed, so that keys may now decode differently. */
   onChange?: (() => void) | undefined;
-  /** Whether each value has exactly one spelling. */
+  /** Whether each key has only one encoding, so that equal keys always have equal bytes. */
   readonly areUnique?: boolean;
-  /** Lists the sets of field names that a key can have, or is empty if any names are possible. It is set only if keys have fields and one spelling. */
+  /**
+   * The sets of field names that a key can have. An empty list means that any names are possible. It is set only for formats whose keys
+   * have fields and only one encoding.
+   */
   readonly shapes?: readonly (readonly string[])[] | undefined;
   /** Whether a key that is a string is shown with its quotes. */
   readonly quotesStrings?: boolean;
-  /** Whether keys may also be plain text. Once any key has a schema, a plain-text key such as `abc` counts as another spelling of the same value. */
+  /**
+   * Whether the table may mix plain-text keys with keys that have a schema. Once any key has a schema, the plain text `abc`
+   * and an encoded `abc` are one key.
+   */
   readonly takesText?: boolean;
 }
 
@@ -23,11 +29,11 @@ export interface Spelling {
   /** Decodes a key to the JSON by which keys are compared (see `Codec.comparable`). Throws if the key does not fit. */
   read(key: Buffer): string;
   /**
-   * Encodes a JSON value as a key, with the framing and style of the key `like`. With `isStrict`, equal values get equal bytes. Throws if the value
-   * does not fit.
+   * Encodes a JSON value as a key. It copies the framing and style from the existing key `like`. With `isStrict`, equal values always get equal bytes.
+   * Throws if the value does not fit the key's schema.
    */
   write(json: string, like: Buffer, isStrict?: boolean): Buffer;
-  /** Whether `write` and then `read` would return this valid JSON unchanged, so that both can be skipped. It may return false if in doubt. */
+  /** Whether this valid JSON would come back unchanged from `write` followed by `read`. The caller can then skip both. It may return false if in doubt. */
   keeps?(json: string): boolean;
   /** Whether the spelling has no schema, and so accepts any value. */
   readonly takesAnything?: boolean;

@@ -15,7 +15,7 @@ const none = 'none';
 const formatVersion = 1;
 /** The first wait before a missing schema is requested again, since a replica of the registry may lag. The wait then doubles, up to `waitMsMax`. */
 const retryMs = 5_000;
-/** Limits the missing schemas that are tracked, because binary values may each seem to name another schema by chance. */
+/** The most missing schemas to track. The limit is needed because binary values may each look like a different schema id by chance. */
 const missingMax = 1_000;
 /** The most schemas that one round of `follow` asks for, because a registry may limit the rate of requests. */
 const askedAtOnceMax = 20;
@@ -36,7 +36,7 @@ export class UsedSchemas {
     this.#registry = registry;
   }
 
-  /** Whether some bytes could not be read, because the registry has still not answered. */
+  /** Whether some keys or values could not be decoded, and the registry has still not answered the request for their schema. */
   get lacksSome(): boolean {
     return [...this.#unanswered].some((path) => fingerprintOf(path, this.#registry.known(path)) === undefined);
   }
@@ -65,7 +65,7 @@ export class UsedSchemas {
     registry.listen((path) => this.#compare(path), signal);
     for (await pause(clock, retryMs, signal); !signal.aborted; await pause(clock, retryMs, signal)) {
       const dueMs = ({ askedAtMs, waitMs }: Use): number => askedAtMs + waitMs;
-      // A subject's latest schema is checked first, so that a large number of missing ids cannot delay it.
+      // Check the subject's latest schema first, so that the checks of many missing schema ids cannot delay it.
       const rank = ([path, use]: [string, Use]): number => (subjectOfLatest(path) === undefined ? dueMs(use) : -1);
       const due = [...this.#uses].filter(([, use]) => dueMs(use) <= clock.monotonicMs());
       for (const [path, use] of due.sort((a, b) => rank(a) - rank(b)).slice(0, askedAtOnceMax)) {
@@ -73,7 +73,7 @@ export class UsedSchemas {
         use.askedAtMs = clock.monotonicMs();
         use.waitMs = Math.min(2 * use.waitMs, waitMsMax(path));
         await registry.refresh(path);
-        // The listener above misses answers that arrived before `follow` began, so the answer is compared here too.
+        // Compare here too, because the listener above is not called for answers that arrived before `follow` began.
         this.#compare(path);
       }
     }
@@ -86,8 +86,8 @@ export class UsedSchemas {
   }
 
   /**
-   * Checks that the schemas in a text from `toText` are unchanged in the registry. If so, it notes them as used and returns true. While the
-   * registry is down, they count as unchanged, and `follow` checks them later. With `needsAll`, an unavailable schema counts as changed.
+   * Checks whether saved data is still valid: whether the schemas that `toText` listed in `text` are unchanged in the registry. If so, it tracks them as
+   * used and returns true. A schema that cannot be fetched counts as unchanged, and `follow` checks it later. With `needsAll`, it counts as changed.
    */
   async adopt(text: string, needsAll = false): Promise<boolean> {
     const registry = this.#registry;
@@ -128,7 +128,7 @@ interface Saved {
 /** Returns the fingerprint of the registry's answer, or undefined if there is no answer yet. Answers with the same fingerprint decode bytes alike. */
 function fingerprintOf(path: string, answer: Answer): string | undefined {
   if (!('codec' in answer)) return answer.isFinal ? none : undefined;
-  // Earlier releases could not read Protobuf without framing, so their saved rows and indexes lack such values. The suffix invalidates that saved data.
+  // The suffix invalidates the rows and indexes that earlier releases saved. Those releases could not read Protobuf without framing, and left such values out.
   const isForUnframed = answer.type === 'PROTOBUF' && subjectOfLatest(path) !== undefined;
   return isForUnframed ? `${answer.fingerprint} unframed` : answer.fingerprint;
 }

@@ -175,7 +175,7 @@ export class TopicAdmin {
     return (await this.#freshEndsOf(partition, readUncommitted))[partition]!;
   }
 
-  /** Returns the partition's high watermark by asking only its leader, so that a write can proceed while the other replicas are down. */
+  /** Returns the partition's high watermark without having the other replicas confirm the leader, so that a write can proceed while they are down. */
   leaderHighWatermark(partition: number): Promise<number> {
     const { brokers, topic } = this.#options;
     let known = brokers.known(topic)?.partitions;
@@ -206,7 +206,7 @@ export class TopicAdmin {
     const onRecords = async ({ offsets, count }: RecordSlices): Promise<void> => {
       isFound ||= offsets.subarray(0, count).some((offset) => offset >= from && offset < to);
     };
-    // The first batch usually settles the question, so the first Fetch asks for only one.
+    // The first Fetch asks for only one batch, because that batch usually has a record in the range.
     for (let next = from, bytesMax: number | undefined = 1; next < to && !isFound; bytesMax = undefined) {
       const request: StretchRequest = { partition, from: next, to, onRecords };
       const stretch = await this.#retry('read', () => readStretch(brokers, topic, request, { bytesMax, isolation }));
@@ -231,7 +231,7 @@ export class TopicAdmin {
     return this.#retry('find the offset of a time in', async () => {
       const asked = (await this.#partitions()).filter(({ partition }) => timesMs[partition] !== undefined);
       if (asked.at(-1)?.partition !== last) throw new BitacoraError('log_unavailable', `there is no partition ${last}`);
-      // Ask for the ends first. Otherwise, an end could lie after a record that arrived between the two requests, and the caller would skip it.
+      // Ask for the ends first. They are returned if no record matches the time, and a later end could make the caller skip a record that arrived meanwhile.
       const ends = await this.#offsets(asked, latest);
       const offsets = await this.#offsets(asked, (partition) => timesMs[partition]!);
       return Array.from(timesMs, (_, partition) => {

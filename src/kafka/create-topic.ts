@@ -92,7 +92,7 @@ export async function createTopic(brokers: Brokers, topic: string, settings: Top
       answerOf,
     });
   try {
-    // If two brokers are known, try three replicas first: most likely a third broker is restarting. A KRaft controller still assigns it a replica.
+    // If only two brokers are known, a third is most likely restarting, so try three replicas first. A KRaft controller assigns one even to a stopped broker.
     if (known === 2) return await createWith(replicasWanted);
   } catch (error) {
     const answer = answerOf(error);

@@ -33,7 +33,7 @@ type BrokerUse = (found: { readonly nodeId: string; readonly broker: Broker }) =
 
 interface BrokerPool {
   readonly brokers: Readonly<Record<string, Broker>>;
-  /** The broker of the first connection. It is among `brokers` only if Kafka advertises the address that the user has named. */
+  /** The bootstrap broker to which kafkajs connected first. It is among `brokers` only if Kafka advertises the same address as the user has configured. */
   readonly seedBroker: Broker | undefined;
   findBroker(wanted: { readonly nodeId: string }): Promise<Broker>;
   findConnectedBroker(): Promise<Broker>;

@@ -83,7 +83,10 @@ export interface Log extends Service {
    */
   beginAppend(record: AppendRecord, deadlineMs: number, onSettled: OnAppended): void;
 
-  /** Adds a write to the partition's queue, which `append` uses too. The write can fail with the errors of `append`, or with errors from its composer. */
+  /**
+   * Adds a write to the partition's queue, which `append` uses too. The write can fail with the errors of `append`, or with errors from `write.composer`,
+   * which converts it into records.
+   */
   submit(partition: number, write: QueuedWrite): void;
 
   /**
@@ -130,9 +133,9 @@ export function blameQuota(log: Pick<Log, 'quotaError'>, error: unknown): unknow
   return (isUnavailable && log.quotaError?.()) || error;
 }
 
-/** One period of ownership of a partition, which sends the owner's batches. It ends when a batch is rejected with `retry: 'anew'`, or on `forget`. */
+/** Sends this process's batches while it owns a partition. The ownership ends when a batch is rejected with `retry: 'anew'`, or when `forget` is called. */
 export interface Epoch extends ProducerEpoch, BatchSender {
-  /** The offset after this owner's marker. All records of earlier owners lie before it. */
+  /** The offset after the transaction marker by which this process became the owner. All records of earlier owners lie before it. */
   readonly end: number;
   /** Renews the lease in advance, so that `send` need not wait for it. Rejects with `owner_changed` if the epoch has ended. */
   renew?(): Promise<void> | undefined;
@@ -150,9 +153,9 @@ export interface StretchRequest {
 export interface Stretch {
   readonly first: number;
   readonly next: number;
-  /** The size of the batches, unpacked. */
+  /** The size of the batches that were read, after decompression. */
   readonly bytes: number;
-  /** Whether some offsets have no record any more, which shows that compaction has run there. */
+  /** Whether some offsets in the range that was read have no record any more, which shows that compaction has run there. */
   readonly hasHoles: boolean;
 }
 
@@ -271,7 +274,10 @@ export interface ReadHandler {
   onAppended?(batch: RecordSlices): void;
   /** Called for one batch at a time; the reader waits for the promise. Must not reject. */
   onBatch(batch: RecordSlices): Promise<void>;
-  /** Called when the offsets up to `nextOffset` hold nothing to deliver: control records, or records that were aborted or compacted away. */
+  /**
+   * Called when the reader skips to `nextOffset` because the offsets before it hold only transaction markers, or records
+   * that were aborted or compacted away.
+   */
   onGap(partition: number, nextOffset: number, leaderEpoch: number): void;
   /** Called when the partition lacks the requested offset. The topic may have been truncated or recreated. The reader keeps trying. */
   onDisturbance(reason: string): void;

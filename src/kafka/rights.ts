@@ -27,7 +27,7 @@ export async function topicRights(brokers: Brokers, name: string): Promise<Topic
   if (topic.errorCode === kafkaErrors.TOPIC_AUTHORIZATION_FAILED.code) return { missing: all, partitions: undefined };
   const partitions = topic.partitions.length;
   const unlisted = all.filter((right) => (topic.topicAuthorizedOperations & (1 << bits[right])) === 0);
-  // The broker has just described the topic. If Describe is missing all the same, this broker does not report rights.
+  // The user must have the right Describe, because the request succeeded. If it is not listed, this broker does not report rights at all.
   if (unlisted.includes('Describe')) return { missing: [], partitions };
   const isAbsent = topic.errorCode === kafkaErrors.UNKNOWN_TOPIC_OR_PARTITION.code;
   const lacksCreate = isAbsent && unlisted.includes('Create') && !(await mayCreate(brokers, name));

@@ -23,7 +23,7 @@ import { rowParts } from '../records/record-row.ts';
  */
 export type Visitor = (document: Document, at: number, isSpread: boolean) => boolean;
 
-/** The place where a path stops: at its value, at the first array on the way (after `depth` parts), or at `missing`. */
+/** Where following a path through a document has stopped, after `depth` parts. `at` is the field's value, the first array on the way, or `missing`. */
 export interface Reached {
   document: Document;
   at: number;
@@ -70,28 +70,31 @@ export class Path {
   readonly name: string;
   readonly rowParts: number;
   readonly parts: readonly string[];
-  /** Whether the last search has met an array. */
+  /** Whether the last search for this path's values came across an array. */
   hasMetArray = false;
-  /** The UTF-8 of each part. */
+  /** Each dot-separated part of the path, encoded as UTF-8. */
   readonly names: readonly Buffer[];
-  /** The UTF-8 of each suffix of the path, such as `a.b.c`, `b.c` and `c`. */
+  /** Each suffix of the path, encoded as UTF-8. For `a.b.c`, they are `a.b.c`, `b.c` and `c`. */
   readonly #rests: readonly Buffer[];
   /** The UTF-8 of each part with a dot after it. */
   readonly #stems: readonly Buffer[];
   /** For each part, the array index that it may mean, or -1 if the part is not a number. */
   readonly indexes: readonly number[];
   /**
-   * The arrays that the current search has already visited. The set is created when a numeric part such as `0` may mean both an item and a field.
-   * Without it, each such part would double the work.
+   * The arrays that the current search has already visited. A numeric part such as `0` may mean both an array item and a field, so two routes may lead to
+   * the same array. Without this set, each such part would double the work. It is created only when such a part is met.
    */
   #searched: Set<number> | undefined;
-  /** The number of parts that the last call of `#inObjects` has followed. */
+  /** A second result of `#inObjects`: how many parts of the path its last call has followed. */
   #depth = 0;
   /** These two fields cache the last argument and result of `typeIn`. */
   #types: Document['types'];
   #type: ValueType | undefined;
 
-  /** Returns the path with this name, or throws `parameter_invalid`. Callers share paths, so a visitor must not start another search. */
+  /**
+   * Returns the path with this name, or throws `parameter_invalid`. Paths are cached and shared, and hold the state of the running search. So a `Visitor`
+   * must not start another search.
+   */
   static of(name: string): Path {
     if (knownPaths.size > knownPathsMax) knownPaths.clear();
     // The name is cloned, because a slice of a string would keep the whole request in memory.
@@ -134,7 +137,10 @@ export class Path {
     return this.typeIn(document.types)?.convert(document, at);
   }
 
-  /** Calls `visit` for the path's values until it returns true, and returns whether it did. In a document that is not an object, the field is missing. */
+  /**
+   * Calls `visit` for each value that the path leads to, until a call returns true. Returns whether one did. If the document is not an object,
+   * `visit` is called once, with `missing`.
+   */
   some(document: Document, visit: Visitor): boolean {
     this.hasMetArray = false;
     this.#searched = undefined;
@@ -142,7 +148,7 @@ export class Path {
     return root.bytes[root.start] === openBrace ? this.#from(root, root.start, 0, visit) : visit(root, missing, false);
   }
 
-  /** Returns whether the visitor returns true for one of the path's values. The search continues from a result of `reach`. */
+  /** Does what `some` does, but continues from the place that `reach` has returned instead of starting at the top of the document. */
   someFrom({ document, at, depth }: Reached, visit: Visitor): boolean {
     this.#searched = undefined;
     return at === missing ? visit(document, missing, false) : this.#from(document, at, depth, visit);
@@ -155,7 +161,7 @@ export class Path {
       : { document, at: missing, depth: 0 };
   }
 
-  /** Continues from where `reach` has stopped, into the array items that numbers in the path select. */
+  /** Continues a result of `reach` that stopped at an array, for as long as the path's next part is an index such as the `0` in `items.0.price`. */
   throughItems(first: Reached): Reached {
     let reached = first;
     while (reached.at !== missing && (this.indexes[reached.depth] ?? -1) >= 0) {
@@ -165,7 +171,7 @@ export class Path {
     return reached;
   }
 
-  /** Follows the path to its value or to the first array. It starts at the value at `start`, and skips the `first` parts that have led there. */
+  /** Follows the rest of the path until it reaches the field's value or an array. `start` is the value to which the path's leading `first` parts have led. */
   reachFrom(document: Document, start: number, first: number): Reached {
     const at = this.#inObjects(document, start, first);
     const depth = this.#depth;
@@ -178,9 +184,10 @@ export class Path {
   }
 
   /**
-   * Finds a member with dots in its name, such as "a.b", that continues the path. It looks in the object at `start`, to which `first` parts have led.
-   * The longest name that leads to a value wins. Returns undefined if there is no such member, or if the next part alone leads to a value. As an
-   * exception, a member named like the whole rest of the path wins over JSON that is nested in a string.
+   * Finds a member whose name covers several parts of the path, as the member "a.b" does for the path `a.b.c`. It looks in the object at
+   * `start`, to which the path's leading `first` parts have led. The longest name that leads to a value wins. Returns undefined if there is no
+   * such member, or if the ordinary member ("a") also leads to a value. There is one exception: if "a" is a string that holds JSON, a member
+   * named like the whole rest of the path wins.
    */
   dottedMember(document: Document, start: number, first: number): Reached | undefined {
     if (findMember(document.bytes, start, document.end, this.#stems[first]!, true) === missing) return undefined;
@@ -205,12 +212,12 @@ export class Path {
     const at = this.#inObjects(document, findMember(bytes, start, end, this.names[first]!), first + 1);
     if (first + 1 === length || (at !== missing && this.#depth === length)) return at;
     if (at === missing) {
-      // Try the whole rest of the path as one name. It is the longest candidate, and the only one with a dot if two parts are left.
+      // Try the rest of the path as one member name, such as "a.b.c". The longest name wins, and with two parts left there is no other dotted name to try.
       const whole = findMember(bytes, start, end, this.#rests[first]!);
       this.#depth = length;
       if (whole !== missing || first + 2 === length) return whole;
     }
-    // The first item of an array usually has the field. Checking it saves a search of the object for names with dots.
+    // If the path stopped at an array whose first item has the field, as is usual, skip the slower search for members with dots in their names.
     const item =
       at !== missing && this.#depth + 1 === length && bytes[at] === openBracket ? firstItem(bytes, at, end) : missing;
     if (
@@ -223,7 +230,10 @@ export class Path {
     return dotted === undefined ? at : this.#inObjects(document, dotted.at, dotted.depth);
   }
 
-  /** Finds the object's members whose names match the next parts of the path. Returns the positions of their values, indexed by the depth after each name. */
+  /**
+   * Finds the members of the object at `start` whose names match the path's next part or parts, such as "a" and "a.b". Returns the positions of their
+   * values. Each is stored at the index that says how many parts of the path have then been followed.
+   */
   #members({ bytes, end }: Document, start: number, first: number): number[] {
     const members: number[] = [];
     const rest = this.#rests[first]!;
@@ -242,7 +252,10 @@ export class Path {
     return members;
   }
 
-  /** Whether the rest of the path leads to any value. A part such as `0` may mean an item or a field, so `seen` prevents searching an array twice. */
+  /**
+   * Whether the path's parts from `depth` on lead from `at` to any value. `seen` prevents searching an array twice, which could happen because a part such
+   * as `0` may mean an item or a field.
+   */
   #leads(document: Document, at: number, depth: number, seen: Set<number>): boolean {
     const { bytes, end } = document;
     if (depth === this.names.length) return true;
@@ -286,7 +299,7 @@ export class Path {
   #inText(document: Document, at: number, depth: number, visit: Visitor): boolean {
     const inner = documentInText(document, at);
     if (inner === undefined) return visit(document, missing, false);
-    // Positions in `#searched` refer to the outer document, so the inner one starts without them.
+    // Set `#searched` aside while searching the JSON inside the string, because its positions refer to the outer document.
     const searched = this.#searched;
     this.#searched = undefined;
     const isFound = this.#from(inner, inner.start, depth, visit);
@@ -304,7 +317,10 @@ export class Path {
   }
 }
 
-/** Returns how many leading parts of `rest` the name in `bytes` matches, or 0 if it differs. Returns -1 if the name must be unescaped first. */
+/**
+ * Compares the member name in `bytes` with the path `rest`, and returns how many parts it covers: 2 for the name "a.b" and the path `a.b.c`. Returns 0 if
+ * the path does not begin with that name, and -1 if the name must be unescaped first.
+ */
 function partsIn(bytes: Buffer, start: number, end: number, rest: Buffer, isUnescaped = false): number {
   let parts = 1;
   for (let at = start; at < end; at += 1) {

@@ -18,14 +18,17 @@ const uuid = 'b68a35a7-17ad-35b3-af2a-ae46edb4545a';
 const texts = [text, Buffer.from(text).toString('base64'), Buffer.from(text).toString('hex')];
 const hstore = { [text]: text };
 
-/** The JSON of the placeholder for each type of column. An array of integers holds the bytes of the text, and Protobuf shows longs as text. */
+/**
+ * Every JSON value that Debezium's placeholder can become, depending on the column's type. In an array of integers, it becomes the bytes of the
+ * placeholder text. Protobuf shows those numbers as strings if they are longs.
+ */
 const placeholders: ReadonlySet<string> = new Set(
   [...texts, ...texts.map((each) => [each]), [uuid], codes, codes.map(String), hstore, JSON.stringify(hstore)].map(
     (each) => JSON.stringify(each),
   ),
 );
 
-/** Matches any JSON, and the bytes of any record, that contains a placeholder. The last alternative matches Avro's array of integers. */
+/** Matches all JSON and all raw record bytes that contain a placeholder. The last two alternatives are `__d` as an array of integers, in JSON and in Avro. */
 const signs = new RegExp([...texts, uuid, '95"?\\s*,\\s*"?95"?\\s*,\\s*"?100', '\xbe\x01\xbe\x01\xc8\x01'].join('|'));
 
 /** Returns false if a row or record surely has no placeholder. This quick check rules out most of them. */
@@ -45,14 +48,17 @@ export function withoutPlaceholders(row: string): string {
   return `{${membersOf(row).map(([name, json]) => `${JSON.stringify(name)}:${isPlaceholder(json) ? 'null' : json}`)}}`;
 }
 
-/** Returns the response's JSON member `unavailable`, with a leading comma, or "" if the value has no placeholder. `members` comes from `Format.members`. */
+/**
+ * Returns `,"unavailable":{...}` for a response, which lists the columns that hold Debezium's placeholder. Returns "" if there are none. `members`
+ * is the result of `Format.members`.
+ */
 export function unavailableMember(members: string): string {
   const row = mayHavePlaceholder(members) ? new Map(membersOf(`{${members}}`)).get('value') : undefined;
   const fields = row === undefined ? [] : unavailableColumns(row);
   return fields.length === 0 ? '' : `,"unavailable":${JSON.stringify({ fields, advice: unavailableAdvice })}`;
 }
 
-/** These bytes may stand before the first letter or digit of a placeholder. */
+/** Has 1 for each byte that may come before the first letter or digit in a placeholder's JSON, such as a quote, a bracket or a space. */
 const punctuation = Uint8Array.from({ length: 256 }, (_, byte) =>
   Number(byte <= 0x22 || byte === 0x5c || (byte | 0x20) === 0x7b),
 );
@@ -64,7 +70,7 @@ export function holdsPlaceholder({ bytes, start, end }: Document): boolean {
   return mayBe && isPlaceholder(bytes.toString('latin1', start, end));
 }
 
-/** Returns the first two bytes after the punctuation, as one number. */
+/** Returns the first two bytes of a JSON value after its leading quotes and brackets, as one number. It serves as a quick test for a placeholder. */
 function beginningOf(bytes: Buffer, start: number, end: number): number {
   let at = start;
   while (at < end - 2 && punctuation[bytes[at]!] === 1) at += 1;

@@ -10,16 +10,19 @@ const noNames: readonly string[] = [];
 /** Reduces a JSON object to a list of fields. */
 export class Projection {
   readonly names: readonly string[];
-  /** Maps each kept path to true, and each of its prefixes to false. The keys are whole paths, because a member's name may span several parts. */
+  /**
+   * Maps each wanted path, such as `a.b`, to true, and each of its prefixes (`a`) to false. It is a flat map instead of a tree, because a
+   * member's name may itself contain dots.
+   */
   readonly #kept = new Map<string, boolean>();
   readonly #isQueried: boolean;
   readonly #within: Projection | undefined;
-  /** Groups the names by their length. It is undefined if a name has a dot. */
+  /** The wanted field names, indexed by their length, for the fast path `#cutWithoutEscapes`. It is undefined if a name has a dot. */
   readonly #byLength: string[][] | undefined;
 
   /**
-   * `names` lists the fields to keep. With `isQueried`, a query on those fields gives the same answer for the result as for the whole JSON. `within`
-   * is another projection that is applied first. Throws `parameter_invalid`.
+   * `names` lists the fields to keep. Set `isQueried` if the result will be queried: filters and sorts on the kept fields then give the same answers as on
+   * the whole JSON. `within` is another projection that is applied first. Throws `parameter_invalid`.
    */
   constructor(
     names: readonly string[],
@@ -52,7 +55,10 @@ export class Projection {
     return reader.first === '{' ? this.#cut(reader, '', isTyped && inner === undefined)! : '{}';
   }
 
-  /** Cuts an object without escapes, as most rows are, several times faster than `#cut` does. It copies neighboring members in one piece. */
+  /**
+   * Removes the unwanted members from an object without backslashes, as most rows are. It is several times faster than `#cut`, and copies
+   * adjacent wanted members in one piece.
+   */
   #cutWithoutEscapes(json: string): string {
     let result = '';
     let from = 0;
@@ -76,7 +82,10 @@ export class Projection {
     return `{${result}${json.slice(from, to)}}`;
   }
 
-  /** Reads the next value, and returns its kept part. `kept` is true to keep all of it, undefined to drop it, or else the path that leads into it. */
+  /**
+   * Reads the next value, and returns the JSON of its wanted part. `kept` is true to keep the whole value, or undefined to drop it. If only some of its
+   * fields are wanted, `kept` is the value's path, such as `address.`.
+   */
   #cut(reader: JsonReader, kept: string | true | undefined, opensTexts: boolean): string | undefined {
     const { first } = reader;
     if (typeof kept !== 'string' || (first !== '[' && first !== '{')) {
@@ -87,7 +96,8 @@ export class Projection {
     if (first === '[') {
       const items = reader.map(() => this.#cut(reader, kept, opensTexts && reader.first !== '"'));
       const left = items.filter((item) => item !== undefined);
-      // An item without the field sorts as null, and so does an array without items.
+      // For queries, keep a null for each dropped item, because an item without the field sorts as null. If no item is left, the
+      // empty array sorts as null too.
       return `[${this.#isQueried && left.length > 0 ? items.map((item) => item ?? 'null') : left}]`;
     }
     let dropped: Set<string> | undefined;
@@ -96,7 +106,7 @@ export class Projection {
       const isWhole = dropped?.has(name) ? undefined : this.#kept.get(kept + name);
       const wanted = isWhole === false ? `${kept}${name}.` : isWhole;
       const left = this.#cut(reader, wanted, opensTexts);
-      // Queries see only the first member with a name. If that member is dropped, a later one with the same name must be dropped too.
+      // An object may repeat a name, and queries see only its first occurrence. If that one is dropped, drop the later ones too, or queries would see them.
       if (this.#isQueried && wanted !== undefined && left === undefined) dropped = (dropped ?? new Set()).add(name);
       return left && `${JSON.stringify(name)}:${left}`;
     });

@@ -19,7 +19,7 @@ export function relativeMs(json: string, nowMs: number): number {
   const members = membersOf(json);
   const text: unknown = members.length === 1 ? JSON.parse(members[0]![1]) : undefined;
   const span = typeof text === 'string' ? Span.parse(text.replace(/^[+-]/, '')) : undefined;
-  // "1h" could be meant as either direction.
+  // Require a sign unless the span is zero, because "1h" could mean an hour ago or in an hour.
   if (span !== undefined && (span.ms === 0 || /^[+-]/.test(text as string)))
     return span.from(Math.floor(nowMs), (text as string).startsWith('-') ? -1 : 1);
   throw invalid(
@@ -27,14 +27,17 @@ export function relativeMs(json: string, nowMs: number): number {
   );
 }
 
-/** Returns the test for a `$now` bound. Such a bound implies that the field is a time, so the test also reads plain text as a time. */
+/**
+ * Returns the filter test for a comparison with `$now`, such as `{"$gte":{"$now":"-1h"}}`. Such a comparison implies that the field is a time, so the test
+ * also parses plain strings as times.
+ */
 export function comparedWithTime(path: Path, boundMs: number, isAbove: boolean, includes: boolean): Test {
   const times = { ...timesBeyond(boundMs, isAbove, includes), readsText: true };
   const visit: Test['visit'] = (document, at) => {
     const moment = momentAt(document, at);
     return moment >= times.low && moment <= times.high;
   };
-  // The range has two days of margin: a text's date may differ from the UTC date by one day for its zone, and by another for the time 24:00.
+  // Widen the range of strings by two days. The date in a string may differ from the UTC date by one day for its zone, and by another for the time 24:00.
   const date = tags.string + new Date(boundMs + (isAbove ? -2 : 2) * dayMs).toISOString().slice(0, 10);
   const range: TextRange = isAbove ? [date, kinds.string.to] : [kinds.string.from, date];
   return { op: 'test', path, visit, numbers: [], times, condition: { path, ranges: [range] } };

@@ -6,7 +6,10 @@ import type { Sought } from './sought.ts';
 
 /** The formats that decode a row's key and value for a response. */
 export interface RowFormat extends Pick<TableFormat, 'names' | 'key' | 'value'> {
-  /** The named view, if any. A search reads only its `shown` fields. If `cutsDocument` is set, the other conditions also read only those fields. */
+  /**
+   * The named view through which the row is read, if any. `$search` looks only at the fields in `shown`. If `cutsDocument` is set, the filter's other
+   * conditions also see only those fields.
+   */
   readonly view?: { readonly shown: Projection; readonly cutsDocument: boolean } | undefined;
 }
 
@@ -19,18 +22,18 @@ export interface RowBytes {
   readonly valueEnd: number;
 }
 
-/** A search folds this many characters in one step. */
+/** A large row is searched in pieces of this many characters, with a pause after each. */
 const pieceLength = 32 * 1024;
 /**
- * A marker that is appended to a piece of text which continues in the next piece. It is a combining accent, so no match can end right before it. No
- * folded text contains it.
+ * A combining accent that is appended to each piece of a row's text except the last. A match cannot end just before an accent, so a match at the very end
+ * of a piece is left for the next piece to confirm. No folded text (see fold.ts) contains this accent.
  */
 const unfinished = '\u0300';
 const noFields = documentOf('{}');
 
 /** A row as responses show it, for conditions such as `$search` that match what users see. It decodes only the parts that a condition needs. */
 export class ShownRow {
-  /** Whether a search has skipped a part of the row that cannot be decoded, either for good or until its schema arrives. */
+  /** Whether a search had to skip a part of the row that could not be decoded, for example because its schema has not been fetched yet. */
   hasUnread = false;
   readonly #format: RowFormat;
   readonly #at: RowBytes;
@@ -85,12 +88,15 @@ export class ShownRow {
     return false;
   }
 
-  /** Returns whether the row contains the sought text. It searches in pieces, and awaits `pause` with the cost of each piece. */
+  /**
+   * Returns whether the row contains the text, as `has` does, but lets other work run meanwhile. After each piece, it awaits
+   * `pause` with the cost in bytes.
+   */
   async hasInSteps({ text }: Sought, pause: (bytes: number) => Promise<void>): Promise<boolean> {
     for (const i of this.#allParts().keys()) {
       for (const piece of foldedPieces(this.#read(i) ?? noFields)) {
         if (hasPart(piece, text)) return true;
-        // A character counts four times, because folding takes longer than a comparison.
+        // Count each character as four bytes of work, because normalizing case and accents takes longer than comparing.
         await pause(4 * piece.length);
       }
     }
@@ -123,7 +129,7 @@ export class ShownRow {
         document.isTyped,
       );
     };
-    // A projection may unpack JSON inside a text. The stored bytes of that JSON have other escapes, so they are not verbatim.
+    // Applying `fields` may unpack JSON that is nested in a string. The stored bytes escape that JSON differently, so they cannot be searched directly.
     return { bytes, start, end, isVerbatim: whole.isVerbatim && !isTyped, read };
   }
 
@@ -143,7 +149,7 @@ export function hasVerbatimKeys({ names, key }: RowFormat): boolean {
 function shownKey(format: RowFormat, bytes: Buffer, start: number, end: number): ShownPart {
   const read = (): Document => {
     const { key } = JSON.parse(`{${format.key.members(bytes.toString('latin1', start, end))}}`) as { key: string };
-    // A key with fields is shown as a text that holds JSON.
+    // Responses show a structured key as a string that holds JSON. Search the values in that JSON, and not the string.
     const mayBeJson = format.key !== plain.key && format.names.key !== 'string' && /^\s*["[{]/.test(key);
     return documentOf(mayBeJson && isValid(documentOf(key)) ? key : JSON.stringify(key));
   };
@@ -161,7 +167,7 @@ function shownValue(format: Format, bytes: Buffer, start: number, end: number, t
   return { bytes, start, end, isVerbatim, read };
 }
 
-/** Whether reads show a value that begins with this byte as it is stored. */
+/** Whether responses show a value's stored bytes unchanged, so that a search can scan them directly. `firstByte` is the value's first byte. */
 export function showsStored({ documents }: Format, firstByte: number, contentType: string | undefined): boolean {
   return documents === undefined || (documents.showsStored ?? documents.isAsStored)(firstByte, contentType);
 }
@@ -176,7 +182,10 @@ function hasValueWith(document: Document, sought: Sought): boolean {
   return false;
 }
 
-/** Yields the folded values of a document in pieces, with NUL after each value. Pieces overlap, so that no match is lost at a cut. */
+/**
+ * Yields a document's values as text for a search, with case and accents normalized and a NUL after each value. Long text comes in pieces, which overlap
+ * so that no match is lost between two of them.
+ */
 function* foldedPieces(document: Document): Generator<string, void> {
   let [texts, overlap] = ['', ''];
   for (let at = nextValue(document, document.start); at < document.end; ) {
@@ -184,7 +193,7 @@ function* foldedPieces(document: Document): Generator<string, void> {
     texts += `${shownAt(document, at, after)}\0`;
     at = nextValue(document, after);
     while (texts.length > pieceLength) {
-      // Do not cut inside a surrogate pair, or between a letter and its combining mark as in й, because folding needs both parts together.
+      // Do not cut inside a surrogate pair, or between a letter and its combining mark as in й, because `folded` must see both parts together.
       const cut = pieceLength + Number(/[\udc00-\udfff]|\u0306|\u0308/.test(texts[pieceLength]!));
       const piece = overlap + folded(texts.slice(0, cut));
       yield piece + unfinished;

@@ -2,11 +2,11 @@ import { backslash, type Document } from '../json/bytes.ts';
 import { tags } from '../sort-text.ts';
 import type { Clause } from './expr.ts';
 
-/** One search covers this many bytes, unless the document is longer. */
+/** How many bytes the sieve scans in one search, starting at the current document. A longer document is scanned whole. */
 const searchBytes = 32 * 1024;
-/** A document counts as a neighbor of the previous one if it begins at most this many bytes after that one's end. */
+/** The sieve is used only for documents that lie close together in a buffer: each must begin at most this many bytes after the previous one's end. */
 const gapBytesMax = 1_024;
-/** The sieve turns itself off when its searches outnumber the documents that it has ruled out by more than this. */
+/** The sieve turns itself off if it does not pay: when the number of its searches exceeds the number of documents that it has ruled out by more than this. */
 const patience = 64;
 
 /**
@@ -20,7 +20,7 @@ export class Sieve {
   #lastEnd = 0;
   #credit = patience;
 
-  /** Returns a sieve for the longest text that a field must equal, or undefined if the filter has no such condition. */
+  /** Returns a sieve for a filter that requires a field to equal a string, or undefined for any other filter. Of several such strings, it uses the longest. */
   static of({ conditions }: Clause): Sieve | undefined {
     const texts = conditions.flatMap(({ points }) =>
       points?.length === 1 && points[0]![0] === tags.string ? points : [],
@@ -61,6 +61,6 @@ export class Sieve {
 
 interface Search {
   readonly sought: Buffer;
-  /** The bytes from the last document up to this position do not contain `sought`. */
+  /** How far the buffer is known not to contain `sought`. A following document that ends by this position needs no new search. */
   absentTo: number;
 }

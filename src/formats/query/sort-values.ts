@@ -32,11 +32,14 @@ interface Step {
   readonly depth: number;
 }
 
-/** The steps that continue from one value. Their branches and subsets are computed once, because an array may have half a million items. */
+/**
+ * The sort fields whose paths have all led to the same JSON value, each with its progress. Groups and subsets of them are cached, because they are needed
+ * again for each item of an array, which may have half a million items.
+ */
 class Steps {
   readonly all: readonly Step[];
   readonly ended: readonly Step[];
-  /** The steps whose paths have two or more parts left, such as `a.b`. Such a path may also match one JSON member named "a.b". */
+  /** The sort fields whose paths have two or more parts left, such as `a.b`. Such a path may also match one JSON member named "a.b". */
   readonly nested: readonly Step[];
   #branches: readonly Branch[] | undefined;
   readonly #subsets = new Map<number, Steps>();
@@ -47,7 +50,7 @@ class Steps {
     this.nested = all.filter(({ field, depth }) => depth + 1 < field.path.parts.length);
   }
 
-  /** Groups the steps by the next part of their paths. */
+  /** The sort fields, grouped by the next part of their paths, so that each member is looked up only once. */
   get branches(): readonly Branch[] {
     this.#branches ??= [...new Set(this.all.flatMap((step) => partOf(step) ?? []))].map((part) => {
       const steps = this.all.filter((step) => partOf(step) === part);
@@ -69,7 +72,7 @@ interface Branch {
   readonly name: Buffer;
   readonly index: number;
   readonly onward: Steps;
-  /** Has a bit for each sort field that takes this branch. */
+  /** A bit mask of the sort fields whose paths continue with `name`. Bit `n` stands for the field at index `n` of the sort. */
   readonly bits: number;
 }
 
@@ -104,7 +107,7 @@ function follow(document: Document, at: number, steps: Steps, texts: Texts): voi
   else inValue(document, at, steps, texts);
 }
 
-/** Finds the sort texts in one value. An array counts as a whole here, and not by its items. */
+/** Fills `texts` with the sort text of each field in `steps`, continuing from the value at `at`. If that value is an array, it is not split into its items. */
 function inValue(document: Document, at: number, steps: Steps, texts: Texts): void {
   const { bytes, end } = document;
   for (const step of steps.ended) {
@@ -118,7 +121,10 @@ function inValue(document: Document, at: number, steps: Steps, texts: Texts): vo
   if (bytes[at] === openBrace && steps.nested.length > 0) inDottedMembers(document, at, steps, texts);
 }
 
-/** Follows members with dots in their names. Fields that lead into the same member continue together, since they may share an array there. */
+/**
+ * Fills `texts` for sort fields that match a member with dots in its name, such as "a.b". Fields that match the same member are handled together, because
+ * they must take their values from the same item of an array in it.
+ */
 function inDottedMembers(document: Document, at: number, { nested }: Steps, texts: Texts): void {
   const byMember = new Map<number, Step[]>();
   for (const step of nested) {
@@ -128,7 +134,7 @@ function inDottedMembers(document: Document, at: number, { nested }: Steps, text
   for (const [member, steps] of byMember) inMember(document, member, new Steps(steps), texts);
 }
 
-/** Follows the steps into a member's value, and also into its JSON if the value is a text that holds JSON. */
+/** Fills `texts` from the member value at `at`. If that value is a string that holds JSON, the paths that have parts left continue inside that JSON. */
 function inMember(document: Document, at: number, steps: Steps, texts: Texts): void {
   follow(document, at, steps, texts);
   const inner = at !== missing && steps.ended.length < steps.all.length ? documentInText(document, at) : undefined;
@@ -162,8 +168,8 @@ function inArray(document: Document, at: number, steps: Steps, texts: Texts): vo
 }
 
 /**
- * Follows the steps into an item that a number in the path selects. If the path ends at this item and it is a non-empty array, the array counts as a
- * whole.
+ * Fills `texts` from the array item that a number in the path selects, as the `0` in `items.0` does. If the path ends at this item and the item is a
+ * non-empty array, that whole array is the sort value.
  */
 function inNumberedItem(document: Document, item: number, steps: Steps, texts: Texts): void {
   const { bytes, end } = document;

@@ -1,19 +1,25 @@
 import { backslash } from '../json/bytes.ts';
 import { folded } from './fold.ts';
 
-/** The state of a search has one bit for each character, so it tracks at most this many characters at the end of the sought text. */
+/**
+ * The most characters, from the end of the text, that `mayBeIn` looks for. The limit exists because it tracks partial
+ * matches with one bit for each character.
+ */
 const bitsMax = 30;
 const escapes: ReadonlyMap<number, number> = new Map(
   [...'"\\/bfnrt'].map((letter) => [letter.charCodeAt(0), (JSON.parse(`"\\${letter}"`) as string).charCodeAt(0)]),
 );
-/** Caches the folded text of each character below U+10000. */
+/** Caches the result of `folded`, which normalizes case and accents, for each character below U+10000. */
 let foldedByCode: (string | undefined)[] | undefined;
 
 // The next two functions are declared with `const` for speed. With `function`, V8 would check in each iteration of a loop that they were not reassigned.
 
-/** Returns 0 if all four bytes of the word are ASCII and none is a backslash. The XOR and subtraction set the top bit of a backslash's byte. */
+/** Tests four bytes in one step. Returns 0 if all are ASCII and none is a backslash. The XOR and subtraction set the top bit of a backslash's byte. */
 const unusualBits = (word: number): number => (word | ((word ^ 0x5c5c5c5c) - 0x01010101)) & 0x80808080;
-/** Hashes the first bytes of a four-byte word to 14 bits, ignoring letter case. The low zero bits of `factor` shift the other bytes out of the product. */
+/**
+ * Returns an index into `#grams`: a 14-bit hash of the first bytes of a four-byte word, ignoring letter case. The low zero bits of `factor` shift the
+ * remaining bytes out of the product.
+ */
 const gramSlot = (word: number, factor: number): number => Math.imul(word | 0x20202020, factor) >>> 18;
 
 /** Gives access to one buffer both byte by byte and in words of four bytes. */
@@ -22,19 +28,25 @@ export interface WordBytes {
   readonly view: DataView;
 }
 
-/** The folded text of a `$search` or a `$contains`. */
+/** The text that a `$search` or `$contains` looks for, with case and accents normalized. Its methods quickly rule out bytes that cannot contain it. */
 export class Sought {
   readonly text: string;
   /** Whether the text belongs to a `$contains`, which reads only fields of the value, including fields of JSON inside a text. */
   readonly isInField: boolean;
-  /** A bit mask for each character, indexed by `slotOf`. Bit `n` is set if the character is at position `n` of the text's last `bitsMax` characters. */
+  /**
+   * Says where each character occurs in the text's last `bitsMax` characters. It is indexed by `slotOf`, and bit `n` is set
+   * for a character at position `n`.
+   */
   readonly #places = new Int32Array(256);
   readonly #lastPlace: number;
-  /** The length of a *gram*, a substring of the text with up to four characters. Checking every `#stride`-th position finds a whole gram of any match. */
+  /**
+   * The length of the *grams*: short substrings of the text, of up to four characters, that `mayBeInWords` looks for first. It needs to test only every
+   * `#stride`-th position, because any occurrence of the text has a whole gram at one of those positions.
+   */
   readonly #gramLength: number;
   readonly #stride: number;
   readonly #factor: number;
-  /** Has 1 at the `gramSlot` of each gram. The first call of `mayBeInWords` fills this table. */
+  /** A hash table of the text's short substrings: it has 1 at the `gramSlot` of each. The first call of `mayBeInWords` fills it. */
   #grams: Uint8Array | undefined;
 
   constructor(text: string, isInField = false) {
@@ -80,7 +92,7 @@ export class Sought {
     const last = (end - 4) | 0;
     let at = start | 0;
     for (; at <= last; at = (at + stride) | 0) {
-      // This inner loop halves the time, because it makes no calls and reads two words in each round.
+      // This inner loop only skips ahead to the next possible match. It halves the time, because it makes no calls and reads two words in each round.
       for (const lastPair = (last - 2 * stride) | 0; at <= lastPair; at = (at + 2 * stride) | 0) {
         const a = view.getInt32(at, true);
         const b = view.getInt32((at + stride) | 0, true);
@@ -103,7 +115,10 @@ export class Sought {
     return grams;
   }
 
-  /** Continues `mayBeIn` from the first backslash or non-ASCII byte. A backslash is an escape in JSON but not in plain text, so both readings are tracked. */
+  /**
+   * The slow path of `mayBeIn`, from the first backslash or non-ASCII byte on. A backslash begins an escape in JSON but not in plain text, so
+   * it searches the bytes both ways.
+   */
   #mayBeInRest(bytes: Buffer, start: number, end: number, matched: number): boolean {
     let asText = matched;
     let asJson = matched;
@@ -114,7 +129,7 @@ export class Sought {
         const isLong = bytes[at + 1] === 0x75;
         escapeEnd = at + (isLong ? 6 : 2);
         const meant = isLong ? Number(`0x${bytes.toString('latin1', at + 2, escapeEnd)}`) : escapes.get(bytes[at + 1]!);
-        // An escaped backslash may begin an escape of JSON that is nested in a string. That level is not decoded here, so assume a match.
+        // An escaped backslash may begin an escape in JSON that is nested in a string. Nested JSON is not decoded here, so report a possible match.
         if (meant === backslash && this.isInField) return true;
         asJson = this.#stateAfter(asJson, meant ?? Number.NaN);
       } else if (at >= escapeEnd) asJson = this.#stateAfter(asJson, code);
@@ -125,8 +140,8 @@ export class Sought {
   }
 
   /**
-   * Advances the search by one character, and returns the new bit mask of partial matches. An invalid character, or one that cannot be folded by
-   * itself, counts as a full match.
+   * Advances the search by one character, and returns the new bit mask of partial matches. It reports a full match, to be safe, for a character that is
+   * invalid or that can be normalized only together with its neighbor.
    */
   #stateAfter(matched: number, code: number): number {
     if (code < 0x80) return ((matched << 1) | 1) & this.#places[code]!;

@@ -46,7 +46,7 @@ export function isDateAt(document: Document, at: number): boolean {
   const mark = timeMarkAt(document, at);
   if (mark > 0) return timeForms[mark - 1] === 'date';
   const { bytes } = document;
-  // Only a time of day has a colon.
+  // Look for a colon after the date, which shows that a time of day follows.
   for (let i = at + 11; bytes[i] !== quote; i += 1) {
     if (bytes[i] === 0x3a) return false;
     if (bytes[i] === backslash) return plainTime(document, at)!.form === 'date';
@@ -65,7 +65,10 @@ function parsedMoment(document: Document, at: number): number {
   return time === undefined ? Number.NaN : momentOf(time);
 }
 
-/** Parses a plain text as a time. It accepts fewer spellings than `parseTime`: only those that an index can find by their leading date. */
+/**
+ * Parses a JSON string as a time. Unlike `parseTime`, it accepts only texts that begin with a date such as `2026-03-01`,
+ * because an index can find no others.
+ */
 function plainTime({ bytes, end }: Document, at: number): Time | undefined {
   const after = skipString(bytes, at, end);
   const text = after - at > textBytesMax ? '' : unescaped(bytes, at, after).toString('latin1');

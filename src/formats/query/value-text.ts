@@ -57,7 +57,7 @@ export function timeMarkAt({ bytes, isTyped }: Document, at: number): number {
   return isTyped && bytes[at] === quote && bytes[at + 1]! <= timeForms.length ? bytes[at + 1]! : 0;
 }
 
-/** The position after the value that `textAt` has read last. It saves a second pass over each level of a nested value. */
+/** A second result of `textAt`: the position after the value that it has read last. Without it, each level of a nested value would be scanned twice. */
 let valueEnd = 0;
 
 /** Returns the sort text of a value. The text may be cut after `lengthMax` characters, so that a caller need not pay for a large array. */
@@ -110,13 +110,13 @@ function nestedText(document: Document, at: number, kind: Kind, lengthMax: numbe
       const [name, nameEnd] = [item, skipString(bytes, item, end)];
       item = valueAfter(bytes, nameEnd, end);
       if (item === missing) break;
-      // Members compare first by the kind of their value, and then by their name.
+      // Put the kind of the value before the name, because members compare by kind first, then by name, and then by value.
       text += kindAt(document, item).from + stringText(bytes, name, nameEnd);
     }
     text += textAt(document, item, lengthMax - text.length, depth + 1);
   }
   const closing = skipSpace(bytes, valueEnd, end);
-  // If the loop has ended early, `valueEnd` moves to the end of the document, which ends the outer loops too.
+  // If the loop stopped before the closing bracket, move `valueEnd` to the end of the document. That also ends the loops of the enclosing values.
   valueEnd = (bytes[closing]! | 0x20) === closeBrace ? closing + 1 : end;
   return `${text}\x00`;
 }

@@ -57,7 +57,7 @@ type Decoded = Document | 'lacking' | undefined;
 const ownName = /^\$record(\.|$)/;
 const noFields = Buffer.from('{}');
 const nullJson = Buffer.from('null');
-/** The members of `$record` that a field reader can fill. */
+/** The members of `$record` that `recordReader` can read. A query on any other member needs the slower, general decoder. */
 const readMembers: readonly string[] = ['time', 'partition', 'offset', 'key', 'headers', 'headerValues'];
 /** The depth of `$record.value` within a row. */
 const levelsAbove = 2;
@@ -171,7 +171,7 @@ class RecordFormat implements Format {
     const valueStart = headersStart + headersBytesAt(stored.view, start);
     const hasKey = keyBytes >= 0;
     if (!isVerbatim(this.#values, bytes, valueStart, end, type)) return false;
-    // A value that is not a complete object is not ruled out here, so that the query can report it in a hint.
+    // Do not skip a value that is not a complete JSON object. The query must read it, so that it can warn of undecodable values in a hint.
     if (sought.isInField && (bytes[valueStart] !== openBrace || bytes[end - 1] !== closeBrace)) return false;
     if (sought.mayBeInWords(stored, valueStart, end)) return false;
     if (sought.isInField) return true;
@@ -185,7 +185,10 @@ class RecordFormat implements Format {
     return row && jsonOf(row);
   }
 
-  /** Builds the requested parts of a record's row. Returns undefined if a query needs a schema that has not been fetched. */
+  /**
+   * Builds the JSON row for a stored record, with only the `rowParts` selected in `parts`. Returns undefined if the row is for a query and needs a
+   * schema that has not been fetched.
+   */
   #row(
     bytes: Buffer,
     start: number,
@@ -215,7 +218,7 @@ class RecordFormat implements Format {
     return documentOf(`{${own},${valueMembers}}}`, true);
   }
 
-  /** Returns the member `type` of a decoded value, followed by a comma. The result is empty if no schema names the type. */
+  /** Returns `"type":"NAME",` for a row's `$record`, where NAME is the value's type in its schema. Returns "" if no schema names the type. */
   #typeMember(bytes: Buffer, start: number, end: number, contentType: string | undefined): string {
     const format = this.#values.value;
     if (format.typeOf === undefined || format.documents?.isAsStored(bytes[start] ?? -1, contentType)) return '';
@@ -223,7 +226,7 @@ class RecordFormat implements Format {
     return type === undefined ? '' : `"type":${JSON.stringify(type)},`;
   }
 
-  /** Returns the members for the key and the headers, each followed by a comma. Returns undefined if a query needs the key's missing schema. */
+  /** Returns `"key":...,"headers":...,` for a row's `$record`. Returns undefined if the row is for a query and the key's schema has not been fetched. */
   #keyAndHeaders(
     bytes: Buffer,
     { hasKey, keyStart, headersStart, valueStart }: RecordParts,
@@ -252,8 +255,8 @@ class RecordFormat implements Format {
 }
 
 /**
- * Returns a field reader for the rows of a table of records, or undefined if it cannot fill the wanted fields. It decodes the value and the key
- * only if needed.
+ * Returns a fast reader that extracts only the fields under `root` from a stored record. It decodes the value and the key only if those fields need it.
+ * Returns undefined if it does not support one of the fields.
  */
 function recordReader(root: Field, keys: TableFormat, values: TableFormat): FieldReader | undefined {
   if (root.children === undefined) return undefined;
@@ -263,7 +266,8 @@ function recordReader(root: Field, keys: TableFormat, values: TableFormat): Fiel
   if (hasOthers || members.some(({ name }) => ownName.test(name))) return undefined;
   const [time, partition, offset, key, headers, headerValues] = readMembers.map((name) => own?.child(name));
   const readValue = members.length === 0 ? undefined : valueReader(root, members, values);
-  // The key is read for a query on headers too. `#keyAndHeaders` needs the key's schema for both, and this reader must decline the same rows.
+  // Read the key even if only headers are wanted. The general decoder (`#keyAndHeaders`) fails for both if the key's schema is missing, and this
+  // reader must fail for the same rows.
   const readKey = (key ?? headers ?? headerValues) && keyReader(key ?? root.alias([]), keys);
   return (bytes, start, end, contentType) => {
     const { timeMs, hasKey, keyStart, headersStart, valueStart, isTombstone } = partsAt(bytes, start);
@@ -287,8 +291,8 @@ function recordReader(root: Field, keys: TableFormat, values: TableFormat): Fiel
 }
 
 /**
- * Returns a reader for the wanted fields (`members`) of a record's value. It declines a value with its own member `$record`, which could pose as
- * another record.
+ * Returns a fast reader for the wanted fields (`members`) of a record's value. If the value itself has a member `$record`, it could pose as another
+ * record. The reader then returns false, which leaves the row to the general decoder.
  */
 function valueReader(root: Field, members: readonly Field[], values: TableFormat): FieldReader {
   const impostor = new Field('$record');
@@ -310,7 +314,7 @@ function keyReader(key: Field, keys: TableFormat): FieldReader {
     key.clear();
     if (read(bytes, start, end, undefined)) return true;
     key.clear();
-    // A key that has no field reader, such as an integer, is decoded here the slow way. Keys are short, so that is cheaper than declining the row.
+    // The fast reader cannot read this key, for example an integer, so decode it the slow way. Keys are short, so that beats decoding the whole row.
     const decoded = decode(keys, bytes, start, end, undefined, 'comparable', true);
     if (typeof decoded === 'object') key.setJson(decoded.bytes, decoded.start, decoded.end);
     return decoded === undefined
@@ -319,7 +323,7 @@ function keyReader(key: Field, keys: TableFormat): FieldReader {
   };
 }
 
-/** Returns a reader for a key or a value. With `mayBeJson`, it reads bytes without a schema as JSON. */
+/** Returns a fast reader that fills `field` from a record's key or value. It parses bytes that have no schema as JSON only if `mayBeJson` is set. */
 function partReader(field: Field, { value: { documents } }: TableFormat, mayBeJson: boolean): FieldReader {
   const [readStored, readDecoded] = [mayBeJson ? jsonReader(field) : undefined, documents?.fieldReader?.(field)];
   return (bytes, start, end, contentType) => {

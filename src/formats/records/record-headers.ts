@@ -41,7 +41,7 @@ function valueJson(value: Buffer | null): string {
 /** Returns the JSON of a header that Spring wrote as a binary integer, or undefined for any other header. Other producers write text under the same names. */
 function numberJson(name: string, value: Buffer | null): string | undefined {
   if (!numberNames.has(name) || value === null || value.length === 0 || value.length > 8) return undefined;
-  // No text begins with a control character or with the byte 0xff.
+  // Take the value as a binary integer only if it begins with a control character or the byte 0xff, because no text does.
   if (value[0]! >= 0x20 && value[0] !== 0xff) return undefined;
   return integerJson(BigInt.asIntN(8 * value.length, BigInt(`0x${value.toString('hex')}`)));
 }

@@ -19,7 +19,7 @@ export function writeRowKey(to: Buffer, partition: number, offset: number): void
   to.writeUInt32BE(offset % word, 7);
 }
 
-/** Writes the rest of a row's head, after the row key. `keyLength` is -1 for a record without a key. */
+/** Writes the fixed-size fields that follow the partition and offset in a stored record. `keyLength` is -1 for a record without a key. */
 export function writeHead(
   to: Buffer,
   timeMs: number,
@@ -41,7 +41,7 @@ export function offsetAt(bytes: Buffer, start: number): number {
   return bytes.readUIntBE(start + 4, 3) * word + bytes.readUInt32BE(start + 7);
 }
 
-/** The fields of a stored record's head, and the positions of its parts. */
+/** The fixed-size fields of a stored record, and the positions at which its key, headers and value begin. */
 export interface RecordParts {
   readonly timeMs: number;
   readonly hasKey: boolean;

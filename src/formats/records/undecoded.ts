@@ -21,11 +21,11 @@ export function isValueField(path: Path): boolean {
 }
 
 /**
- * Whether the row is a record whose value cannot be decoded, and so may have fields that a query cannot see. It is false for tombstones, numbers and
- * plain text. The document must have been read with `rowParts.fields`. Only a row without fields is decoded a second time.
+ * Whether the row is a record whose value cannot be decoded, and so may have fields that a query cannot see. It is false for tombstones, numbers and plain
+ * text. The document must have been read with `rowParts.fields`. If it has no fields, this function decodes `stored` again to find out why.
  */
 export function isUndecoded(format: Format, { bytes, start }: Document, stored: { copy(): Bytes }): boolean {
-  // Only the format of records stores more than the value.
+  // Only the format of a table of records has `rawOf`.
   if (format.rawOf === undefined) return false;
   const isBare =
     bytes[start + 1] === closeBrace ||
@@ -35,14 +35,14 @@ export function isUndecoded(format: Format, { bytes, start }: Document, stored: 
   reader.parts = rowParts.fields | rowParts.place;
   const row = reader.of(stored.copy());
   if (typeof row === 'string') return false;
-  // Control characters are replaced, because a time from a schema begins with one, which `JSON.parse` would refuse.
+  // Replace control characters, which `JSON.parse` would refuse. The JSON for queries marks decoded times with them.
   const json = row.bytes.toString('latin1', row.start, row.end).replace(/[^ -\xff]/g, ' ');
   const { value, encoding, decodeError } = (JSON.parse(json) as { $record: OwnMembers }).$record;
-  // The format `auto` shows damaged JSON as text.
+  // The format `auto` shows damaged JSON as a string, so a string that begins with `{` counts as undecoded too.
   return (decodeError ?? encoding) !== undefined || (typeof value === 'string' && /^\s*\{/.test(value));
 }
 
-/** Whether the filter could evaluate to `verdict` for a record whose value cannot be decoded. Each test on a field of the value may go either way. */
+/** Whether the filter could evaluate to `verdict` for a record whose value cannot be decoded. Any test on a field of the value could be true or false. */
 export function mayBe(verdict: boolean, expr: Expr, row: Document, shownRow?: ShownRow): boolean {
   if (expr.op === 'search') return true;
   if (expr.op === 'test') return isValueField(expr.path) || holds(expr, row, shownRow) === verdict;

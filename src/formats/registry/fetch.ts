@@ -68,14 +68,15 @@ export function checkReferences(count: number, elapsedMs: number): void {
 }
 
 /**
- * Requests a schema. If the subject lacks the id, it retries without the subject. That finds the schemas of producers that name subjects after
- * record types instead of topics.
+ * Requests a schema. If the registry does not find the id under the table's subject, it asks again by the id alone. That finds the schemas of producers
+ * that name subjects after record types instead of topics.
  */
 async function getSchema(servers: RegistryServers, path: string): Promise<Response> {
   const response = await servers.get(path);
   const barePath = withoutQuery(path);
   if (barePath === path) return response;
-  // A 403 does not tell whether the subject has the id. The retry then requires a registry with one context, or it could return another context's schema.
+  // After a 403, ask by the id alone only if the registry has a single context (a namespace of ids). The subject may well have the id, and with several
+  // contexts the id alone could name a different schema.
   const isUnambiguous = isNothing(response) || (response.status === 403 && (await hasOneContext(servers)));
   return isUnambiguous ? servers.get(barePath) : response;
 }

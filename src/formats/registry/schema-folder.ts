@@ -27,7 +27,10 @@ export class SchemaFolder {
     this.#logger = logger;
   }
 
-  /** Reads the saved schema for a path. With `byIdAlone`, it falls back to a file of version 1, unless ids are known to be ambiguous. Never rejects. */
+  /**
+   * Reads the saved schema for a path. Never rejects. With `byIdAlone`, it falls back to a file that was saved under the id without a subject, as in
+   * format version 1. It skips that fallback if the registry is known to use one id for several schemas.
+   */
   async read(path: string, { byIdAlone }: { readonly byIdAlone: boolean }): Promise<Bundle | undefined> {
     await this.#lastWrite;
     const saved = await this.#readBundle(path);

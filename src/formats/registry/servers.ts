@@ -76,7 +76,7 @@ export class RegistryServers {
       const waitMs = resumeAtMs - clock.monotonicMs();
       if (waitMs <= patienceMs) {
         await pause(clock, Math.max(0, Math.ceil(waitMs)));
-        // A timer may fire a little early.
+        // Pass at least `resumeAtMs` as the time. A timer may fire a little early, and the server would then still count as paused.
         return this.#askInTurn(path, await this.#headers(), Math.max(resumeAtMs, clock.monotonicMs()));
       }
       const renewed = error instanceof LoginError ? await this.#headers() : headers;

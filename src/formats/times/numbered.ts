@@ -15,8 +15,8 @@ type Ends = readonly [afterAll: bigint, beforeAll: bigint];
 
 const microEnds: Ends = [9_223_372_036_825_200_000n, -9_223_372_036_832_400_000n];
 /**
- * The numbers that Debezium writes for PostgreSQL's `infinity` and `-infinity`, keyed by the unit's digits after the second. Dates have two pairs,
- * because they overflow differently when Debezium reads the log and when it takes a snapshot.
+ * The numbers that Debezium writes for PostgreSQL's `infinity` and `-infinity`, by unit: 0 for days, 3 for milliseconds, 6 for microseconds and 9 for
+ * nanoseconds. Dates have two pairs, because they overflow differently when Debezium reads the log and when it takes a snapshot.
  */
 const endsByDigits: Readonly<Record<number, readonly Ends[]>> = {
   0: [
@@ -35,7 +35,7 @@ const daySeconds = 86_400;
 const usualSecondsMax = 253_402_300_800;
 const twoDigits = Array.from({ length: 60 }, (_, number) => String(number).padStart(2, '0'));
 
-/** The ISO 8601 pattern of each form. A time in a written value must match it. A time in a key may have any spelling that `parseTime` accepts. */
+/** The ISO 8601 pattern that a time must match when a client writes it in a value. Keys are less strict: they may have any time that `parseTime` accepts. */
 const isoTexts: Readonly<Record<TimeForm, RegExp>> = {
   date: /^(\d{4}|[+-]\d{6})-\d\d-\d\d$/,
   local: /^(\d{4}|[+-]\d{6})-\d\d-\d\dT\d\d:\d\d:[0-5]\d(\.\d+)?$/,
@@ -53,7 +53,10 @@ export class NumberedTime {
   readonly #isDebeziums: boolean;
   readonly #ends: readonly Ends[];
 
-  /** `digits` is the number of digits after the second. With `isDebeziums`, the type also has infinities, and clock times beyond one day. */
+  /**
+   * `digits` gives the unit, such as 3 for milliseconds. Set `isDebeziums` for Debezium's types, which also allow infinity
+   * and times of day beyond 24 hours.
+   */
   constructor(form: TimeForm, digits = 0, isDebeziums = false) {
     this.form = form;
     this.digits = digits;

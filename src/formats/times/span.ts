@@ -45,7 +45,8 @@ export class Span {
   /** Divides a zone's local time into ranges of this length, and returns the range that contains the moment `ms`. Ranges have no gaps and never overlap. */
   rangeAt(ms: number, zone: Zone): [startMs: number, endMs: number] {
     if (this.isOfClock) return [this.#clockStart(ms, zone), this.#clockEnd(ms, zone)];
-    // Clocks that are set back just after midnight show the previous day again, so the moment may belong to an earlier range.
+    // Step back to an earlier range if this one begins after `ms`. That can happen if the clocks are set back just after midnight,
+    // which repeats the date change.
     for (let number = this.#numberOf(ms + zone.offsetAt(ms)); ; number -= 1) {
       const startMs = zone.momentOf(this.#localStartOf(number));
       if (startMs <= ms) return [startMs, zone.momentOf(this.#localStartOf(number + 1))];
@@ -76,7 +77,10 @@ export class Span {
     return this.#beginsRange(changeMs, zone) ? changeMs : this.#clockEnd(changeMs, zone);
   }
 
-  /** Whether a new range begins at a clock change, such as for daylight saving. It does if the new local time is a range's start, or lies in another range. */
+  /**
+   * Whether a clock change, such as for daylight saving, starts a new range. It does if the clocks jump to the start of a
+   * range, or into a different range.
+   */
   #beginsRange(changeMs: number, zone: Zone): boolean {
     const localMs = changeMs + zone.offsetAt(changeMs);
     const before = this.#numberOf(changeMs - 1 + zone.offsetAt(changeMs - 1));

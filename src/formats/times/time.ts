@@ -10,7 +10,7 @@ export type TimeForm = 'date' | 'local' | 'zoned' | 'clock' | 'zonedClock';
 
 export interface Time {
   readonly form: TimeForm;
-  /** Nanoseconds since 1970 in UTC, or since midnight for a clock. */
+  /** Nanoseconds since 1970 in UTC, or since midnight for a time of day. */
   readonly nanos: bigint;
 }
 
@@ -100,7 +100,7 @@ export function clockTextOf(nanos: bigint): string {
 /** Returns a text that sorts like the time, among times of the same form. For usual times, it is ISO 8601 with nine digits after the second. */
 export function comparableText({ form, nanos }: Time): string {
   const isOfDay = isClock(form);
-  // `-` sorts before the digits, and `:` after them.
+  // Times outside the usual range get a prefix: `-` sorts before all texts that begin with a digit, and `:` sorts after them.
   if (nanos < (isOfDay ? 0n : yearZero)) return `-${String(infinity + nanos).padStart(30, '0')}`;
   if (nanos >= (isOfDay ? clockMax : yearTenThousand)) return `:${String(nanos).padStart(30, '0')}`;
   if (isOfDay) return clockTextOf(nanos) + (form === 'zonedClock' ? 'Z' : '');
@@ -134,7 +134,7 @@ export function comparableTimeJson(time: Time, view: Exclude<View, 'shown'>): st
   return `"${mark}${comparableText(time)}"`;
 }
 
-/** Removes the marks of times from the JSON of the view `queried`, which makes it valid JSON. */
+/** Turns the JSON that queries see into valid JSON, by removing the control byte that begins each decoded time (see `timeForms`). */
 export function withoutTimeMarks(json: string): string {
   // biome-ignore lint/suspicious/noControlCharactersInRegex: they are the marks.
   return json.replace(/[\x01-\x05]/g, '');
@@ -144,14 +144,14 @@ export function withoutTimeMarks(json: string): string {
 export function timeTextJson(json: string, view: View): string {
   const time = view === 'shown' ? undefined : timeIn(json);
   if (time === undefined) return json;
-  // In keys, local times are compared as zoned ones. A look-up adds a zone to its time, and must still match a stored key that has none.
+  // In keys, treat a time without a zone as UTC. A look-up adds a zone to its time, and must still match a stored key that has none.
   const form = view === 'comparable' && time.form === 'local' ? 'zoned' : time.form;
   return comparableTimeJson({ form, nanos: time.nanos }, view as Exclude<View, 'shown'>);
 }
 
 /**
- * Normalizes a time in a key to Debezium's spelling, for a field that stores times as text with a zone. If `manner` is `loose`, a time that is
- * already in RFC 3339 stays unchanged. If `manner` is undefined, the JSON is not a key, and always stays unchanged.
+ * Rewrites a time in a key as Debezium writes it, for a field that stores times as text with a zone. If `manner` is `loose`, a time that is already in RFC
+ * 3339 stays unchanged. `manner` is undefined for a value, which is never changed.
  */
 export function zonedKeyJson(json: string, manner: KeyManner | undefined): string {
   if (manner === undefined || (manner === 'loose' && /^"[\d-]+T[\d:]{8}(\.\d+)?(Z|[+-]\d\d:\d\d)"$/.test(json)))

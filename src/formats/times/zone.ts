@@ -1,6 +1,6 @@
 import { getOrAdd } from '../../runtime/maps.ts';
 
-/** The cached offsets of a zone for one period of `stretchMs`. The offset is `before` until `changeMs`, and `after` from then on. */
+/** A zone's cached offset from UTC during one period of length `stretchMs`. The offset is `before` until `changeMs`, and `after` from then on. */
 interface Stretch {
   readonly before: number;
   readonly changeMs: number;
@@ -8,7 +8,7 @@ interface Stretch {
 }
 
 const dayMs = 86_400_000;
-/** The length of a cached period. No zone changes its clocks twice within this time. */
+/** A zone's offsets from UTC are cached for periods of this length. No zone changes its clocks twice within such a period. */
 const stretchMs = 4 * dayMs;
 const stretchesMax = 10_000;
 const knownZones = new Map<string, Zone>();
@@ -58,8 +58,8 @@ export class Zone {
   }
 
   /**
-   * Converts a local time to a moment in UTC. If a clock change skips that time, the result is the moment of the change. If a change repeats it, the
-   * result is the moment from which the clocks never again show an earlier time.
+   * Converts a local time to UTC. If a clock change skips that time, it returns the time of the change. If a change repeats that time, it returns the
+   * moment from which the clocks never again show an earlier time.
    */
   momentOf(localMs: number): number {
     const [changeMs] = this.changesIn(localMs - dayMs, localMs + dayMs);

@@ -46,7 +46,7 @@ const patienceMs = 1_000;
  */
 const listPatienceMs = 5_000;
 const listTimeoutMs = 30_000;
-/** After a broker has failed to answer, it stays at the end of the list of brokers to ask for this long. */
+/** For this long after a broker has failed to answer, other brokers are asked before it. */
 const avoidMs = 30_000;
 /** If a leader has not answered after this long, the client checks whether it was replaced. A healthy leader holds a Fetch for at most 500 ms. */
 const leaderPatienceMs = 1_500;
@@ -203,7 +203,7 @@ export class Brokers {
     return found.nodeId;
   }
 
-  /** Closes the connections for `purpose` at once. Their pending requests fail. */
+  /** Closes the connections for `purpose` immediately. Their pending requests fail. */
   end(purpose: Purpose): void {
     for (const key of this.#connections.keys()) if (key.startsWith(`${purpose} `)) this.#drop(key, { atOnce: true });
   }
@@ -246,8 +246,8 @@ export class Brokers {
   }
 
   /**
-   * Calls `ask` with one broker after another, and returns the first answer. It moves on when a broker fails or takes longer than `patienceMs`. If
-   * `answerPatienceMs` is set, a connected broker gets that long to answer instead. The broker `last` is asked after the other healthy ones.
+   * Calls `ask` with one broker after another, and returns the first answer. It tries the next broker when one fails or takes longer than `patienceMs`.
+   * `answerPatienceMs` replaces that limit once a broker is connected. The broker in `last` is asked only after all other healthy ones.
    */
   #askAny<T>(
     ask: (connection: BrokerConnection) => Promise<T>,
@@ -369,13 +369,13 @@ export class Brokers {
     }
   }
 
-  /** Forgets a connection and closes it. Unless `atOnce` is set, its pending requests are answered first. */
+  /** Forgets a connection and closes it: immediately if `atOnce` is set, and otherwise after its pending requests are answered. */
   #drop(key: string, { atOnce }: { atOnce: boolean }): void {
     const opened = this.#connections.get(key);
     this.#connections.delete(key);
     opened?.then(
       (connection) => (atOnce ? connection.close() : connection.closeWhenIdle()),
-      // The caller that opened the connection has received this error already.
+      // Ignore a failure to connect, because the caller that opened the connection has received that error already.
       () => undefined,
     );
   }

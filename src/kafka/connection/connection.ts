@@ -107,7 +107,7 @@ export class BrokerConnection {
   #failure: WireClientError | undefined;
   #refuseOpening: ((error: WireClientError) => void) | undefined;
   #isOpen = false;
-  /** Whether the broker has answered a request that it would refuse without a login. */
+  /** Whether the broker has answered a request after the connection was opened. That shows that no login is missing. */
   #isServed = false;
   #freshUntilMs = Number.POSITIVE_INFINITY;
   #endsWhenIdle = false;
@@ -300,7 +300,7 @@ export class BrokerConnection {
     if (errorCode === kafkaErrors.UNSUPPORTED_SASL_MECHANISM.code) {
       throw new WireClientError('login-refused', `the broker supports ${mechanisms.join(', ')}, not ${name}`);
     }
-    // The broker requires no login, so go on without one. `login` returned credentials that belong to an earlier broker at this address.
+    // This error means that the broker requires no login, so go on without one. The credentials from `login` were for an earlier broker at this address.
     if (login !== undefined && errorCode === kafkaErrors.ILLEGAL_SASL_STATE.code) return;
     throwIfLoginFailed(errorCode, null);
     const send = async (message: Buffer): Promise<Buffer> => {
@@ -325,7 +325,7 @@ export class BrokerConnection {
     const { clock, onThrottle } = this.#options;
     const waitMs = onThrottle?.(api, throttleTimeMs) ?? throttleTimeMs;
     this.#throttledUntilMs = clock.monotonicMs() + waitMs;
-    // The client waits less than the broker asked, so the broker will still ignore this connection afterwards. Use a new connection from then on.
+    // If the client waits less than the broker asked, the broker still ignores this connection after the wait. So have callers open a new one at that time.
     if (waitMs < throttleTimeMs) this.#freshUntilMs = Math.min(this.#freshUntilMs, this.#throttledUntilMs);
   }
 
@@ -347,7 +347,7 @@ export class BrokerConnection {
       for (const frame of frames()) if (!this.isClosed) this.#handleAnswer(frame, isPooled);
     } catch (error) {
       const asked = this.#pending[0]?.api.request.name.replace(/Request$/, '');
-      // A huge frame length during the opening of the connection means that the peer speaks another protocol, so it does not count as `too-large`.
+      // Report `too-large` only on an open connection. While it is still opening, a huge frame length means that the other side speaks another protocol.
       if (error instanceof TooLargeError && this.#isOpen && asked !== undefined)
         this.#fail('too-large', `the response to ${asked} is too large for this client: ${error.message}`, error);
       else this.#fail('malformed', `this is not an answer of Kafka: ${rootMessage(error)}${this.#hint()}`, error);

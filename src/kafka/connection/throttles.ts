@@ -6,9 +6,9 @@ import type { Api } from '../protocol/schema.ts';
 import { apis } from './apis.ts';
 
 /**
- * For each kind of request, the names of the quotas that can delay it, and the longest wait. Messages name all of these quotas, because Kafka does
- * not say which one caused a delay. `request_percentage` applies to all kinds, and delays by a second at most. The client waits no longer than
- * `waitMsMax`, so that it soon notices if the quota is raised.
+ * The kinds of request that Kafka throttles separately. `quota` names the quotas that can delay the kind. Log lines and errors list them all, because
+ * Kafka does not say which one was exceeded. `request_percentage` applies to all kinds, and delays by a second at most. The client waits no longer than
+ * `waitMsMax`, even if the broker asks it to, so that it soon notices if the quota is raised.
  */
 const kinds = {
   writes: { quota: 'producer_byte_rate or request_percentage', waitMsMax: 300_000 },
@@ -50,7 +50,7 @@ export class Throttles {
     this.#logger = logger;
   }
 
-  /** Records that a broker's answer to a request of `api` had a `throttle_time_ms`. Returns how long to wait. */
+  /** Counts and logs that a broker has throttled a request of `api` for `throttleTimeMs`. Returns how long the connection must wait, which may be less. */
   note(api: Api, throttleTimeMs: number): number {
     const kind = api === apis.produce ? 'writes' : api === apis.fetch ? 'reads' : 'requests';
     const seen = this.#seen[kind];
@@ -93,7 +93,7 @@ export class Throttles {
 interface Seen {
   count: number;
   totalMs: number;
-  /** When the last wait ends, by the monotonic clock. */
+  /** When the latest throttle of this kind of request ends, by the monotonic clock. */
   untilMs: number;
 }
 

@@ -53,8 +53,8 @@ export function topicMetadata(topic: string, response: MessageValue<typeof metad
 }
 
 /**
- * How long cached metadata wins over responses with older leader epochs. After that, the client assumes that the cluster was restored from a backup, and
- * accepts the older epochs.
+ * For this long, responses with older leader epochs than the cached ones are ignored as stale. After that, the client assumes that the cluster was
+ * restored from a backup, and accepts them.
  */
 const newerForgottenMs = 10_000;
 

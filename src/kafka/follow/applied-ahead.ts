@@ -8,8 +8,8 @@ interface Range {
 }
 
 /**
- * The most batches of a partition that may be applied before the reader has fetched them. At this limit the reader is probably stuck, so later
- * batches are applied only when it delivers them.
+ * The most batches of a partition that may be applied before the reader has fetched them. At this limit the reader is probably stuck, so further batches
+ * are applied only after they have been fetched.
  */
 const rangesMax = 1_000;
 
@@ -21,7 +21,10 @@ export class AppliedAhead {
   /** The offset ranges of the applied batches, by partition and in order. */
   readonly #ranges = new Map<number, Range[]>();
 
-  /** Notes a batch that is about to be applied ahead of the reader. Returns false if the batch must wait for the reader instead. */
+  /**
+   * Remembers an acknowledged batch that is about to be applied before the reader has fetched it. Returns false if too many are
+   * pending: do not apply it then.
+   */
   add({ partition, offsets, nextOffset, producerId, producerEpoch }: RecordSlices): boolean {
     const ranges = this.#ranges.get(partition) ?? [];
     if (ranges.length >= rangesMax) return false;
@@ -31,8 +34,9 @@ export class AppliedAhead {
   }
 
   /**
-   * Compares the reader's latest records, which end at `nextOffset`, with the batches that were applied ahead. Omit `producer` if the reader found a
-   * gap. Returns `new` if these offsets were not applied yet, `applied` if they were, and `replaced` if the topic no longer has the applied batch.
+   * Decides what to do with fetched records that end at `nextOffset`. Returns `new` if they still have to be applied, and `applied` if they were applied
+   * when Kafka acknowledged them. Returns `replaced` if the topic no longer has the batch that was applied at these offsets. Omit `producer` if the reader
+   * found a gap instead of records.
    */
   judge(
     partition: number,

@@ -10,12 +10,12 @@ interface Following {
   readonly signal: AbortSignal;
   /** Maps a partition to the reason why its next batch cannot be read. The handler keeps the map up to date. */
   readonly unreadable: Map<number, string>;
-  /** Whether the follower still uses this handler's lineage. It is false once the follower has started over or given up. */
+  /** Whether this handler's records are still wanted. It is false once the follower has given up, or has begun to read the topic again from its beginning. */
   isFollowed(): boolean;
   caughtUp(): void;
-  /** Makes the follower check the ends of the topic at once. */
+  /** Makes the follower check the ends of the topic immediately. */
   look(): void;
-  /** Makes the follower check the ends and the description of the topic at once. */
+  /** Makes the follower check the ends and the description of the topic immediately. */
   inspect(): void;
 }
 
@@ -50,7 +50,7 @@ export function applyingHandler(
     lineage.lose(reason);
     following.look();
   };
-  // A stop may end `prepare` early. In that case, neither the unprepared records nor later ones are applied.
+  // When the follower stops, `memory.prepare` may return before it has loaded what the records need. So no more records are applied from then on.
   const isCutShort = (): boolean => memory.prepare !== undefined && signal.aborted;
   const ahead = new AppliedAhead();
   const isNew = (partition: number, nextOffset: number, leaderEpoch: number, records?: RecordSlices): boolean => {

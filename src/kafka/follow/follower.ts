@@ -14,8 +14,8 @@ export interface FollowerOptions extends TopicFinderOptions {
   /** Whether to create the topic again if somebody deletes it. Set this for a topic whose records can be lost without harm. */
   readonly recreates?: boolean;
   /**
-   * The rule that says whether Kafka may delete the topic's old records. Without a rule, the topic must be compacted or a journal, and a compacted
-   * topic is read again whenever its first offset moves.
+   * Says whether Kafka may delete the topic's old records. If this is absent, the topic must be compacted or a journal. A compacted topic is then read
+   * again from its beginning whenever Kafka deletes its oldest records.
    */
   readonly retention?: RetentionRule;
   /** Called if the topic is unusable from the start. Without this callback, the follower waits until somebody fixes the topic. */
@@ -78,13 +78,16 @@ export class Follower implements Service {
   /** The topic's settings when they were last accepted. */
   #accepted: TopicDescription | undefined;
   #isResuming = false;
-  /** Tracks the attempt to serve from a snapshot before Kafka answers. It is `resumed` while memory holds that snapshot and Kafka has not answered yet. */
+  /**
+   * The state of the attempt to serve from a snapshot before Kafka first answers. It is `resumed` while the node serves that
+   * snapshot, and `over` afterwards.
+   */
   #early: 'untried' | 'resumed' | 'over' = 'untried';
   /** Whether the topic is being read again after memory was dropped. */
   #isRereading = false;
-  /** Aborting this controller makes the follower check the topic at once. */
+  /** Aborting this controller makes the follower check the topic immediately. */
   #alarm = new AbortController();
-  /** When the follower next checks the topic's description in addition to its ends. */
+  /** When the follower's periodic check will next fetch the topic's id and settings. Until then, it usually asks only for the partitions' ends. */
   #inspectAtMs = 0;
   #done: Promise<void> = Promise.resolve();
 
@@ -114,7 +117,7 @@ export class Follower implements Service {
     this.#alarm.abort();
   }
 
-  /** Checks the topic at once. Call this when there are signs of partitions that this node does not read yet. */
+  /** Checks the topic immediately. Call this when the topic seems to have new partitions that this node does not read yet. */
   look(): void {
     this.#alarm.abort();
   }
@@ -306,7 +309,7 @@ export class Follower implements Service {
     const { log, clock, settings, recreates = false } = this.#options;
     const { isJournal } = settings;
     try {
-      // Copy the positions before asking for the ends. An unchanged topic cannot end below these earlier positions.
+      // Copy the positions before asking for the ends. Reading goes on meanwhile, so later positions could exceed the ends and suggest that records were lost.
       const positions = [...lineage.positions];
       const at = momentNow(clock);
       const ends = await this.#finder.ends();
@@ -331,7 +334,7 @@ export class Follower implements Service {
       const verdict = await this.#inspect(lineage, positions, ends);
       if (verdict.kind === 'rebuild') return verdict.reason;
       if (verdict.kind === 'refuse') this.#refuse(verdict.reason);
-      // The topic was refused until now and may have lost records meanwhile, so read it again.
+      // The topic was unusable until now and may have lost records meanwhile, so read it again from its beginning.
       else if (this.#refusal !== undefined) return 'the topic can be used again';
       else {
         if (ends.length > positions.length) this.#readNewPartitions(lineage, ends);
@@ -352,7 +355,7 @@ export class Follower implements Service {
   async #dropDeleted(lineage: Lineage, ends: readonly PartitionEnds[]): Promise<void> {
     const { log, memory, logger } = this.#options;
     const { logStarts, positions } = lineage;
-    // Never move a start back, because a new leader may report an earlier one for a while.
+    // Never lower a partition's first offset, because a new leader may report an outdated one for a while.
     const starts = logStarts.map((start, partition) => Math.max(start, ends[partition]?.earliest ?? 0));
     if (starts.every((start, partition) => start === logStarts[partition])) return;
     const isOver = (): boolean =>

@@ -4,8 +4,8 @@ interface Sighting {
 }
 
 /**
- * The end offsets that Kafka has reported for one partition and that the node has not reached yet. The sightings are ordered oldest first, and their
- * times are at least `gapMs` apart.
+ * The end offsets of one partition that the node has not reached yet, each with the time at which Kafka reported it. They are ordered oldest first, and
+ * their times are at least `gapMs` apart.
  */
 interface Ahead {
   sightings: Sighting[];
@@ -31,7 +31,7 @@ export class Lag {
     if (newest !== undefined && (end <= newest.end || atMs - newest.atMs < ahead.gapMs)) return;
     ahead.sightings.push({ atMs, end });
     if (ahead.sightings.length <= sightingsMax) return;
-    // Drop every second sighting to limit memory. The lag is long by now, so the remaining sightings measure it precisely enough.
+    // Drop every other entry to limit memory. With so many entries the lag is long, so the remaining ones measure it precisely enough.
     ahead.sightings = ahead.sightings.filter((_, i) => i % 2 === 0);
     ahead.gapMs = (2 * (atMs - ahead.sightings[0]!.atMs)) / sightingsMax;
   }

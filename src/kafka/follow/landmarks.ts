@@ -13,9 +13,9 @@ interface Stored {
 }
 
 /**
- * Remembers a few records, the landmarks, by which a node recognizes a topic without an id after a restart. The latest record of each partition is not
- * enough: the topic may have just been recreated, and that record may come from the new topic. So the class also keeps *trusted* landmarks, which were
- * read before the last check of the topic. See docs/adr/0014-snapshots.md.
+ * Lets a restarted node check that its snapshot belongs to the current topic, if Kafka has no topic ids. For that, it remembers a few records, the
+ * landmarks. The latest record of each partition is not enough, because it may come from a topic that has just been recreated. So the class also keeps
+ * *trusted* landmarks, which were read before the last check that found the topic unchanged. See docs/adr/0014-snapshots.md.
  */
 export class Landmarks {
   #trusted: readonly Landmark[];
@@ -44,7 +44,7 @@ export class Landmarks {
     const [key, value] = [slice(at.keyStarts, at.keyLengths), slice(at.valueStarts, at.valueLengths)];
     const fingerprint = fingerprintOf({ key, value, timestampMs: timestampsMs[i]!, producerId });
     this.#latest.set(partition, [partition, offsets[i]!, fingerprint]);
-    // The first landmark can be trusted at once, because memory holds nothing of an earlier topic.
+    // The first landmark needs no check before it is trusted, because memory holds nothing from an earlier topic yet.
     if (this.#trusted.length === 0) this.#trusted = this.latest;
   }
 
@@ -59,8 +59,9 @@ export class Landmarks {
 }
 
 /**
- * Compares the landmarks in `text` with the topic. Returns `same` if no record differs and a trusted one still exists, and `other` if a record
- * differs. Returns `unknown` if compaction or retention has removed the trusted records, or if Kafka does not answer.
+ * Checks whether the topic is still the one in which the landmarks in `text` were read. Returns `other` if the topic has a different
+ * record at a landmark's offset. Otherwise, it returns `same` if a trusted landmark still exists. Returns `unknown` if Kafka has removed
+ * all of those, or does not answer.
  */
 export async function recognize(
   text: string | undefined,

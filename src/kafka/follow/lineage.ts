@@ -26,7 +26,7 @@ export function ageMsOf({ wallMs, monotonicMs }: Moment, clock: Clock): number {
 /** The point from which reading continues after memory was restored from a snapshot. */
 export interface ResumePoint {
   readonly from: readonly Required<ReadFrom>[];
-  /** When memory last held everything that the topic did, in milliseconds since the epoch. */
+  /** When memory last held all records of the topic, in milliseconds since the epoch. */
   readonly caughtUpAtMs: number;
   /** The `landmarksText` that was saved with these positions. */
   readonly landmarks?: string | undefined;
@@ -102,7 +102,7 @@ export class Lineage {
     this.#logStarts = starts;
   }
 
-  /** The points at which a new reader continues in each partition. They skip any records that Kafka deleted before this node read them. */
+  /** Where a new reader must start in each partition: at the current position, or at the partition's first offset if Kafka has deleted unread records. */
   get unread(): readonly ReadFrom[] {
     return this.#positions.map((position, partition) => {
       const start = this.#logStarts[partition]!;
@@ -157,12 +157,12 @@ export class Lineage {
     return this.#catchUp.progress(this.#positions, this.#clock.monotonicMs());
   }
 
-  /** How long ago the node saw the oldest end that it has not reached yet. */
+  /** The node's lag in time: for how long it has known of records that it has not applied yet. */
   get lagMs(): number {
     return this.#lag.ms(this.#clock.monotonicMs());
   }
 
-  /** When memory last held all records of the topic, in milliseconds since the epoch. It is computed back from the current wall-clock time. */
+  /** When memory last held all records of the topic, in milliseconds since the epoch. It is the current time minus the time that has elapsed since. */
   get caughtUpAtMs(): number {
     const caughtUp = this.#caughtUp;
     const isLater = caughtUp !== undefined && caughtUp.monotonicMs >= this.#openedAt.monotonicMs;
@@ -178,7 +178,7 @@ export class Lineage {
 
   /** Moves the partition's position forward to `position`. Returns false if it was there or further already. */
   advance(partition: number, position: number, leaderEpoch: number): boolean {
-    // Update the leader epoch even if the position stays. Own writes are applied without an epoch, and the reader supplies it later.
+    // Update the leader epoch even if the position does not move. This node's own writes are applied without an epoch, which arrives when they are fetched.
     this.#leaderEpochs[partition] = Math.max(leaderEpoch, this.#leaderEpochs[partition] ?? -1);
     if (position <= (this.#positions[partition] ?? 0)) return false;
     this.#positions[partition] = position;
@@ -194,8 +194,8 @@ export class Lineage {
       this.#lag.advance(partition, this.#positions[partition] ?? 0);
     }
     if (this.#catchUp.done && this.#lag.ms(at.monotonicMs) === 0) {
-      // The node has reached all ends of earlier checks. If it has also reached the new ends, memory is complete as of this check. Otherwise, memory
-      // is complete as of the previous check.
+      // The node has reached the ends that earlier checks reported. If it has also reached `ends`, memory was complete at the time of this check. Otherwise,
+      // it was complete at the time of the previous check.
       const isAtEnd = ends.every(({ partition, end }) => end <= (this.#positions[partition] ?? 0));
       const completeAt = isAtEnd ? at : this.#sightedAt;
       if (completeAt !== undefined) this.#caughtUp = { ...completeAt, positions: [...this.#positions] };
@@ -209,8 +209,8 @@ export class Lineage {
   }
 
   /**
-   * Returns the reason if memory may hold keys that have since been deleted, and otherwise undefined. A node that was behind for longer than the
-   * topic keeps tombstones may have missed some, even if it has caught up since. `ends` has the end of each partition.
+   * Checks whether the node may have missed deletions. Returns the reason to read the topic again, or undefined. A node that was behind for longer than
+   * the topic keeps tombstones may have missed some, even if it has caught up since. `ends` has the end of each partition.
    */
   cutOff(ends: readonly number[]): string | undefined {
     if (this.#caughtUp === undefined || !this.isOutOfTouch) return undefined;
@@ -243,7 +243,7 @@ export class Lineage {
     return this.landmarks?.toText(this.#newestMs);
   }
 
-  /** Whether to take witnesses: the topic has no id, and has been read to its end. */
+  /** Whether to collect `Witness` values, which detect that the topic was recreated. It is true once a topic without an id has been read to its end. */
   get takesWitnesses(): boolean {
     return this.topic.topicId === undefined && this.#catchUp.done;
   }
@@ -253,14 +253,17 @@ export class Lineage {
   }
 
   /**
-   * The time to use for each partition's witness: one millisecond after its newest record. It is undefined for a partition without records. The first
-   * offset since that time lies after all records that have been read.
+   * The timestamp for each partition's next `Witness`, or undefined for a partition without records. It is one millisecond after the newest record, so the
+   * first offset at or after that time lies beyond all records that have been read.
    */
   get witnessTimesMs(): (number | undefined)[] {
     return this.#newestMs.map((newestMs) => (newestMs < 0 ? undefined : newestMs + 1));
   }
 
-  /** Stores a witness for each partition: its time in `timesMs`, and the first offset since that time in `offsets`. */
+  /**
+   * Stores a `Witness` for each partition, to detect later that the topic was recreated. `offsets` has the first offset at
+   * or after each time in `timesMs`.
+   */
   witness(timesMs: readonly (number | undefined)[], offsets: readonly (number | undefined)[]): void {
     this.#witnesses = timesMs.map((timestampMs, partition) =>
       timestampMs === undefined ? undefined : { timestampMs, offset: offsets[partition] ?? 0 },

@@ -19,8 +19,8 @@ export interface TopicFinderOptions {
   /** Selects the partitions to read. The others count as empty. By default, all are read. */
   readonly reads?: ((partition: number) => boolean) | undefined;
   /**
-   * A callback that raises the first offsets in `ends`, so that only a part of the topic is read. If it is set, the follower does not warn about the
-   * topic's settings.
+   * A callback that makes the follower skip the beginning of each partition, by returning `ends` with higher `earliest` offsets. If it is set, the
+   * follower does not warn about the topic's settings.
    */
   readonly narrow?: ((ends: readonly PartitionEnds[]) => Promise<readonly PartitionEnds[]>) | undefined;
   readonly memory: TopicMemory;
@@ -50,8 +50,8 @@ export class TopicFinder {
   }
 
   /**
-   * Finds or creates the topic, and retries with growing pauses. Returns undefined once stopped. It calls `meanwhile` after an attempt if Kafka is
-   * unavailable, or if the topic is missing and only a snapshot has its data.
+   * Finds or creates the topic, and retries with growing pauses. Returns undefined once stopped. It calls `meanwhile` between attempts in two cases: Kafka
+   * is unavailable, or the topic is missing and only a snapshot has its data.
    */
   async find(mayCreate: boolean, isFirst: boolean, meanwhile: () => Promise<void>): Promise<Opening | undefined> {
     const { log, memory, settings, whyNotCreate, clock, logger } = this.#options;
@@ -69,11 +69,11 @@ export class TopicFinder {
           await pause(clock, waitMs, signal);
           continue;
         }
-        // Ask for the ends after `whyWait`, so that they include all records that it waited for.
+        // Ask for the ends only after `whyWait` has allowed the start, so that they include all records that were written during the wait.
         const found = await unlessAborted(this.#describeWithEnds(), signal);
         if (signal.aborted) break;
         this.logAnswers = true;
-        // The topic was created or deleted since `whyWait` answered, so ask `whyWait` again.
+        // If the topic was created or deleted after `whyWait` was asked, its answer is out of date, so ask again.
         if (whyWait !== undefined && exists !== (found !== undefined)) continue;
         if (found !== undefined) {
           this.available();
@@ -113,8 +113,8 @@ export class TopicFinder {
   }
 
   /**
-   * Returns `ends` after double-checking each end that is below its position. The second look-up has the replicas confirm the leader, because a
-   * leader that was replaced without knowing it reports an outdated end.
+   * Returns `ends`, but first asks again for each end that lies below the offset in `positions`. The second request has the replicas confirm the leader,
+   * because a leader that was replaced without knowing it reports an outdated end.
    */
   async confirmed(ends: readonly PartitionEnds[], positions: readonly number[]): Promise<readonly PartitionEnds[]> {
     const isShort = ({ partition, end }: PartitionEnds): boolean => end < (positions[partition] ?? 0);
@@ -124,7 +124,7 @@ export class TopicFinder {
     return ends.map((each) => (isShort(each) ? { ...each, end: latest[each.partition] ?? each.end } : each));
   }
 
-  /** Logs an outage. It warns once, however long the outage lasts. */
+  /** Logs that Kafka or the topic is unavailable. Only the first call of an outage logs a warning, and later calls log at the debug level. */
   unavailable(what: 'Kafka' | 'the topic', why: string): void {
     const { log, logger } = this.#options;
     const line = `${what} is not available: ${why}`;

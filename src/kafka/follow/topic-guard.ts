@@ -25,7 +25,7 @@ export interface KnownTopic {
 export interface FoundTopic {
   readonly description: TopicDescription | undefined;
   readonly ends: readonly PartitionEnds[];
-  /** For each known witness, the first offset since its time. */
+  /** Kafka's current answer for each stored `Witness`: the partition's first offset at or after the witness's timestamp. */
   readonly witnessOffsets: readonly (number | undefined)[];
 }
 
@@ -36,11 +36,11 @@ export type Verdict =
   /** Only a person can fix the topic. */
   | { readonly kind: 'refuse'; readonly reason: string };
 
-/** The requirements of a reader for its topic. By default, the topic must be compacted and keep its beginning. */
+/** What a reader requires of its topic. By default, the topic must be compacted, and Kafka must not delete its oldest records. */
 export interface TopicNeeds {
   /** Whether the topic must be a journal, which keeps all its records. */
   readonly isJournal?: boolean | undefined;
-  /** The rule for topics that delete old records. It is set if the reader is a table that drops such records from memory too. */
+  /** Says whether Kafka may delete the topic's old records. It is set only for a table that can drop those records from memory too. */
   readonly retention?: RetentionRule | undefined;
 }
 
@@ -187,7 +187,7 @@ export function inspectTopic(
     if (end < position) return rebuild(`partition ${partition} ends at offset ${end} and was read up to ${position}`);
     if (needs.retention !== undefined) continue;
     if (earliest > position) return rebuild(`partition ${partition} begins at offset ${earliest}, after ${position}`);
-    // The nodes that follow a journal have applied the deleted records and keep their effect, so they need no rebuild.
+    // Deleting a journal's old records needs no rebuild, because the node has applied them already and keeps their effect.
     if (!needs.isJournal && earliest > (logStarts[partition] ?? earliest)) {
       return rebuild(`the records of partition ${partition} before offset ${earliest} were deleted`);
     }

@@ -6,8 +6,8 @@ export interface TopicMemory {
   /** Fills memory from a usable snapshot. Returns undefined if memory stays empty, and the topic must be read from its beginning. */
   resume?(opening: Opening, signal: AbortSignal): Promise<ResumePoint | undefined>;
   /**
-   * Fills memory from a snapshot if Kafka does not answer at the start. Returns the state of the topic at the time of the snapshot. `resume` is
-   * called later, and decides whether memory may stay.
+   * Fills memory from a snapshot if Kafka does not answer at the start. Returns the state of the topic at the time of the snapshot. Once Kafka answers,
+   * `resume` is called, and decides whether the loaded data can be kept.
    */
   resumeEarly?(signal: AbortSignal): Promise<(Opening & { readonly resumed: ResumePoint }) | undefined>;
   /**
@@ -27,8 +27,8 @@ export interface TopicMemory {
   /** Called when all records have been applied that the topic held when reading started. */
   caughtUp?(): void;
   /**
-   * Drops the records before `starts` from memory, because Kafka has deleted them. Then it calls `lineage.droppedBefore`, unless the lineage has
-   * ended meanwhile. Never rejects. This method is required if `FollowerOptions.retention` is set.
+   * Drops the records before the offsets in `starts` from memory, because Kafka has deleted them. Afterwards it must call `lineage.droppedBefore`, but
+   * only if that lineage is still in use. Never rejects. This method is required if `FollowerOptions.retention` is set.
    */
   dropBefore?(starts: readonly number[], lineage: Lineage): Promise<void>;
   /** Drops everything from memory, because the topic was replaced or has lost records. */

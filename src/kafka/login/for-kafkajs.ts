@@ -38,8 +38,8 @@ prototype.authenticate = async function (this: Authenticator) {
     await connection.disconnect();
     throw asKafkajsError(error as Error, isRepeat);
   }
-  // Move the next login earlier. By default, kafkajs logs in again for each request in the last 10 s of a session, but a broker allows only one login
-  // a second.
+  // Make kafkajs log in again after the fraction `lifetimeUsed` of the session. By default, it logs in again for each request in the last 10 s of a session,
+  // but a broker allows only one login a second.
   connection.reauthenticationThreshold = Math.ceil(Number(this.sessionLifetime) * (1 - lifetimeUsed));
 };
 

@@ -28,7 +28,10 @@ export class BufferPool {
     return this.#idleBytes;
   }
 
-  /** Returns an idle buffer of length `bytes`. If the pool has none of that size, it allocates a buffer of length `newBytes`. The content is arbitrary. */
+  /**
+   * Returns a pooled buffer of length `bytes` if one is idle. Otherwise, it allocates one of length `newBytes`, which may be
+   * less. The content is arbitrary.
+   */
   take(bytes: number, newBytes = bytes): Buffer {
     const size = sizeFor(bytes);
     const index = this.#idle.findLastIndex((buffer) => buffer.length === size);

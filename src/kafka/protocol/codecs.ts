@@ -122,7 +122,7 @@ const skippableMagics = { first: 0x184d2a50, last: 0x184d2a5f };
 
 const lz4Magic = 0x184d2204;
 const lz4WindowBytes = 64 * 1024;
-/** The highest possible ratio of an LZ4 block's decompressed size to its compressed size. A match needs one byte of input for every 255 bytes of output. */
+/** An LZ4 block decompresses to at most this many times its size, because each byte of input can add at most 255 bytes of output. */
 const lz4MaxGrowth = 255;
 
 function decompressLz4(compressed: Buffer, maxBytes: number): Buffer {
@@ -198,7 +198,7 @@ const zstdDecoder = new ZSTDDecoder();
 async function decompressZstd(compressed: Buffer, maxBytes: number): Promise<Buffer> {
   const possibleBytes = possibleZstdBytes(compressed, maxBytes);
   if (possibleBytes === 0) return Buffer.alloc(0);
-  // Leave room for one block more than allowed, to tell a damaged frame from one that is too large.
+  // Allow one block more than `maxBytes`. The decoder gives no reason for a failure, and the extra room tells a damaged frame from one that is too large.
   const roomBytes = Math.min(possibleBytes, maxBytes + zstdMaxBlockBytes);
   if (compressed.length + roomBytes > zstdMemoryBytes) throw tooLarge('zstd', zstdMemoryBytes);
 
@@ -247,7 +247,7 @@ function possibleZstdFrameBytes(input: Cursor, maxBytes: number): number {
     bytes += type === 2 ? zstdMaxBlockBytes : size;
   }
   input.take(checksumBytes);
-  // Ignore a declared size of 0. Otherwise, the frame would be neither decoded nor verified.
+  // Ignore a declared size of 0. If it were returned, the caller would take the frame as empty without decoding or verifying it.
   return declaredBytes === 0 ? bytes : Math.min(bytes, declaredBytes);
 }
 

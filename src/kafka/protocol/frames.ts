@@ -4,9 +4,9 @@ import { includesVersion, type Message, type MessageInput, type MessageValue } f
 import { TooLargeError, WireError, WireReader, WireWriter } from './wire.ts';
 
 const lengthBytes = 4;
-/** The least number of bytes by which the buffer grows for the next read. A smaller step would mean a system call for every few bytes. */
+/** The buffer grows by at least this many bytes before a read from the socket. Smaller steps would mean a system call for every few bytes. */
 const roomBytesMin = 64 * 1024;
-/** The smallest length that results if printable text, such as an HTTP request, is misread as a frame's length field. */
+/** Printable text, such as an HTTP request, gives at least this number if it is misread as a frame's length. Such a length indicates another protocol. */
 const textLengthMin = 0x2000_0000;
 const noBytes = Buffer.alloc(0);
 
@@ -95,7 +95,8 @@ export class FrameReader {
   }
 
   #grow(bytesMin: number): void {
-    // Each growth leaves garbage, so allocate the whole frame once an eighth of it is needed. The system provides memory only when it is written to.
+    // Once an eighth of the frame is needed, allocate all of it, because each further step would leave a buffer as garbage. The unused part costs nothing yet:
+    // the operating system provides memory only when it is written to.
     const isLast = bytesMin * 8 >= this.#neededBytes;
     const bytes = isLast ? this.#neededBytes : Math.max(bytesMin, this.#held.length * 2);
     const larger = this.#pool?.take(this.#neededBytes, bytes) ?? Buffer.allocUnsafe(bytes);
@@ -135,8 +136,8 @@ export function readRequestHeader(frame: Buffer, requestOf: (apiKey: number) => 
   const length = reader.int16();
   if (length < -1) throw new WireError(`a client id has a length of ${length}`);
   const clientId = length === -1 ? '' : reader.text(length);
-  // Skip the tagged fields only in a known version, because the header of an unknown version may differ. In an unknown version only ApiVersions is
-  // answered, and its body is not needed.
+  // Skip the header's tagged fields only if the version is known, because other versions may have a different header. `bodyStart` may then be wrong. That is
+  // harmless: only ApiVersions is answered in an unknown version, and its body is not needed.
   if (includesVersion(message.versions, version) && includesVersion(message.flexible, version)) skipTags(reader);
   return { apiKey, version, correlationId, clientId, bodyStart: reader.at };
 }

@@ -204,10 +204,10 @@ export function writeInt64(buffer: Buffer, value: number, at: number): void {
 /** Writes Kafka's primitive types into a growing buffer. */
 export class WireWriter {
   #buffer: Buffer;
-  /** `#at` is the end of the written bytes. `#partStart` is the start of the bytes that belong to no part yet. */
+  /** `#at` is where the next byte is written in `#buffer`. The bytes from `#partStart` up to `#at` have not been added to `#parts` yet. */
   #at = 0;
   #partStart = 0;
-  /** Complete parts, in order. Large buffers are not copied. */
+  /** The finished pieces of the output, in order. A large buffer from `sharedBytes` becomes a piece of its own, so that it need not be copied. */
   readonly #parts: Buffer[] = [];
   #partBytes = 0;
 
@@ -346,7 +346,7 @@ export class WireWriter {
     return at;
   }
 
-  /** Switches to a larger buffer, and copies only the bytes that belong to no part yet. Returns where to write. */
+  /** Switches to a larger buffer with room for `bytes` more bytes, and returns where to write them. It copies only the bytes that are not in `#parts` yet. */
   #replace(bytes: number): number {
     const unfinished = this.#at - this.#partStart;
     const larger = Buffer.allocUnsafe(Math.max(unfinished + bytes, this.#buffer.length * 2));

@@ -2,9 +2,9 @@ import { excessiveHeaders, type RecordHeaders, type RecordSlices, wholeBatch } f
 import { type BatchHeader, headerBytesMax } from '../protocol/record-batch.ts';
 import { WireError, WireReader } from '../protocol/wire.ts';
 
-/** The most records in a slice. Columns of this size stay in a processor's cache. */
+/** The most records in one `RecordSlices`. Larger batches are split. Arrays of this length stay in a processor's cache. */
 export const { recordsMax: sliceRecordsMax } = wholeBatch;
-/** A slice ends once the headers of its records add up to this size. The limit exists because headers take much longer to parse than other bytes. */
+/** A batch is also split once the headers of a `RecordSlices` add up to this size, because headers take much longer to parse than other bytes. */
 const { headerBytesMax: sliceHeaderBytesMax } = wholeBatch;
 
 const noBytes = Buffer.alloc(0);
@@ -124,7 +124,7 @@ export class BatchColumns {
     let headerBytes = 0;
     while (left > 0 && count < sliceRecordsMax && headerBytes < sliceHeaderBytesMax) {
       left -= 1;
-      // Zigzag encoding stores twice the value, or twice its complement plus one. Check the bounds first, because a read beyond them is slow.
+      // Read the record's length, a zigzag varint: `2n` stands for `n`, and `2n + 1` for `-n - 1`. Check the bounds first, because a read beyond them is slow.
       let raw = at < bytesEnd ? bytes[at]! : 0x80;
       if (raw < 0x80) at += 1;
       else if (at + 1 < bytesEnd && bytes[at + 1]! < 0x80) {

@@ -38,9 +38,9 @@ export interface FetchContext {
   readonly signal: AbortSignal;
   /** Makes the reader look up the leaders again, because one may have changed. */
   readonly seekLeaders: () => void;
-  /** Called when a partition's leader answers after earlier misses. */
+  /** Called when a partition's leader answers after earlier attempts had failed to reach it. */
   readonly foundLeader: () => void;
-  /** Called when a loop has released a partition that another loop may now fetch. */
+  /** Called when a loop has stopped working on a partition, so that the loop of another broker may now fetch it. */
   readonly released: () => void;
   readonly fetched: (nodeId: number, bytes: number) => void;
   readonly failed: () => void;
@@ -78,13 +78,16 @@ const fetchTimeoutMs = 30_000;
 /** The last version of Fetch that identifies topics by name. Later versions use ids (KIP-516). */
 const byNameVersionMax = 12;
 const throttleMsMax = 30_000;
-/** The least time between empty Fetches, in case a broker answers at once instead of waiting for records. */
+/** The least time between empty Fetches, in case a broker answers immediately instead of waiting for records. */
 const idlePauseMs = 50;
-/** The pause after an answer that holds only this process's own batches. It lets more batches collect, because one Fetch for each would double their cost. */
+/**
+ * The pause after a response that holds only batches that this process wrote. It lets more of them collect, because one Fetch for each batch
+ * would double the cost of a write.
+ */
 const ownPauseMs = 5;
-/** An outage is logged only after this many attempts in a row have missed the partition's leader, because leader changes are routine. */
+/** An outage is logged only after this many attempts in a row have failed to reach the partition's leader, because leader changes are routine. */
 const missesMin = 3;
-/** How long a Fetch from a follower may go unanswered. After that, the Fetch is abandoned as soon as one of its partitions moves to another broker. */
+/** After a follower has left a Fetch unanswered for this long, the loop abandons the Fetch as soon as one of its partitions is moved to another broker. */
 const followerPatienceMs = 1_500;
 const lookAgainMs = 100;
 const consumerReplicaId = -1;
@@ -134,7 +137,7 @@ export class FetchLoop {
   #wake: AbortController | undefined;
   #wakes = 0;
   #isOver = false;
-  /** Whether the latest Fetch failed. While it is true, delivering the records of the previous Fetch does not count as the end of the outage. */
+  /** Whether the latest Fetch failed. It keeps the loop from reporting a recovery while it is only delivering records from an earlier Fetch. */
   #isFailing = false;
   /** No request is sent before this time, by the monotonic clock. */
   #notBeforeMs = Number.NEGATIVE_INFINITY;
@@ -316,7 +319,7 @@ export class FetchLoop {
     throw kafkaErrorOf(errorCode, `broker ${this.#nodeId} answered ${nameOf(errorCode)}`);
   }
 
-  /** Waits for `answer`. Rejects if the answer is overdue and one of its partitions has moved to another broker. */
+  /** Waits for this broker's `answer`. Rejects if the answer is overdue and one of the requested partitions is now to be read from another broker. */
   #fromSource<T>(answer: Promise<T>, { cursors, partitions }: Selection = selectionOf(this.#concerned())): Promise<T> {
     const { brokers, topic, clock } = this.#context;
     const nodeId = this.#nodeId;
@@ -341,7 +344,7 @@ export class FetchLoop {
     return source === this.#nodeId && (holder === undefined || holder === this) && readyAtMs <= nowMs;
   }
 
-  /** Returns the partitions to fetch now, or undefined if epochs must be checked first. It allocates nothing while the partitions stay the same. */
+  /** Returns the partitions to fetch now, or undefined if `#checkEpochs` must run first. It reuses its last result if the partitions are the same. */
   #select({ skipsUnchecked = false } = {}): Selection | undefined {
     const nowMs = this.#context.clock.monotonicMs();
     const { cursors } = this.#selected;
@@ -364,7 +367,7 @@ export class FetchLoop {
   async #checkEpochs(): Promise<void> {
     const { brokers, topic, clock, lost } = this.#context;
     const nowMs = clock.monotonicMs();
-    // Skip partitions that are being delivered, because their positions are not final yet.
+    // Skip partitions whose records are still being passed to the handler, because their positions are about to change.
     const unchecked = this.#cursors.filter(
       (cursor) => this.#isFree(cursor, nowMs) && cursor.isUnchecked && !this.#delivering.members.has(cursor),
     );
@@ -383,7 +386,7 @@ export class FetchLoop {
     let turnSinceMs = clock.monotonicMs();
     const responses = held.answer.responses.filter((each) => each.topic === topic || each.topicId === topicId());
     const answers = responses.length === 1 ? responses[0]!.partitions : responses.flatMap((each) => each.partitions);
-    // Find the partition that is guaranteed a whole batch. Within a session, the broker chooses the order, so it is the first one with records.
+    // Kafka guarantees a whole batch only to the first partition of a Fetch. In a fetch session the broker picks the order, so take the first with records.
     const first = isIncremental
       ? answers.find(({ records }) => records?.length)?.partitionIndex
       : selection.partitions[0];
@@ -422,7 +425,8 @@ export class FetchLoop {
 
   #redirected({ cursor, leaderEpoch }: Asked, follower: number): void {
     this.#recovered(cursor);
-    // Ignore the redirect if there was an election since the request. The new leader must first confirm what was read, and then names a follower itself.
+    // Ignore the redirect if there was an election since the request. The new leader must first confirm that it has the records that were read
+    // so far, and then names a follower itself.
     const isCurrent = cursor.leader === this.#nodeId && cursor.leaderEpoch === leaderEpoch;
     if (isCurrent && follower !== this.#nodeId) this.#context.near.follow(cursor, follower);
   }
@@ -441,12 +445,12 @@ export class FetchLoop {
     let found = fetchedBatches(bytes, fromOffset);
     const brings = found.count > 0 || found.fault !== undefined;
     if (!brings && bytes.length > 0 && (isFirst || !found.isCut)) {
-      // Treat this as a fault. A broker must not send only old batches, and must give the first partition at least one whole batch (KIP-74).
+      // Report an unreadable batch. A broker must not send only batches that were read already, and must give the first partition a whole batch (KIP-74).
       const detail = found.isCut ? 'the broker sent only a part of it' : 'the broker sent only records before it';
       found = { ...found, fault: { reason: 'format', offset: fromOffset, detail } };
     }
     if (found.count === 0 && found.fault === undefined) {
-      // A partial batch means that the other partitions left no room in the answer.
+      // Only a part of a batch came, because other partitions filled the response. A later Fetch gets the batch.
       if (bytes.length > 0) return;
       this.#recovered(cursor);
       if (fromOffset < end) stalls.note(cursor);

@@ -17,7 +17,7 @@ export interface EmptyRange {
 }
 
 const topicResource = 2;
-/** The first versions of ListOffsets that support these entries of `places`. */
+/** The first version of the ListOffsets request that can ask for the newest record, and for the first offset on the broker's own disk. */
 const versionsMin = { newest: 7, earliestLocal: 8 } as const;
 /** The topic settings that turn tiered storage on. */
 const tieringSettings = ['remote.storage.enable', 'confluent.tier.enable', 'redpanda.remote.read'];
@@ -26,15 +26,15 @@ export interface GapOptions {
   /** Sends a Fetch of uncommitted records at the range's offset. Returns the offset at which its first batch begins, if it brings one. */
   readonly nextBatchOffset: () => Promise<number | undefined>;
   /**
-   * Whether Fetches of the range have been empty for a long time. If so, a gap is also considered in a topic that is neither compacted nor tiered,
-   * because the topic may have been compacted in the past.
+   * Whether Fetches of the range have been empty for a long time. Only then can the range count as a gap in a topic that is neither compacted nor tiered.
+   * Such a topic may have been compacted in the past.
    */
   readonly hasWaited?: boolean;
 }
 
 /**
- * Whether the range really has no batch. Providers store old records in different ways, so this checks three signs that records exist: the topic's
- * settings, the first local offset, and the offset of the newest record.
+ * Whether the range is a real gap that the reader may skip, and not records that Kafka has yet to send. Providers store old records in different ways, so
+ * this checks three signs that records exist: the topic's settings, the first offset on the broker's own disk, and the offset of the newest record.
  */
 export async function isGap(
   brokers: Brokers,
@@ -52,12 +52,12 @@ export async function isGap(
   if (offset < (await offsetOf('earliestLocal'))) return false;
   const newest = await offsetOf('newest');
   if (newest < end) return newest < offset;
-  // The newest record lies beyond the range: it has just arrived, or is in an open transaction. So a Fetch must bring a batch, and its offset shows
-  // whether the range is empty.
+  // The newest record lies after the range, because it has just arrived or is in an open transaction. So a Fetch must return a batch. The range is a gap if
+  // that batch begins at or after the range's end.
   return ((await nextBatchOffset()) ?? offset) >= end;
 }
 
-/** Returns a message for a range whose records exist but that Kafka does not send. It says why and what to do, and has no period at its end. */
+/** Returns the message for users when Kafka does not send records that exist. It gives the likely cause and what to do, and has no final period. */
 export function withheldText({ topic, led, offset, end }: EmptyRange): string {
   return (
     `Kafka sends no records from offset ${offset} of partition ${led.partition} of topic "${topic}", which ends at offset ${end}. ` +

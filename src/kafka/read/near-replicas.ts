@@ -10,7 +10,7 @@ export interface NearReplicasOptions {
   readonly brokers: Brokers;
   readonly topic: string;
   readonly rack: string | undefined;
-  /** The purpose of the reader's connections. Connections that check followers use it as a prefix of their own purpose, so they close with the reader's. */
+  /** The `Purpose` that labels the reader's connections. The labels of connections that check followers begin with it, so that both kinds close together. */
   readonly connection: `fetch ${string}`;
   readonly cursors: readonly PartitionCursor[];
   /** Called when a partition has to be fetched from another broker. */
@@ -21,7 +21,7 @@ export interface NearReplicasOptions {
   readonly signal: AbortSignal;
 }
 
-/** A partition's end at its leader, and the reader's position at that moment. The next check compares the follower with it. */
+/** The offset that a healthy follower must reach by the next check: the partition's `end` at its leader. `position` is where the reader was at that time. */
 interface Mark {
   readonly cursor: PartitionCursor;
   readonly leaderEpoch: number;
@@ -62,8 +62,8 @@ export class NearReplicas {
   }
 
   /**
-   * Returns the rack to send in a Fetch of these partitions. It is empty if one of the partitions has a failed follower. If the rack were sent, the
-   * leader would redirect to that follower again instead of sending records.
+   * Returns the rack to send in a Fetch of these partitions. Returns "" if one of them has a failed follower, because a leader that is told the rack would
+   * redirect the reader to that follower again instead of sending records.
    */
   rackFor(cursors: readonly PartitionCursor[]): string {
     const avoids = this.#failures.size > 0 && cursors.some((cursor) => this.#failures.has(cursor));
@@ -81,7 +81,7 @@ export class NearReplicas {
     moved();
   }
 
-  /** Whether the reader has stopped fetching the partition from this follower because of a fault. `leave` has logged that fault already. */
+  /** Whether the reader has given up on this follower for the partition because of a fault. If so, the fault has been logged already. */
   hasLeft(cursor: PartitionCursor, nodeId: number): boolean {
     return cursor.leader !== nodeId && this.#failures.get(cursor)?.nodeId === nodeId;
   }
@@ -124,12 +124,15 @@ export class NearReplicas {
     }
   }
 
-  /** Returns the follower that must be checked against the mark, or undefined if no check is needed. */
+  /**
+   * Returns the node id of the follower to test against the leader's end: the one in use if the reader has not reached that end, or a failed one that is
+   * due for a retry. Returns undefined if no test is needed.
+   */
   #followerToCheck({ cursor, leaderEpoch, end }: Mark): number | undefined {
     if (leaderEpoch !== cursor.leaderEpoch) return undefined;
     if (cursor.follower !== undefined && cursor.position < end) return cursor.follower;
     const failure = this.#failures.get(cursor);
-    // If even the leader cannot deliver a batch, do not retry the follower: the reader would only alternate between the two.
+    // Do not retry a failed follower while the next batch is unreadable at the leader too. The reader would only alternate between the two brokers.
     if (failure === undefined || cursor.unreadable !== undefined) return undefined;
     return failure.retryAtMs <= this.#options.clock.monotonicMs() ? failure.nodeId : undefined;
   }
@@ -149,13 +152,13 @@ export class NearReplicas {
     logger.info(`reading topic "${topic}" from the nearest replicas again`);
   }
 
-  /** Asks the leaders for the ends of all partitions that have a follower, whether healthy or failed. */
+  /** Collects the offsets that followers must reach by the next check. It asks the leaders for the end of each partition with a healthy or failed follower. */
   async #mark(): Promise<Mark[]> {
     const { cursors, clock, seekLeaders } = this.#options;
     const watched = cursors.filter((cursor) => cursor.follower !== undefined || this.#failures.has(cursor));
     const asked = [...byBroker(watched, ({ leader }) => leader)].map(async ([leader, led]) => {
       const marks = await withDeadline(this.#marksAt(leader, led), answerWithinMs, clock).catch(() => undefined);
-      // Look up the leaders again, because a follower that is cut off does not notice an election.
+      // A leader that did not answer may have been replaced. Look up the leaders again, because a disconnected follower would not report the election.
       if (marks?.length !== led.length) seekLeaders();
       return marks ?? [];
     });
@@ -187,8 +190,8 @@ export class NearReplicas {
       if (answered === undefined) throw new Error(`it did not answer within ${answerWithinMs} ms`);
       faults = answered;
     } catch (error) {
-      // The check itself failed. Blame the follower only for partitions that made no progress. Do not blame it during a throttle, which delays the
-      // leader too.
+      // The check got no result. Count that as the follower's fault only for partitions in which the reader has made no progress. Do not count it at all while
+      // Kafka throttles reads, because reading from the leader would be just as slow.
       if (this.#options.brokers.throttles.current(['reads']) !== undefined) return;
       const stalled = marks.filter(({ cursor, position }) => cursor.position === position);
       faults = new Map(stalled.map((mark) => [mark, (error as Error).message]));

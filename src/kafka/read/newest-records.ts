@@ -40,7 +40,7 @@ const partitionsMax = 8;
 const valuesMax = 200;
 const bytesMax = 16 * 1024 * 1024;
 const readWithinMs = 15_000;
-/** If the end of the log has only tombstones and aborted records, a second read covers this many times as many offsets. */
+/** If the first read finds only tombstones and aborted records, a second read goes back further from the end, by this factor. */
 const widening = 50;
 
 /** Reads a few of the newest records of the largest partitions, without a consumer group. Returns undefined if the topic does not exist. */
@@ -56,7 +56,7 @@ export async function newestRecords(options: SampleOptions): Promise<TopicSample
   const share = Math.ceil(valuesMax / chosen.length);
   let tails = await readTails(options, description, chosen, share, share);
   if (tails.isCut) {
-    // Large records filled the sample before the newest ones were read, so read again with fewer offsets.
+    // The read hit its size limit before it reached the newest records, so read again, starting closer to the end.
     const fewer = Math.ceil(tails.records.length / chosen.length / 2);
     const newest = await readTails(options, description, chosen, fewer, fewer);
     if (newest.records.some(({ value }) => value !== null)) tails = newest;

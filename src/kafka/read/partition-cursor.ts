@@ -6,7 +6,10 @@ export class PartitionCursor {
   readonly partition: number;
   /** The next offset to deliver. */
   position: number;
-  /** All records below this offset have been read. It is beyond `position` after a start from a snapshot. */
+  /**
+   * The offset up to which memory may already hold records. It can be beyond `position` after a start from a snapshot that was
+   * written while reading went on.
+   */
   knownTo: number;
   /** The leader epoch of the last record below `knownTo`, or -1 if it is unknown. */
   readEpoch: number;
@@ -44,7 +47,7 @@ export class PartitionCursor {
   }
 
   ledBy(leader: number, leaderEpoch: number): void {
-    // Only the leader can confirm what was read, so reading goes back to it after each election.
+    // After an election, read from the leader again, because only it can confirm that the records that were read so far still exist.
     if (leaderEpoch !== this.leaderEpoch || leader !== this.leader) this.follower = undefined;
     if (leaderEpoch !== this.leaderEpoch && this.readEpoch >= 0) this.isUnchecked = true;
     this.leader = leader;
@@ -53,7 +56,7 @@ export class PartitionCursor {
 
   moved(position: number, readEpoch: number): void {
     this.position = position;
-    // Keep `knownTo` and `readEpoch` while records below `knownTo` are read again, because these records may have an older epoch.
+    // Records below `knownTo` are being read for the second time. Do not take their leader epoch, which may be older than `readEpoch`.
     if (position < this.knownTo) return;
     this.knownTo = position;
     if (readEpoch >= 0) this.readEpoch = readEpoch;

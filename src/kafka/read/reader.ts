@@ -38,9 +38,9 @@ export interface TopicReaderOptions {
 
 /** The counters that the successive readers of one topic share. */
 export class ReaderStats {
-  /** Fetches that a broker did not answer. */
+  /** How often fetching failed and had to start again, usually because a broker did not answer. */
   restarts = 0;
-  /** Fetches of an offset that the partition does not have. */
+  /** How many Fetches asked for an offset that the partition does not have. */
   disturbances = 0;
   fetches = 0;
   fetchedBytes = 0;
@@ -69,7 +69,7 @@ export class TopicReader implements LogReader {
   readonly #cursors: PartitionCursor[];
   /** The number of partitions of the topic, including those that are not read. */
   #partitions = 0;
-  /** Aborted when the reader is stopped, or the topic is not the one that was read. */
+  /** Aborted when the reader is stopped, or when it finds that the topic was recreated or has lost records. */
   readonly #ending = new AbortController();
   readonly #context: FetchContext;
   readonly #outages: OutageLog;
@@ -155,7 +155,7 @@ export class TopicReader implements LogReader {
     this.#search.abort();
   }
 
-  /** Creates cursors for the next partitions of the topic, skipping those whose entry in `from` is undefined. Adds all entries to `#partitions`. */
+  /** Creates the cursors for additional partitions, which are numbered from `#partitions` on. An undefined entry in `from` gets a number but no cursor. */
   #cursorsFor(from: readonly (ReadFrom | undefined)[]): PartitionCursor[] {
     const first = this.#partitions;
     this.#partitions += from.length;

@@ -44,7 +44,10 @@ export interface FetchOptions {
 const byNameVersionMax = 12;
 export const unpackedBytesMax = 128 * 1024 * 1024;
 const sentWithinMs = 8_000;
-/** How long a repeated Fetch lets the broker wait. Some versions of Kafka wait for their remote store only as long as the Fetch allows. */
+/**
+ * How long the broker may wait for records when an empty Fetch is retried. With tiered storage, some versions of Kafka give up on the remote store after
+ * the time that the Fetch allows.
+ */
 const remoteWaitMs = 2_000;
 
 /** Returns the partition's end from a Fetch response: the last stable offset for `read_committed` if the broker reports one, or else the high watermark. */
@@ -55,14 +58,14 @@ export function endOf(
   return isolation === 'read_committed' && lastStableOffset >= 0 ? lastStableOffset : highWatermark;
 }
 
-/** Sends one Fetch. An empty result does not show that there are no records: use `nextBatches` to find that out. */
+/** Sends one Fetch and returns its batches. The result may be empty although records exist. `nextBatches` can tell the two cases apart. */
 export async function batchesAt(
   brokers: Brokers,
   { topic, partition, offset }: Place,
   { bytesMax = 1024 * 1024, isolation = 'read_uncommitted', waitMs = 0 }: FetchOptions = {},
 ): Promise<Fetched> {
   const isolationLevel = Number(isolation === 'read_committed');
-  // Use separate connections, so that long searches and waits do not hold up the writes that wait for a record's headers.
+  // Slow Fetches get a connection of their own, so that they do not delay the quick ones by which writes look up a record's headers.
   const purpose = isolation === 'read_committed' || waitMs > 0 ? 'fetch old records' : 'fetch single records';
   const metadata = brokers.known(topic) ?? (await brokers.metadata(topic));
   try {

@@ -33,7 +33,7 @@ const reportAfterMs = 30_000;
  */
 export class Stalls {
   readonly #options: StallsOptions;
-  /** The stalled partitions. The one that was examined longest ago is first. */
+  /** The stalled partitions, in the order in which they will be checked for a gap. A partition moves to the end when it is checked. */
   readonly #stalls = new Map<PartitionCursor, Stall>();
   #isWatching = false;
   #hasReported = false;
@@ -66,7 +66,7 @@ export class Stalls {
           logger.debug(`could not find out why partition ${cursor.partition} sends nothing: ${rootMessage(error)}`);
           return undefined;
         });
-        // End the round at the first partition without a gap. In a long replay, many partitions are only waiting for room in a response.
+        // Stop checking for now at the first partition that has no gap. In a long replay, many partitions get nothing only because others fill the responses.
         if (end === undefined) break;
         await this.#options.delivery.skip(cursor, stall.offset, end);
       }

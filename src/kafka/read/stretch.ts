@@ -9,12 +9,12 @@ import { type FetchOptions, nextBatches, unpackedBytesMax } from './single-fetch
 import { TransactionFilter } from './transaction-filter.ts';
 
 const fetchBytesMax = 1024 * 1024;
-/** The limit for the unpacked bytes of one stretch. Compressed batches may unpack to far more than was fetched. */
+/** The limit for the decompressed bytes that one call of `readStretch` reads. Compressed batches may unpack to far more than was fetched. */
 const readBytesMax = 4 * fetchBytesMax;
 
 /**
- * Fetches once from `from` towards `to`, and passes the records to `onRecords`. It implements `Log.readStretch`. Only the Fetch can fail with a
- * retriable error, so a retry never delivers a record twice.
+ * Implements `Log.readStretch`: fetches some records from the offset `from` towards `to`, and passes them to `onRecords`. A retriable error can occur only
+ * before any record is delivered, so a retry never delivers a record twice.
  */
 export async function readStretch(
   brokers: Brokers,

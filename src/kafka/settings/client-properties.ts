@@ -71,7 +71,7 @@ const registryToken: Names = {
   SCHEMA_REGISTRY_LOGICAL_CLUSTER: ofRegistry('bearer.auth.logical.cluster'),
   SCHEMA_REGISTRY_IDENTITY_POOL: ofRegistry('bearer.auth.identity.pool.id'),
 };
-/** Maps each source of the registry's credentials to the suffixes of the KAFKA_SASL variables that it inherits. */
+/** For each way to log in to the schema registry, the Kafka login settings that it reuses. `USERNAME` stands for KAFKA_SASL_USERNAME, and so on. */
 const inheritedBySource: ReadonlyMap<string, readonly string[]> = new Map([
   ['USER_INFO', []],
   ['STATIC_TOKEN', []],
@@ -125,7 +125,7 @@ export function readClientProperties(path: string): SettingsFile {
     // With `probe`, librdkafka uses the system's certificate authorities, which is the default here.
     if (file.peek('ssl.ca.location')?.text === 'probe') file.take('ssl.ca.location');
     file.map(tls);
-    // Ignore the types, because a store's format is detected from its content.
+    // Accept and ignore the store types, because the format of a key store or trust store is detected from its content.
     file.take('ssl.keystore.type');
     file.take('ssl.truststore.type');
   }
@@ -141,7 +141,7 @@ function protocolOf(file: ClientProperties): string {
   )?.toUpperCase();
   const expected = 'PLAINTEXT, SSL, SASL_PLAINTEXT or SASL_SSL';
   if (protocol === undefined) {
-    // Refuse SASL or TLS settings without a protocol. Other clients would ignore them, and guessing the protocol might send a password in the clear.
+    // Refuse SASL or TLS settings if `security.protocol` is missing. Other clients would ignore them, and a guess might send a password unencrypted.
     if (!file.unused.some((name) => /^(sasl|ssl)\./.test(name))) return 'PLAINTEXT';
     throw file.fault(`has settings for SASL or TLS, but no security.protocol: add it, with ${expected}`);
   }
@@ -286,7 +286,10 @@ class ClientProperties {
     });
   }
 
-  /** Maps parts of a store to variables. The store is only opened if an option needs it. */
+  /**
+   * Supplies variables from a key store or trust store. `parts` has a function that extracts each variable's value. The file
+   * is opened only when one is read.
+   */
   #mapStore(store: string, keyPassword: readonly string[], parts: Record<string, (store: TlsFile) => string>): void {
     const location = this.take(`${store}.location`);
     if (location === undefined) return;

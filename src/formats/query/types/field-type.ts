@@ -14,7 +14,7 @@ export const epochDigits: ReadonlyMap<TypeName, number> = new Map([
   ['epoch_ns', 9],
 ]);
 
-/** Times in the years 2000 to 2099 count as plausible. Their numbers do not overlap between epoch units, so a plausible number reveals its unit. */
+/** The years 2000 to 2099 in seconds since 1970. They give separate ranges of numbers in s, ms, µs and ns, so a number in one of them reveals its unit. */
 export const plausibleSeconds = { from: 946_684_800, to: 4_102_444_800 } as const;
 
 /** A value with more bytes than this is not converted to any type. */
@@ -51,7 +51,7 @@ export class FieldType implements ValueType {
     converted.end = isText ? this.#writeUsual(bytes, at + 1, end - 1, to) : this.#writeUsual(bytes, at, end, to);
     if (converted.end === 0)
       converted.end = to.write(this.#convertUnusual(bytes.toString('latin1', at, end)) ?? '', 'latin1');
-    // Terminate the value with a zero, because some readers look one byte beyond its end.
+    // Put a zero byte after the value, because some parsers look one byte beyond its end.
     to[converted.end] = 0;
     converted.isTyped = this.isTime || document.isTyped;
     return converted.end === 0 ? undefined : converted;
@@ -78,9 +78,12 @@ export class FieldType implements ValueType {
     return this.isTime ? writeIsoTime(bytes, start, end, to) : writeDecimal(bytes, start, end, to);
   }
 
-  /** Converts a spelling that `#writeUsual` cannot read. Returns undefined if the value does not fit the type. The value may be damaged JSON. */
+  /**
+   * The slow path for values that `#writeUsual` cannot read. Returns the converted JSON, or undefined if the value does not fit
+   * the type. `json` may be invalid.
+   */
   #convertUnusual(json: string): string | undefined {
-    // Only escapes of ASCII characters are decoded. No valid time or number contains a quote, so the patterns below refuse any escape that is left.
+    // Decode only the `\u` escapes of ASCII characters. No valid time or number needs another escape, so the code below refuses a text that still has one.
     const text = json
       .replace(/^"(.*)"$/, '$1')
       .replace(/\\u00([2-7][\dA-Fa-f])/g, (_, code: string) => String.fromCharCode(Number.parseInt(code, 16)));

@@ -88,7 +88,10 @@ function daysOf(year: number, month: number, day: number): number {
   return years * 365 + leapDays + (((153 * ((month + 9) % 12) + 2) / 5) | 0) + day - 1 - daysBefore1970;
 }
 
-/** Writes a time as a JSON string at `start`, and returns the position after it. `mark` selects the time's form. The year must be from 1 to 9999. */
+/**
+ * Writes a time at `start` as the JSON string that queries see, and returns the position after it. `mark` is the index of the time's form in `timeForms`,
+ * plus 1. The year must be from 1 to 9999.
+ */
 export function writeTime(mark: number, seconds: number, nanos: number, to: Buffer, start: number): number {
   const days = Math.floor(seconds / daySeconds) | 0;
   const cycles = ((days + daysBefore1970) / cycleDays) | 0;
