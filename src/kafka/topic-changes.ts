@@ -19,7 +19,7 @@ export type ChangeCheck = (brokers: Brokers, nodeId: number) => Promise<boolean>
 
 export const shownWithinMs = 15_000;
 
-/** Kafka's protocol defines these numbers. */
+/** The numbers in Kafka's protocol for the resource type "topic", for a setting that the topic itself sets, and for the operations on a setting. */
 const topicResource = 2;
 const topicSource = 1;
 const operations = { set: 0, delete: 1 } as const;

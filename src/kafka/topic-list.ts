@@ -11,7 +11,7 @@ export interface ListedTopic {
   readonly isInternal: boolean;
   /** False if Kafka says that this user may not read the topic. */
   readonly isReadable: boolean;
-  /** The policy is undefined if this user may not read the settings. */
+  /** The topic's `cleanup.policy`, or undefined if this user may not read the topic's settings. */
   cleanupPolicy?: string | undefined;
   /** The number of offsets, or undefined if a leader did not report it. Compaction and transactions leave gaps, so there may be fewer records. */
   records?: number | undefined;

@@ -17,8 +17,8 @@ export interface Grant {
   /** The prefix that keys must have, with one character for each byte. */
   readonly prefix: string;
   /**
-   * In a `JwtLine`, the claims whose values are appended to `prefix`, each followed by its `after`. For example, `{sub}:` has the name `sub` and `:` after
-   * it.
+   * The placeholders in the key prefix of a `JwtLine`. For each one, the value of the token's claim `name` is appended to `prefix`, and then the text
+   * `after`. For example, `{sub}:` is stored as `{ name: 'sub', after: ':' }`.
    */
   readonly claims?: readonly { readonly name: string; readonly after: string }[];
 }
@@ -30,9 +30,9 @@ export interface Entry {
   readonly key: string;
   readonly grants: readonly Grant[];
   readonly limits?: Limits;
-  /** The login is set if the client has shown a JWT. The entry then has the rights of all lines that its claims match. */
+  /** The client's verified JWT, if it logged in with one. The entry then combines the rights of all lines of the access file that match the JWT's claims. */
   readonly login?: Login;
-  /** Says why a JWT has fewer rights than its user may expect. Refusals end with this sentence. */
+  /** A sentence that explains why a JWT has fewer rights than its user may expect. It is appended to the error when access is denied. */
   readonly lack?: string | undefined;
 }
 
@@ -41,7 +41,7 @@ export interface JwtLine extends Entry {
   readonly condition: Condition;
 }
 
-/** Stands for `jwt:ISSUER/CLAIM` or `jwt:ISSUER/CLAIM=VALUE`. */
+/** Selects the JWTs to which a line of the access file applies. The file has it as `jwt:ISSUER/CLAIM` or `jwt:ISSUER/CLAIM=VALUE`. */
 export interface Condition {
   readonly issuer: string;
   readonly claim: string;
@@ -227,7 +227,7 @@ export function sqlRightsOf({ grants }: Entry): string {
 }
 
 export interface AccessListOptions {
-  /** ACCESS_FILE. */
+  /** The path of the access file, from ACCESS_FILE. */
   readonly path: string;
   readonly clock: Clock;
   readonly logger: Logger;

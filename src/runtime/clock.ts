@@ -16,7 +16,10 @@ export interface Clock {
   workMs?(units: number): number;
 }
 
-/** Returns the time that limits slices of work and pages of results. That is the monotonic time, unless a test's clock counts the `units` of work instead. */
+/**
+ * Returns the current time for measuring how long a task has worked. Normally, this is the monotonic time. A test's clock may instead add up the `units` of
+ * work that callers report, and return their total.
+ */
 export function workMs(clock: Clock, units = 0): number {
   return clock.workMs === undefined ? clock.monotonicMs() : clock.workMs(units);
 }
@@ -124,8 +127,9 @@ export class Backoff {
 }
 
 /**
- * Estimates how far another machine's clock is ahead of this one's. The first range is the time that the machine reported. The second is the start and end
- * of the request, by this machine's clock. Returns the gap between the ranges: 0 if they overlap, and negative if the other clock is behind.
+ * Estimates by how many milliseconds another machine's clock is ahead of this one's. The first pair bounds the time that the machine reported. The second
+ * pair is the start and end of the request for that time, by this machine's clock. Returns the gap between the two intervals: 0 if they overlap, and negative
+ * if the other clock is behind.
  */
 export function clockAhead(
   [shownFromMs, shownToMs]: readonly [number, number],

@@ -33,16 +33,17 @@ export function brokerConnectionsMax(): number {
 }
 
 /**
- * Returns the size of each connection pool to a peer, from 6 to 32. A peer has five busy pools, one for each kind of request. They use descriptors that
- * are reserved for files, so a low descriptor limit gives them only 30 connections together.
+ * Returns the size of each connection pool to a peer: from 6 to 32, depending on the process's limit on file descriptors. The pools use descriptors that are
+ * reserved for files, so they must stay small if the limit is low. A peer has five busy pools, one for each kind of request, which then take only 30
+ * connections together.
  */
 export function peerConnectionsMax(): number {
   return Math.min(32, Math.max(6, Math.floor((descriptorLimit() ?? Number.POSITIVE_INFINITY) / 256)));
 }
 
 /**
- * Makes the server drop new connections when too many are open. The connections of all servers in this thread count together. The limit is the node's
- * share of the descriptors, multiplied by `part`.
+ * Makes the server drop new connections when too many are open. The connections of all servers in this thread count together. They may use the fraction
+ * `part` of the file descriptors that are set aside for the node's connections.
  */
 export function limitConnections(server: Server, part = 1): void {
   const connectionsMax = Math.floor(shareOf('node') * part);

@@ -20,9 +20,9 @@ export interface Service {
 /** The time limits of `Services.stop`, all counted from its call. When a limit has passed, it stops waiting for that service, and moves on to the next. */
 export interface StopLimits {
   readonly clock: Clock;
-  /** The limit for a service that is still starting. */
+  /** How long `stop` waits for a service that is still starting. */
   readonly startMs: number;
-  /** The limits for single services, by name. */
+  /** The time limit for draining and stopping each service, by the service's name. A service that is not listed gets `othersMs`. */
   readonly byNameMs: Readonly<Record<string, number>>;
   readonly othersMs: number;
 }
@@ -72,7 +72,7 @@ export class Services {
       return (await withDeadline(ended, leftMs, limits.clock)) ?? false;
     };
     for (const service of this.#started) service.retire?.();
-    // The caller of `run` handles its error.
+    // Wait for a start that is still in progress. Ignore its error here, because the caller of `run` handles it.
     await isInTime(
       this.#running.catch(() => {}),
       limits?.startMs,

@@ -5,7 +5,7 @@ import { type Clock, systemClock } from './clock.ts';
 /** Up to this many bytes of lines are buffered for a slow reader. */
 export const waitingBytesMax = 1024 * 1024;
 const retryEveryMs = 20;
-/** A process that ends waits this long for a slow reader. */
+/** At exit, the process waits at most this long for the reader of its log to take the remaining lines. */
 const lastLinesWithinMs = 300;
 const lineEnd = Buffer.from('\n');
 
@@ -19,7 +19,7 @@ export class LogOutput {
   #waitingBytes = 0;
   /** How much of the first waiting line has been written. */
   #writtenBytes = 0;
-  /** Whether the output ends with a part of a dropped line. */
+  /** Whether a write failed in the middle of a line. A line break must then be written before the next line. */
   #isTorn = false;
   #isRetryDue = false;
   #dropped = 0;
@@ -35,7 +35,7 @@ export class LogOutput {
     return this.#dropped;
   }
 
-  /** `text` ends with a line break. */
+  /** Writes or queues one line, or drops it if the queue is full. `text` must end with a line break. */
   write(text: string): void {
     if (this.#waitingBytes >= waitingBytesMax) {
       this.#dropped += 1;

@@ -63,7 +63,7 @@ export function logFormat({ terminal }: { terminal: boolean }): (json: string) =
 
 function printableField(name: string, value: unknown): unknown {
   if (typeof value === 'string') {
-    // The frames of a stack keep their lines, which are indented below the message.
+    // In a stack trace, keep the line break before each frame, so that the trace stays readable. All other line breaks are escaped.
     return name === 'stack'
       ? value
           .split(/\n(?= {4}at )/)

@@ -5,13 +5,13 @@ import { nextTurn } from './turns.ts';
 // called a "rest". The process serves other requests meanwhile. A rest lasts several turns, because a new connection or a write needs more than one.
 
 const busyMsMax = 40;
-/** The length of a rest, as a fraction of the time that the work before it took. */
+/** The length of a rest (the pause in which other requests are served), as a fraction of the time that the scripts and transactions before it took. */
 const restPart = 0.1;
-/** The longest rest. Without a limit, a process that was frozen during its work would rest for very long. */
+/** The longest pause after scripts and transactions. Without a limit, a process that was frozen during such work would pause for very long afterwards. */
 const restMsMax = 100;
 /**
- * After a script that takes this long, further scripts pause for the same time, up to `writesTurnMsMax`, if writes may be in progress. A normal rest is
- * too short for a write, which takes several round trips to Kafka.
+ * A script that takes this long delays further read-only scripts, so that writes in progress can finish. The delay equals the script's duration, up to
+ * `writesTurnMsMax`. The normal pause after long work is too short for a write, which takes several round trips to Kafka.
  */
 const slowScriptMs = 200;
 const writesTurnMsMax = 1_000;
@@ -26,7 +26,7 @@ let writesTurn: Promise<void> | undefined;
 /** Scripts have a queue of their own, so that writes do not wait behind them. */
 let lastScript = Promise.resolve();
 
-/** Records that a write begins, which may take up to `timeoutMs`. */
+/** Records that a write begins and may take up to `timeoutMs`. During that time, read-only scripts pause after a slow one, so that the write can finish. */
 export function expectWrite(timeoutMs: number): void {
   writesEndMs = Math.max(writesEndMs, performance.now() + timeoutMs);
 }
@@ -35,15 +35,18 @@ export function isResting(): boolean {
   return rest !== undefined;
 }
 
-/** Resolves when the caller may begin its work, in the order of the calls. Returns undefined if it may begin now. */
+/**
+ * Waits for the end of the current rest, the pause in which other requests are served after long work. Callers resume in the order of their calls. Returns
+ * undefined if there is no rest.
+ */
 export function afterRest(): Promise<void> | undefined {
   if (rest === undefined) return undefined;
-  // Wait one turn first, so that the previous caller can do its work. That work may begin another rest.
+  // Wait one turn of the event loop first, so that the previous caller can do its work. If that work causes another pause, wait for that one too.
   lastInLine = lastInLine.then(nextTurn).then(() => rest);
   return lastInLine;
 }
 
-/** Runs `work` at once, and counts its duration toward the next rest. */
+/** Runs `work` synchronously, and measures it. If too much such work falls into one turn of the event loop, later scripts and transactions pause briefly. */
 export function asLongWork<Result>(work: () => Result): Result {
   const beganMs = performance.now();
   try {
@@ -53,7 +56,10 @@ export function asLongWork<Result>(work: () => Result): Result {
   }
 }
 
-/** Runs a read-only script, and counts its duration toward the next rest. It first waits for the end of a rest, and of a pause for writes. */
+/**
+ * Runs a read-only script without starving other requests. It first waits for any pause that earlier long work has caused, including the longer pause that
+ * lets writes finish. The script's own duration may cause the next pause.
+ */
 export function whenRested<Result>(script: () => Result): Result | Promise<Result> {
   if (rest === undefined && afterWrites() === undefined) return runScript(script);
   lastScript = lastScript.then(nextTurn).then(afterRest).then(afterWrites);

@@ -13,16 +13,16 @@ interface Kind {
   readonly text: string;
   /** The tables or topics whose log lines were written immediately, instead of being held back for merging. */
   readonly passed: Set<string>;
-  /** The lines that wait, by table or topic. */
+  /** The log lines that are held back for merging, by table or topic. */
   readonly held: Map<string, string>;
 }
 
 const info = 30;
 const warn = 40;
-/** Lines wait until no more have come for this long. */
+/** Log lines that are held back for merging are written once no further line about a table or topic has come for this long. */
 const quietMs = 500;
 const waitMsMax = 3_000;
-/** Up to this many tables get a line each. */
+/** If at most this many tables or topics log the same message, their lines are written separately and not merged. */
 const separateMax = 2;
 /** A merged line names at most this many tables or topics in its message. If there are more, its field `tables` or `topics` lists them all. */
 const namedMax = 20;
@@ -54,7 +54,7 @@ export class RepeatedLines {
     if (!this.#hold(line, json)) this.#write(json);
   }
 
-  /** Writes all lines that wait. */
+  /** Writes all log lines that are held back, and merges those that many tables or topics have in common. */
   flush(): void {
     const kinds = [...this.#kinds.values()];
     this.#kinds.clear();
@@ -71,7 +71,7 @@ export class RepeatedLines {
     const { level, time, msg, table, ...fields } = line;
     if ((level !== info && level !== warn) || typeof msg !== 'string') return false;
     const topic = topicPattern.exec(msg)?.[1];
-    // Lines of the Kafka client have no `table`, so its reports of outages are merged by the topic in their message.
+    // Find the table or topic that the line is about. The Kafka client's reports of outages have no field `table`, so use the topic in their message.
     const name = typeof table === 'string' ? table : level === warn || msg.startsWith('reading ') ? topic : undefined;
     if (name === undefined) return false;
     const text = topic === undefined ? msg : withoutTopic(msg, topic);

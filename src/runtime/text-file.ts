@@ -91,7 +91,7 @@ export class Utf8Converter {
   #held: Buffer = Buffer.alloc(0);
   #line = 1;
 
-  /** If the stream `mayBeBinary`, only a BOM proves that it is UTF-16. */
+  /** Set `mayBeBinary` if the stream may not be text. It is then treated as UTF-16 only if it begins with a BOM, and not because of zero bytes. */
   constructor({ mayBeBinary }: { readonly mayBeBinary: boolean }) {
     this.#mayBeBinary = mayBeBinary;
   }

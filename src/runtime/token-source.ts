@@ -2,7 +2,7 @@ import { Backoff, type Clock, withDeadline } from './clock.ts';
 import { rootMessage } from './errors.ts';
 import type { Logger } from './logger.ts';
 
-/** A bearer token. A JSON Web Token also expires at its `exp`. */
+/** A bearer token. If it is a JSON Web Token, its claim `exp` limits its life too, besides `expiresAtMs`. */
 export interface Token {
   readonly value: string;
   /** Milliseconds since the epoch. */
@@ -34,7 +34,10 @@ interface Held {
 
 /** The time limit for getting a token. It is shorter than the timeout of a login at Kafka, so that users see this error and not a general timeout. */
 const timeoutMs = 7_000;
-/** The longest wait of `get` for a renewal if it has a fallback: a token that is still valid, or the error of the last renewal. */
+/**
+ * How long `get` waits for a renewal before it returns the old token that is still valid, or throws the last renewal's error. If it has neither, it waits
+ * until the renewal ends.
+ */
 const patienceMs = 500;
 const renewalGapMs = 1_000;
 const retryFirstMs = 250;
@@ -49,7 +52,7 @@ export class TokenSource {
   readonly #fetch: TokenFunction;
   readonly #clock: Clock;
   readonly #backoff = new Backoff(retryFirstMs, retryCapMs);
-  /** Has an item for each call of `keepFresh`. Only the first item's logger gets the log lines. */
+  /** One item for each caller of `keepFresh` that still wants background renewals. Only the first caller's logger is used, so that no line is logged twice. */
   readonly #keepers: { readonly logger: Logger }[] = [];
   #held: Held | undefined;
   #failure: TokenError | undefined;
@@ -140,7 +143,7 @@ export class TokenSource {
   #failed(error: unknown): void {
     const isRefusal = error instanceof TokenError && error.isRefusal;
     const failure = new TokenError(`no token from ${this.#name}: ${rootMessage(error)}`, { isRefusal });
-    // Without an earlier token, the caller reports the failure.
+    // Log only the first of a series of failures. If there has never been a token, log nothing, because the caller of `get` reports the error.
     if (this.#failure === undefined && this.#held !== undefined) {
       this.#keepers[0]?.logger.warn(`${failure.message}; trying again, and using the last token until it expires`);
     }

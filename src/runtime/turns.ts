@@ -13,8 +13,8 @@ export function nextTurn(): Promise<void> {
 }
 
 /**
- * Lets a query yield: resolves in a later turn of the event loop. All waiting queries share one place in the queue of `nextTurn`. So at most one query
- * runs a step ahead of any other task in that queue, however many queries are waiting.
+ * Lets a query yield, like `nextTurn`. All waiting queries together take only one place in the queue of `nextTurn`. So another task in that queue waits for
+ * at most one step of one query, however many queries are running.
  */
 export function nextQueryTurn(): Promise<void> {
   return new Promise((resolve) => {
@@ -22,7 +22,7 @@ export function nextQueryTurn(): Promise<void> {
   });
 }
 
-/** Whether any task is waiting for a turn. If so, one of them runs before a callback that is passed to `setImmediate` now. */
+/** Whether any task is waiting in `nextTurn` or `nextQueryTurn`. If so, one of them resumes before a callback that is passed to `setImmediate` now. */
 export function isTurnDue(): boolean {
   return waiting.length > 0;
 }
@@ -36,7 +36,7 @@ function enqueue(task: () => void): void {
 function giveTurn(): void {
   waiting.shift()?.();
   isScheduled = waiting.length > 0;
-  // Events that have arrived meanwhile are handled before the next call.
+  // Resume the next task in a later turn of the event loop, so that I/O that has arrived meanwhile is handled first.
   if (isScheduled) setImmediate(giveTurn);
 }
 
@@ -48,7 +48,7 @@ function giveQueryTurn(): void {
 /** How long one task may keep the event loop from others. */
 export const turnMs = 5;
 
-/** The units of work to count for a step that has no size in bytes, such as one iteration of a loop. */
+/** The amount of work to report to a `WorkBudget` for a step that has no size in bytes, such as one iteration of a loop. A unit is the work on one byte. */
 export const stepUnits = 1_024;
 
 /** A time budget for one slice of work, which starts when the object is created. A test's clock may count units of work instead of time. */
@@ -61,7 +61,7 @@ export class WorkBudget {
     this.#endMs = workMs(clock) + sliceMs;
   }
 
-  /** Counts work that was done, and returns whether the slice goes on. */
+  /** Records `units` of finished work. Returns true if time is left in the budget, and false if the caller should yield. */
   spend(units: number): boolean {
     return workMs(this.#clock, units) < this.#endMs;
   }

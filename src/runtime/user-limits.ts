@@ -10,7 +10,7 @@ type Kind = 'requests' | Place;
 /** The limits from lines of the access file. The value `none` is stored as Infinity. */
 export type Limits = Readonly<Partial<Record<Kind, number>>>;
 
-/** These members of an `Entry` decide its limits. */
+/** The members of an access `Entry` that are needed to find a user's limits. */
 interface User {
   readonly name: string;
   readonly limits?: Limits;

@@ -8,8 +8,8 @@ import type { TableList, TableSource } from './table-settings.ts';
 /** Watches CONFIG_FILE, and passes changes of its tables and issuers to the running node. It logs the other changes, which need a restart. */
 export class ConfigWatch implements TableSource {
   /**
-   * The callback that gets the issuers after each change of the file. It must call `changeTables` before it applies the issuers. Either step may
-   * refuse the file, and the issuers must not change if the tables are refused.
+   * Called after each change of the file, to apply its issuers. The callback must first call `changeTables`, which applies the file's tables. Either step may
+   * refuse the file by throwing, and this order keeps the issuers unchanged if the tables are refused.
    */
   onIssuers = (_issuers: FileContent['issuers'], changeTables: () => void): void => changeTables();
   readonly #file: ConfigFile;

@@ -90,7 +90,8 @@ export function nodeConfig(values: Values, file?: ConfigFile): Config {
   if (peers !== undefined && zookeeperHost !== undefined) {
     throw new FatalError('PEERS and ZOOKEEPER_HOST are both set: nodes find each other in one way only, so unset one');
   }
-  // Without CLUSTER_SECRET, anybody who can register as a node could make this node send keys to any address.
+  // A node that has access control and is reachable from other machines does not search for peers without CLUSTER_SECRET. Otherwise anybody who can register
+  // as a node could make it send keys to any address.
   const isAlone = !isLoopback(apiHost) && values.accessFile !== undefined && values.clusterSecret === undefined;
   if (isAlone && zookeeperHost !== undefined) {
     throw new FatalError(
@@ -129,7 +130,7 @@ export function nodeConfig(values: Values, file?: ConfigFile): Config {
   const inUrl = nodename.includes(':') ? `[${nodename}]` : nodename;
   const nodeId = canonicalHostPort(`${inUrl}:${apiPort}`);
   const avroSocket = canonicalHostPort(`${inUrl}:${avroPort}`);
-  // A machine may have a name that no URL can have, such as digits only.
+  // The default node name may be the machine's host name, which can be invalid in a URL, for example if it has only digits.
   if (nodeId === undefined || avroSocket === undefined) {
     throw new FatalError(`other nodes cannot connect to a host named ${JSON.stringify(nodename)}: set NODENAME`);
   }

@@ -25,8 +25,8 @@ const rules = {
     values.keep === 'rows' || tables?.some(({ own }) => own.keep === 'rows')
       ? undefined
       : 'KEEP_FIELDS is only for tables that keep rows (KEEP=rows)',
-  // Ignoring DEFAULT_TABLE is safe only with a single topic in KAFKA_TOPIC. With several topics, writes could go to the wrong table. The same holds
-  // with `tables` in the file, from which the named table may have been removed.
+  // A DEFAULT_TABLE that names an unknown table is ignored only if KAFKA_TOPIC has a single topic. With several topics, ignoring it could send writes to the
+  // wrong table. That is also possible if CONFIG_FILE has `tables`, because the named table may have been removed from that list.
   defaultTable: (text: string, { values: { kafkaTopic }, tables }: Context) =>
     tables !== undefined || kafkaTopic.length > 1 || kafkaTopic[0] === text
       ? undefined
@@ -85,7 +85,7 @@ export function isForeignFile(text: string, names: readonly string[]): boolean {
   const settings = new Set(
     [...content.matchAll(/(?<![\w.-])([\w.-]{1,64})["']?[ \t]*[:=]/g)].map(([, name]) => bare(name!)),
   );
-  // Short names must match exactly, because names such as "keep" and "rows" are one letter away from many words.
+  // Allow one typo, but only in option names of more than five letters. Short names such as "keep" and "rows" are one letter away from many words.
   const resembles = (name: string, setting: string): boolean =>
     name === setting ||
     (name.length > 5 && Math.abs(name.length - setting.length) < 2 && editsBetween(setting, name) < 2);

@@ -15,7 +15,7 @@ export function includableOf(settings: TableSettings, relations: Relations, isSh
   };
 }
 
-/** Throws a `FatalError` if a table has a relation that no request could ever include. */
+/** Validates the tables' relations. Throws a `FatalError` if one could never be used in `include`, for example because its table is unknown. */
 export function checkRelations(tables: readonly TableSettings[], isSharded: boolean): void {
   const all = tables.map((each) => includableOf(each, new Relations(each.relations), isSharded));
   const find = (name: string): Includable => {

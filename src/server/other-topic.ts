@@ -17,10 +17,13 @@ export function isOtherTopic(named: string | undefined, { name, tableName = name
   return (named ?? tableName) !== topic;
 }
 
-/** Replaces a client's position that belongs to another topic. It is past the end of every partition, so the read fails and reports the real end. */
+/**
+ * The position that is used in place of one that a client got from another topic. It is past the end of every partition, so the read fails and reports the
+ * real end.
+ */
 export const foreignPosition = Number.MAX_SAFE_INTEGER;
 
-/** Replaces a client's version that belongs to another topic. No key has this version, so the write fails and reports the key's real version. */
+/** The version that is used in place of one that a client got from another topic. No key has it, so the write fails and reports the key's real version. */
 export const foreignVersion: Condition = { partition: 0, offset: Number.MAX_SAFE_INTEGER };
 
 /** Rewrites the error of a write that failed because of `foreignVersion`, so that it names the real reason. Returns other errors unchanged. */

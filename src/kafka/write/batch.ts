@@ -30,11 +30,11 @@ export interface BatchSender {
    * between.
    */
   send(batch: readonly KeyedRecord[]): Promise<SendOutcome>;
-  /** Gives up a batch that may have been appended, so that Kafka does not mistake the next batch for a retry of it. */
+  /** Call this after giving up on a batch whose outcome is unknown. Otherwise Kafka could mistake the next batch for a retry of that one. */
   forget(): void;
 }
 
-/** A write in the queue of a partition. Its composer converts it into records when a batch is formed. If that batch fails, the conversion is repeated. */
+/** A write in the queue of a partition. `composer` converts it into Kafka records when a batch is formed, and again for a later batch if that one fails. */
 export interface QueuedWrite {
   readonly composer: Composer;
   /** The bytes of memory that the write holds while it waits. */
@@ -47,11 +47,11 @@ export interface QueuedWrite {
   settle(error?: BitacoraError): void;
 }
 
-/** Forms batches of one kind of write. */
+/** Converts queued writes into batches of Kafka records. Each kind of write, such as unconditional appends, has its own composer. */
 export interface Composer<Write extends QueuedWrite = QueuedWrite> {
   /**
-   * Does the asynchronous work that the next batch needs. If it rejects with `log_unavailable`, it is retried. Any other `BitacoraError` fails this
-   * composer's waiting writes.
+   * Does any asynchronous work that must finish before the next batch is formed. If it rejects with `log_unavailable`, the queue calls it again. Any other
+   * `BitacoraError` fails the waiting writes that belong to this composer.
    */
   prepare?(waiting: readonly Write[]): Promise<void> | undefined;
   /** Returns the reason why the write must not go into the batch that has just begun, or undefined if it may. */
@@ -65,7 +65,7 @@ export interface BatchRoom {
   readonly recordsMax: number;
 }
 
-/** Maps each write that did not succeed to its error, or to `again` if it waits for another batch. */
+/** The writes of a batch that did not succeed. Each maps to its error, or to `again` if it has to be retried in a later batch. */
 export type Exceptions<Write> = ReadonlyMap<Write, BitacoraError | 'again'> | undefined;
 
 export interface Batch<Write extends QueuedWrite = QueuedWrite> {

@@ -5,7 +5,7 @@ import { Append, type Appended, type AppendRecord, type OnAppended } from './app
 import type { AppendedBatch, Batch, BatchSender, Composer, QueuedWrite, SendOutcome } from './batch.ts';
 import { PendingWrites, type QueueBudget } from './pending-writes.ts';
 
-/** The ordinary producer of a partition. */
+/** Sends a partition's batches as an ordinary Kafka producer, without the epoch and lease of an owner. */
 export interface PlainSender extends BatchSender {
   /** Rejects unless the partition can be written to. */
   probe(): Promise<void>;
@@ -154,7 +154,7 @@ export class GroupCommit {
     this.#isPumping = false;
   }
 
-  /** Moves the composer's writes from the head of the queue into the batch. Returns those that have records. */
+  /** Fills the batch from the head of the queue, and stops at a write that belongs to another composer. Returns the writes that added records to the batch. */
   #fill(batch: Batch, composer: Composer): readonly QueuedWrite[] {
     const { queue } = this.#writes;
     const countMax = this.#splitSizes.shift() ?? Number.POSITIVE_INFINITY;
@@ -166,7 +166,7 @@ export class GroupCommit {
     for (; at < queue.length && taken.length < countMax; at += 1) {
       const write = queue[at]!;
       if (write.state === 'settled') continue;
-      // Check the deadline here too, because its timer has not run yet if the process was frozen.
+      // Check the write's deadline here too. If the process was frozen, the deadline may have passed before the timer that enforces it could run.
       let refusal = write.deadlineMs <= nowMs ? this.#unavailable() : undefined;
       if (write.composer === composer) refusal ??= composer.refusalOf?.(write);
       if (refusal !== undefined) {
@@ -184,7 +184,10 @@ export class GroupCommit {
     return writing;
   }
 
-  /** Called when none of this composer's writes can go into a batch yet. Moves the writes of other composers to the front, or pauses if there are none. */
+  /**
+   * Keeps writes that cannot go into a batch yet from blocking the queue. It moves all writes that do not belong to `composer` to the front. If there are no
+   * such writes, it pauses briefly.
+   */
   async #letOthersPass(composer: Composer): Promise<void> {
     const { queue } = this.#writes;
     const others = queue.filter((write) => write.composer !== composer && write.state !== 'settled');

@@ -5,7 +5,7 @@ import type { BatchSender, KeyedRecord, SendOutcome } from './batch.ts';
 
 export interface LeaseOptions {
   readonly sender: BatchSender;
-  /** The offset after the owner's marker. */
+  /** The offset after the transaction marker by which this node became the partition's owner. */
   readonly end: number;
   highWatermark(): Promise<number>;
   /** Rejects with `owner_changed` unless the coordinator still has the owner's epoch. */
@@ -16,8 +16,8 @@ export interface LeaseOptions {
 /** The length of a lease. An owner may send a batch only within this time after it last confirmed that no other node has taken over. */
 const leaseMs = 1_000;
 /**
- * How long a new owner waits if its marker does not fence the old owner. One `leaseMs` lets the old lease expire, and the second lets a batch in flight
- * arrive.
+ * How long a new owner waits before it writes, if it cannot rely on Kafka to refuse the old owner's writes. The wait is two leases long: one for the old
+ * owner's lease to expire, and one for its last batch to arrive.
  */
 export const successorWaitMs = 2 * leaseMs;
 
@@ -32,8 +32,8 @@ export class Lease implements BatchSender {
   /** The last moment at which the owner was known to have no successor. It is undefined until the first such proof. */
   #since: Moment | undefined;
   /**
-   * When `renew` last finished. If Kafka is slow, the lease has already expired at that moment. `send` then skips a second renewal, which would be
-   * just as late.
+   * When `renew` last finished. `send` does not renew the lease again shortly after this moment, even if it has expired. That happens when Kafka answers so
+   * slowly that a lease expires during its renewal, and a second renewal would be just as slow.
    */
   #renewedAt: Moment | undefined;
 
@@ -78,8 +78,9 @@ export class Lease implements BatchSender {
   }
 
   /**
-   * Renews the lease by checking the high watermark. Only if other records have appeared does it ask the coordinator whether the epoch is still
-   * current. So most owners need only the partition's leader.
+   * Renews the lease by confirming that no other node has taken over. A take-over writes a transaction marker, so an unchanged high watermark is proof
+   * enough. If somebody else has written to the partition, it asks the coordinator whether this owner's epoch is still current. So most owners need only the
+   * partition's leader.
    */
   async #renew(): Promise<void> {
     const { highWatermark, checkEpoch, clock } = this.#options;

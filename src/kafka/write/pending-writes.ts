@@ -15,7 +15,10 @@ export interface PendingWritesOptions {
   readonly unavailable: () => BitacoraError;
 }
 
-/** These errors do not count as failed writes, because the write goes to another node or has a regular answer. */
+/**
+ * The count of failed writes leaves out these errors. They mean that the write goes on to another node, or are normal answers, such as a condition that does
+ * not hold.
+ */
 const uncounted: ReadonlySet<ErrorCode> = new Set([
   'owner_changed',
   'condition_failed',
@@ -66,7 +69,7 @@ export class PendingWrites {
     write.settle(error);
   }
 
-  /** Puts unsettled writes back at the head of the queue. Their records must not be in the topic. */
+  /** Puts unsettled writes back at the head of the queue, to be sent again. Call it only if it is certain that Kafka has not appended their records. */
   putBack(writes: readonly QueuedWrite[]): void {
     const open = writes.filter(({ state }) => state !== 'settled');
     for (const write of open) write.state = 'queued';

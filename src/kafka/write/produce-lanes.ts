@@ -31,21 +31,24 @@ interface Lane {
   readonly purpose: `produce ${number}`;
   encoder: BatchEncoder | undefined;
   connection: BrokerConnection | undefined;
-  /** The first parcel of the request in flight, or undefined if the lane is free. */
+  /** The first batch of the request in flight, or undefined if this connection is free. */
   head: Parcel | undefined;
   sinceMs: number;
 }
 
-/** A request's parcels, by topic and partition. */
+/** The batches that one Produce request carries, by topic and partition. */
 type Load = Map<string, Map<number, { readonly parcel: Parcel; readonly records: Buffer }>>;
 
-/** The number of lanes to each broker. With the two connections of a take-over, writes need eight connections for each broker. */
+/** The number of connections (lanes) to each broker for Produce requests. Taking over a partition needs two more, so writes need eight in all. */
 const laneCount = 6;
-/** The most lanes that stuck partitions may use, so that the other lanes stay free. A partition is stuck if its last batch timed out waiting for replicas. */
+/**
+ * The most connections to a broker that stuck partitions may occupy, so that the others stay free for healthy partitions. A partition is stuck if its last
+ * batch timed out waiting for replicas.
+ */
 const stuckLanesMax = 3;
 /**
- * A batch waits if this many requests that it could have shared are in flight. Overdue requests do not count. A higher limit would make each request
- * smaller, and so raise the cost of each record.
+ * Limits the requests in flight to a broker, so that batches collect into fewer, larger requests, which cost less for each record. A new batch waits while
+ * this many are in flight. Only requests that are younger than `overdueMs`, and that the batch could have joined, count.
  */
 const promptLanesMax = 2;
 /** A request is overdue after this long, and later batches no longer wait for it. */
@@ -67,8 +70,8 @@ const answerGraceMs = 1_000;
 const lanesByCluster = new WeakMap<Brokers, Map<number, ProduceLanes>>();
 
 /**
- * Returns the size limit for the records of one batch, so that the batch fits both the topic's limit and a request. A larger record or atomic batch
- * is sent alone.
+ * Returns the size limit for the records of one batch, so that the batch fits into a request and within the topic's limit. A single record or an atomic batch
+ * that exceeds this size is still sent, in a batch of its own.
  */
 export function batchRoomBytes(brokers: Brokers, maxMessageBytes = Number.POSITIVE_INFINITY): number {
   const bytes = Math.min(maxMessageBytes, brokers.requestBytesMax - requestHeaderBytes) - batchHeaderBytes;
@@ -88,7 +91,7 @@ export class ProduceLanes {
   readonly #nodeId: number;
   readonly #lanes: readonly Lane[];
   #waiting: Parcel[] = [];
-  /** Whether the last request had only one batch. The next batch is then sent at once, without waiting for others. */
+  /** Whether the last request had only one batch, and left none waiting. With so little traffic, a new batch does not wait for others to share its request. */
   #isQuiet = true;
   #isScheduled = false;
   #cancelTimer: (() => void) | undefined;
@@ -169,7 +172,7 @@ export class ProduceLanes {
     return prompt < promptLanesMax && !(parcel.isStuck && stuck >= stuckLanesMax);
   }
 
-  /** Takes the waiting parcels that can share a request with `head`. */
+  /** Collects the batches for one request: it removes those that can be sent together with `head` from the queue, and encodes them. */
   #load(encoder: BatchEncoder, head: Parcel): Load {
     const load: Load = new Map();
     const left: Parcel[] = [];
@@ -198,7 +201,7 @@ export class ProduceLanes {
     return load;
   }
 
-  /** Sends one request, tells its parcels their outcomes, and frees the lane. Never rejects. */
+  /** Sends one Produce request on the lane's connection, reports each batch's outcome to its callbacks, and frees the lane. Never rejects. */
   async #carry(lane: Lane, head: Parcel): Promise<void> {
     lane.encoder ??= new BatchEncoder();
     const load = this.#load(lane.encoder, head);
@@ -217,7 +220,7 @@ export class ProduceLanes {
       // Drop the encoder, because the socket may still be sending from its buffer.
       lane.encoder = undefined;
       failAll(load, () => error, connection !== undefined && connection.written !== writtenBefore);
-      // Fail the waiting parcels too, because their partitions may have another leader by now.
+      // Also fail the batches that still wait for this broker, because their partitions may have another leader by now.
       for (const parcel of this.#waiting.splice(0)) parcel.failed(error, false);
     }
     lane.head = undefined;
@@ -246,7 +249,7 @@ function produce(connection: BrokerConnection, { transactionalId, timeoutMs }: P
   return connection.request(apis.produce, request, { timeoutMs: timeoutMs + answerGraceMs });
 }
 
-/** Passes each partition's answer to its parcel, and removes that parcel from `load`. Parcels that the response omits stay in `load`. */
+/** Passes each partition's answer to the callback of its batch, and removes that batch from `load`. Batches that got no answer stay in `load`. */
 function handOut({ responses }: Answer, load: Load): void {
   for (const { name, partitionResponses } of responses) {
     const partitions = load.get(name);

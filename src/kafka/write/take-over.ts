@@ -21,8 +21,9 @@ export interface TakeOverOptions {
 const usableEpochMax = 32_700;
 
 /**
- * Fences all earlier owners of a partition, and returns the new epoch with the offset after its marker. All owners share a transactional
- * id. The marker of an empty transaction tells the partition's leader of the new epoch, and no consumer sees it.
+ * Makes this node the owner of a partition, and fences all earlier owners. It gets a new epoch for the transactional id that all owners of the partition
+ * share. It then aborts an empty transaction, whose marker tells the partition's leader of the new epoch and is invisible to consumers. Returns the new epoch
+ * and the offset after that marker.
  */
 export async function takeOver(options: TakeOverOptions): Promise<ProducerEpoch & { readonly end: number }> {
   const { topic, partition, highWatermark } = options;
@@ -51,7 +52,7 @@ export async function checkEpoch(
   { producerId, producerEpoch }: ProducerEpoch,
 ): Promise<void> {
   try {
-    // If the epoch is still current, Kafka treats this request as a retry of the one that wrote the marker.
+    // Test the epoch by repeating the abort that `takeOver` sent. If the epoch is still current, Kafka treats the request as a retry and changes nothing.
     await coordinatorOf(options).endTransaction({ transactionalId: idOf(options), producerId, producerEpoch }, false);
   } catch (error) {
     throw isFenced(error) ? ownerChanged() : failureOf(error, options);
@@ -60,7 +61,8 @@ export async function checkEpoch(
 
 /** Tests whether a take-over is possible, without fencing the current owner. Rejects if Kafka has no coordinator or refuses the transactional id. */
 export async function checkTakeOver(options: TakeOverOptions): Promise<void> {
-  // Kafka checks the right to the transactional id first, and only then finds that this producer does not exist.
+  // Test the right to the transactional id with a request from a producer that does not exist. Kafka checks the right before it looks for the producer, so
+  // the kind of error shows whether the node has the right.
   const nobody = { transactionalId: idOf(options), producerId: Number.MAX_SAFE_INTEGER, producerEpoch: 0 };
   try {
     await coordinatorOf(options).endTransaction(nobody, false);
@@ -96,7 +98,10 @@ function failureOf(error: unknown, options: TakeOverOptions): BitacoraError {
   return new BitacoraError('log_rejected', detail, { cause: error });
 }
 
-/** Returns the offset after the marker. It reads uncommitted records, so that another producer's open transaction does not hide it. */
+/**
+ * Finds the transaction marker that `producer` has written, and returns the offset after it. It reads uncommitted records too, so that another producer's
+ * open transaction does not hide the marker.
+ */
 async function findMarker(options: TakeOverOptions, producer: ProducerEpoch, from: number): Promise<number> {
   const { brokers, topic, partition, timeoutMs, clock } = options;
   const deadlineMs = clock.monotonicMs() + timeoutMs;

@@ -148,7 +148,7 @@ export class TransactionalWriter {
         if (outcome.retry === 'split' && batch.length > 1) return false;
         throw isFenced(outcome.error.cause) ? outcome.error.cause : error;
       }
-      // Kafka appends the same batch only once, so it can be sent again.
+      // Throw an error that the retry loop can act on. Sending the batch again is safe, because Kafka appends the same batch only once.
       throw error instanceof KafkaError ? error : new WireClientError('closed', rootMessage(error));
     }, this.#retries);
     if (isSent) return;

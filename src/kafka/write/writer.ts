@@ -44,7 +44,7 @@ interface Packed {
 let sharedEncoder: BatchEncoder | undefined;
 
 const noTransactionTimeoutMs = 0;
-/** A batch that waits for a producer id or the leader checks at this interval whether a quota is the cause. */
+/** While a batch waits for a producer id or for the partition's leader, the writer checks this often whether Kafka is throttling the client. */
 const checkQuotaEveryMs = 250;
 
 /** These errors mean that the broker rejected the producer's sequence or epoch, and appended nothing. Only a new producer id helps. */
@@ -56,8 +56,8 @@ export const identityLost: ReadonlySet<KafkaErrorName> = new Set([
 ]);
 const tooLarge: ReadonlySet<KafkaErrorName> = new Set(['MESSAGE_TOO_LARGE', 'RECORD_LIST_TOO_LARGE']);
 /**
- * Maps the errors that mean that nothing was appended to the kind of retry that may help. `identityLost` and `tooLarge` list the other such errors.
- * NOT_LEADER_OR_FOLLOWER is not among them, because a leader also returns it if it was replaced after it had appended the records.
+ * Kafka errors after which it is certain that nothing was appended, each with the kind of retry that may help. `identityLost` and `tooLarge` list more such
+ * errors. NOT_LEADER_OR_FOLLOWER gives no such certainty, because a leader also returns it if it was replaced after it had appended the records.
  */
 const refusals: ReadonlyMap<KafkaErrorName, 'same' | 'split' | 'never'> = new Map([
   ['NOT_ENOUGH_REPLICAS', 'same'],
@@ -76,7 +76,7 @@ const refusals: ReadonlyMap<KafkaErrorName, 'same' | 'split' | 'never'> = new Ma
 export class PartitionWriter implements PlainSender {
   readonly #options: PartitionWriterOptions;
   #identity: Identity | undefined;
-  /** The lanes to the leader, or undefined if the leader is unknown. */
+  /** The connections to the partition's leader, or undefined if the leader is unknown. */
   #lanes: ProduceLanes | undefined;
   #preparing: Promise<readonly [ProduceLanes, Identity]> | undefined;
   #hasSoughtLeader = false;
@@ -122,7 +122,8 @@ export class PartitionWriter implements PlainSender {
       for (;;) {
         const prepared = await withDeadline(preparing, checkQuotaEveryMs, clock);
         if (prepared !== undefined) return this.#produce(...prepared, batch);
-        // Return during a throttle. Otherwise, the caller could not see that the batch was not sent, and would have to report an unknown outcome.
+        // If Kafka throttles the client, stop waiting and report that the batch was not sent. Otherwise its writes could time out during this call, and the
+        // caller would have to report an unknown outcome.
         const throttled = throttles.current(['requests']);
         if (throttled !== undefined) return { kind: 'not-sent', error: throttled };
       }
@@ -192,7 +193,7 @@ export class PartitionWriter implements PlainSender {
   #judge(answer: PartitionAnswer): SendOutcome {
     const { errorCode, errorMessage, baseOffset, logAppendTimeMs } = answer;
     this.#isStuck = errorCode === kafkaErrors.REQUEST_TIMED_OUT.code;
-    // A duplicate sequence means that the batch was appended before.
+    // DUPLICATE_SEQUENCE_NUMBER is not a failure: it means that an earlier attempt has appended the batch.
     if (errorCode !== 0 && errorCode !== kafkaErrors.DUPLICATE_SEQUENCE_NUMBER.code) {
       return this.#outcomeOf(kafkaErrorOf(errorCode, errorMessage ?? ''));
     }
@@ -229,7 +230,7 @@ export class PartitionWriter implements PlainSender {
 
   async #findLeader(): Promise<ProduceLanes> {
     const { brokers, topic, partition } = this.#options;
-    // Metadata covers all partitions, so a new writer uses the cached answer. After a failure, it fetches new metadata.
+    // The first search uses the topic's cached metadata, which one request fetches for all partitions. Later searches follow a failure, so they ask Kafka.
     const known = this.#hasSoughtLeader ? undefined : brokers.known(topic)?.partitions[partition];
     this.#hasSoughtLeader = true;
     if (known?.partition === partition && known.leader >= 0) return ProduceLanes.to(brokers, known.leader);

@@ -21,9 +21,10 @@ export function entryOfLogin(key: string, login: Login, lines: readonly JwtLine[
       return [];
     }),
   );
-  // Percent-encode the name to ASCII. Nodes of all releases store a write's author with one byte for each character, so other names could collide.
+  // Percent-encode the user's name to ASCII. Nodes of all releases store a write's author with one byte for each character, so two names that are not ASCII
+  // could otherwise be stored as the same author.
   const user = String(claims.sub).replace(/[^ -$&-~]+/g, encodeURIComponent);
-  // The name of a line in the access file has no slash, so the name of a JWT's user never equals one.
+  // The slash keeps this name from colliding with the name of a token in the access file, because those names cannot contain one.
   return { name: `${issuer}/${user}`, key, grants, limits: highestLimits(matching), login, lack };
 }
 
@@ -60,10 +61,10 @@ function matches(claims: Claims, { claim, value }: Condition): boolean {
  */
 function prefixPartOf(value: unknown, after: string): string | undefined {
   const text = Number.isSafeInteger(value) ? String(value) : value;
-  // Lone surrogates are refused. They all have the same bytes in UTF-8, so different values would get the same prefix.
+  // Refuse unpaired UTF-16 surrogates. UTF-8 encodes them all as the same replacement character, so different values would get the same prefix.
   if (typeof text !== 'string' || text === '' || /\p{Cs}/u.test(text)) return undefined;
   const bytes = Buffer.from(text).toString('latin1');
   const [separator] = firstCharacter.exec(after)!;
-  // In a key that is JSON, a backslash would turn the closing quote into a part of the text.
+  // If the separator is a quote, as in a JSON key, also refuse a backslash. It could escape that quote, and the prefix would then match other users' keys.
   return bytes.includes(separator) || (separator === '"' && bytes.includes('\\')) ? undefined : bytes + after;
 }

@@ -76,8 +76,9 @@ export class IssuerKeys {
   }
 
   /**
-   * Fetches the keys again, for a token that no known key fits. A cooldown follows each such fetch. A call during the cooldown returns at once, unless
-   * `mayBeNew` is true and the last fetch succeeded. In that case, it waits for the cooldown to end, and then fetches. Never rejects.
+   * Fetches the issuer's keys again, because no known key verifies a token. To limit such fetches, a cooldown follows each one. A call during the cooldown
+   * normally returns without fetching. But if `mayBeNew` is true and the last fetch succeeded, it waits for the cooldown to end, and then fetches. Never
+   * rejects.
    */
   async lookForNew(mayBeNew: boolean): Promise<void> {
     const cooling = this.#cooling.running;

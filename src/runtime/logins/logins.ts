@@ -32,7 +32,9 @@ export interface LoginsOptions {
 
 interface Verified extends Signed {
   readonly bytes: number;
-  /** Caches the entry until the lines of the access file change. */
+  /**
+   * Caches the `entry` with this JWT's rights, and the `lines` of the access file from which it was computed. It is computed again when those lines change.
+   */
   made?: { readonly lines: readonly JwtLine[]; readonly entry: Entry };
 }
 

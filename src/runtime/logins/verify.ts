@@ -9,7 +9,7 @@ import type { IssuerSettings } from './settings.ts';
 
 /** The size limit of a JWT. All protocols of a node accept a token of this size. */
 export const jwtBytesMax = 16 * 1024;
-/** The issuer's clock may be ahead by this much. */
+/** The tolerance for an issuer whose clock is ahead: a token's `nbf` and `iat` may be this far in the future. */
 const skewMs = 60_000;
 /** Only asymmetric algorithms are allowed. With a symmetric one, everybody who knows a public key could sign. */
 const algorithms = [
@@ -59,7 +59,7 @@ export async function verifyJwt(
     const cause = `The token names the issuer ${quoted(claims.iss)}.`;
     throw invalidToken('Its claim "iss" is not the url of an issuer of this node.', cause);
   }
-  // These checks come first, so that old tokens and those of other applications cause no fetch.
+  // Check the claims before the signature, so that expired tokens and those of other applications do not make the node fetch the issuer's keys.
   const login = loginOf(claims, issuer, clock.nowMs());
   const { keys } = issuer;
   const tried = new Set<string>();
@@ -72,7 +72,8 @@ export async function verifyJwt(
     return undefined;
   };
   const isKnown = header.kid !== undefined && [...keys.all.values()].some(({ kid }) => kid === header.kid);
-  // Only a recently issued token can have a new key. The last fetch would have found the key of an older token, even if the issuer's clock is behind.
+  // Decide whether the token may be signed with a key that the issuer published after the node last fetched its keys. Only a recently issued token can be.
+  // The margin allows for an issuer whose clock is behind.
   const mayBeNew = !isKnown && Number(claims.iat ?? Number.POSITIVE_INFINITY) * 1_000 > clock.nowMs() - 2 * skewMs;
   let signer = await findSigner();
   // Wait for a fetch in progress. If that does not find the key, fetch again, because it may have begun before the issuer published the key.
@@ -94,7 +95,7 @@ function loginOf(claims: Claims, { name, audience }: IssuerSettings, nowMs: numb
   if (![exp, nbf, iat].every(Number.isFinite)) {
     throw invalidToken('It needs the claim "exp". That claim, "nbf" and "iat" must be numbers.');
   }
-  // The subject becomes a part of log lines, errors and the headers of records.
+  // The claim "sub" must be short and printable, because it is copied into log lines, errors and the headers of records.
   if (typeof sub !== 'string' || !/^[^\p{Cc}\p{Cs}]+$/u.test(sub) || Buffer.byteLength(sub) > 255) {
     throw invalidToken('Its claim "sub" must be a printable text of 1 to 255 bytes.');
   }

@@ -3,7 +3,7 @@ import { FatalError } from '../errors.ts';
 import { decodeLoosely } from '../text-file.ts';
 import { mayHaveSecret, shownValue } from './as-typed.ts';
 
-/** The contents of files, by path. A file that cannot be read has undefined. */
+/** The contents of files, by path. The value is undefined for a file that could not be read. */
 export type FileContents = Map<string, Buffer | undefined>;
 
 export const pemStart = '-----BEGIN ';

@@ -6,7 +6,7 @@ import { existingPath, tidied } from './as-typed.ts';
 export interface OptionType<T> {
   /** Describes a valid value in errors and documentation, such as `integer 1..65535`. */
   readonly label: string;
-  /** Stands for the value in help texts: `N`. */
+  /** The word that stands for the value in help texts, such as `N` or `FOLDER`. */
   readonly placeholder: string;
   /** Returns undefined if the text is not valid. */
   parse(text: string): T | undefined;
@@ -22,14 +22,14 @@ export interface Option<T = unknown> {
   readonly type: OptionType<T>;
   readonly help: string;
   /**
-   * The variable, which may also have the prefix `BITACORA_`. If other programs may use the name of a new option, write it here with the
-   * prefix: the option then takes only that form.
+   * The name of the environment variable. Users may also write it with the prefix `BITACORA_`. If other programs may use the same name, give a new option a
+   * name that includes the prefix. Only the prefixed variable is then read.
    */
   readonly env?: string;
   /**
-   * Set this if other programs use a variable of the same name, and an earlier release of bitacora ignored it. An invalid value in the variable without
-   * the prefix then only causes a warning, and counts as unset. Do not set this for an option that guards access or data, because a typo would turn the
-   * guard off. A type with `choices` is an exception, because a near miss of a choice is still an error.
+   * Set this if other programs use a variable of the same name, and an earlier release of bitacora ignored it. An invalid value in the variable without the
+   * prefix `BITACORA_` then only causes a warning, and counts as unset. Do not set this for an option that guards access or data, because a typo would turn
+   * the guard off. It is safe if the option's type has `choices`, because a value that is one typo away from a choice is still an error.
    */
   readonly hasCommonName?: true;
   /** The flag without its dashes, if it is not the option's name in kebab case. */
@@ -85,7 +85,7 @@ export const filePath: OptionType<string> = {
   parse: (value) => (isEmptyAsTyped(value) ? undefined : existingPath(value)),
 };
 
-/** The path of a folder, used exactly as typed. Quotes are not removed as for a missing file, because the folder need not exist yet. */
+/** The path of a folder, used exactly as typed. A file's path is tried without its quotes if it does not exist, but a folder need not exist yet. */
 export const folderPath: OptionType<string> = { ...text(/^.+$/s, 'path of a folder', 'FOLDER'), isPath: true };
 
 /** A password: any text without NUL. No server accepts that character, and it usually means that the password's file is in UTF-16. */

@@ -43,7 +43,10 @@ export interface ReadOptions<O> {
   readonly positionals: readonly string[];
   /** Warnings about values that look like mistakes but are used as they are, and about the ignored settings of a file. */
   readonly warnings: readonly string[];
-  /** A copy of the environment with each effective value under its option's `env`. The same options can be read from it again. */
+  /**
+   * A copy of the environment in which each option's variable has the value that took effect, even if a flag or a file set it. Reading the options from this
+   * copy gives the same values.
+   */
   readonly variables: NodeJS.ProcessEnv;
   /** Where each value comes from, by the name of its option. Defaults are absent. */
   readonly sources: ReadonlyMap<string, string>;
@@ -106,7 +109,8 @@ export function readOptions<const O extends Options>(
       throw new UsageError(`${flag} would show the secret to everybody on this machine: set ${secretPlaces(option)}`);
     }
     const flagged = texts.map((text) => parseValue(option, { source: flag, texts: [text] }, warnings));
-    // Scripts append a flag to override a setting, so the last flag wins if the option also has a variable.
+    // A repeated flag is an error, except for an option that takes many values or also has a variable. With a variable, the last flag wins, because scripts
+    // append a flag to override a setting.
     if (flagged.length > 1 && !option.many && !option.env)
       throw new UsageError(`${flag} is given ${flagged.length} times`);
     if (option.env) dropPrefix(option.env, option, environment, variables);
@@ -145,7 +149,7 @@ export function readOptions<const O extends Options>(
   return { values: values as ValuesOf<O>, positionals, warnings, variables, sources, given };
 }
 
-/** The values that the file has for the options in `unset`. `source` is the variable that names the file. */
+/** Returns the values that a settings file gives to the options in `unset`, which nothing else has set. `source` is the variable that names the file. */
 function inSettingsFile(
   source: string,
   { settings, ignored }: SettingsFile,
@@ -205,7 +209,7 @@ function inEnvironment(option: Option, environment: NodeJS.ProcessEnv, warnings:
     parseValue(option, setting, []);
     return setting;
   } catch (error) {
-    // A near miss of one of the option's choices is a typo, and not another program's value.
+    // A value that is one letter away from a valid choice is probably a typo. Report it as an error, instead of ignoring it as another program's value.
     if (option.type.choices?.some((choice) => editsBetween(word, choice) < 2)) throw error;
     warnings.push(foreignWarning(env, (error as Error).message));
     return undefined;
@@ -245,7 +249,8 @@ function secretIn(source: string, path: string, warnings: string[]): Setting {
   const bytes = readOptionBytes(source, found);
   warnings.push(...warningsAbout(source, found, true));
   const decoded = optionText(source, found, bytes).replace(/^[\r\n]+|[\r\n]+$/g, '');
-  // Try the file's exact text first, without its last line break. Other nodes may sign with the same file, and all must derive the same secret from it.
+  // Prefer the file's exact text, minus its last line break, to the decoded and trimmed text. Other nodes may sign their requests with the secret in the same
+  // file, so all nodes must read the same secret from it.
   return { source: `the text in ${source}`, texts: [bytes.toString('utf8').replace(/\r?\n$/, ''), decoded] };
 }
 

@@ -7,7 +7,7 @@ import { databaseMessages, originalMessages } from './messages.ts';
 import { CallMetrics } from './metrics.ts';
 import { Handshakes } from './protocols.ts';
 
-/** The size limit of a message is `batchBytes`, or the largest value plus `aroundValueBytes` if that is more. */
+/** The size limit of an Avro message. If the largest allowed value plus `aroundValueBytes` is more than this, that sum is the limit instead. */
 const batchBytes = 16 * 1024 * 1024;
 const aroundValueBytes = 256 * 1024;
 const callsMax = 1_024;

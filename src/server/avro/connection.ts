@@ -80,7 +80,7 @@ const pageBytes = 256 * 1024;
  */
 const turnWorkMax = 200;
 const costlyCallWork = 12;
-/** For a costly call, every this many bytes of the request add one unit of work, because the call's filter has to be parsed. */
+/** A call whose handler has `isCostly` counts one more unit toward `turnWorkMax` for this many request bytes, because its filter has to be parsed. */
 const requestBytesPerWorkUnit = 256;
 const responseBytesPerWorkUnit = 16 * 1024;
 /**
@@ -223,7 +223,7 @@ export class Connection {
       for (;;) {
         if (this.#isFull()) {
           this.#outbox.send();
-          // Check again at once, because no `drain` event follows if the kernel took all bytes.
+          // Do not wait for `drain` without checking again: that event never comes if the kernel has just taken all bytes.
           isBlocked = this.#isFull();
           if (isBlocked) break;
         }
@@ -326,8 +326,8 @@ export class Connection {
     try {
       const name = nameAt(walk);
       if (name === '') {
-        // An empty name is a ping. Check its token, so that the client learns of a wrong one at once. A ping without a token passes, because some
-        // clients send their token later.
+        // A call with an empty message name is a ping. Check its token, so that the client learns early if it is wrong. A ping without a token succeeds,
+        // because some clients send their token later.
         if (this.#credentials !== undefined) this.#enter('login');
         this.#outbox.put(serial, headOf(handshake, succeeded), nothing(), null);
         return;
@@ -387,7 +387,7 @@ export class Connection {
   #enter(need: Need): ClientTables {
     const { access, tables, socket } = this.#options;
     if (access === undefined) return tables;
-    // Only a ping has the need `login`. It does not count toward the request limit, because refusing it would fail the whole connection.
+    // Only a ping passes `login` as `need`. Pings do not count toward the user's request limit, because refusing one would fail the whole connection.
     const isFree = need === 'login';
     return access.enter({ credentials: this.#credentials, need, address: socket.remoteAddress, isFree });
   }
@@ -427,7 +427,7 @@ export class Connection {
     };
     count(-1);
     this.#pumpSoon();
-    // When this call's login ends, all waiting calls of the connection end with an empty page, even those with a newer token.
+    // When this call's JWT stops being valid, end all long polls of the connection with an empty page, even those that were sent with a newer token.
     const stopWaiting = client?.whenLoginEnds?.(() => {
       this.#waitsEnd?.abort();
       this.#waitsEnd = undefined;
@@ -453,7 +453,7 @@ export class Connection {
 
   #pumpSoon(): void {
     if (this.#isPumpDue) return;
-    // Defer the pump, so that the writes of one Kafka batch, which finish at the same instant, share one write to the socket.
+    // Call `#pump` in a microtask. All writes of one Kafka batch finish at the same instant, and their responses then share one write to the socket.
     this.#isPumpDue = true;
     queueMicrotask(() => {
       this.#isPumpDue = false;
@@ -522,7 +522,7 @@ export class Connection {
     if (this.#isLingering) return;
     metrics.closed(reason);
     this.#isLingering = true;
-    // Close at once if there was no handshake. There was no call then, so no response can be lost.
+    // Without a handshake there has been no call, so the socket can be destroyed without losing a response.
     if (this.#methods === undefined && reason !== 'by_client' && reason !== 'http') return void socket.destroy();
     socket.resume();
     socket.end(() => {

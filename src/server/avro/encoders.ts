@@ -211,7 +211,7 @@ function writeVersion(buffer: Buffer, start: number, stored: Omit<StoredValue, '
 function writeFailure(buffer: Buffer, start: number, { code, detail }: BitacoraError): number {
   let at = writeLong(buffer, writeText(buffer, start, code), errorTable[code].status);
   at = writeText(buffer, at, detail);
-  // Write an empty list of positions and a null version, because errors of reads have neither.
+  // The Avro type `Failure` ends with a list of positions and a version. The error of a read has neither, so write an empty list and a null.
   buffer[at++] = 0;
   buffer[at++] = 0;
   return at;

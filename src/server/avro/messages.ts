@@ -220,7 +220,10 @@ function isForeign({ topic }: PositionData | ConditionData, table: TableApi): bo
   return topic !== null && isOtherTopic(topic === '' ? undefined : topic, table);
 }
 
-/** Runs a read with the consistency that the parameters ask for. If a position of another topic makes it fail, the error is rewritten to say so. */
+/**
+ * Runs a read with the consistency that the parameters ask for. If the read fails because the client sent a position from another topic, as happens after a
+ * swap, the error is rewritten to say so.
+ */
 function inSession<T>(
   parameters: ReadParameters,
   table: TableApi,
@@ -231,7 +234,10 @@ function inSession<T>(
   return result.catch((error: unknown) => Promise.reject(explainPosition(error, table)));
 }
 
-/** Returns the result of `write`. If a version of another topic makes the write fail, the error is rewritten to say so. */
+/**
+ * Returns the result of `write`. If the write fails because its condition has a version from another topic, as happens after a swap, the error is rewritten
+ * to say so.
+ */
 function explained<T>(write: Promise<T>, onlyIf: Condition | undefined, table: TableApi): Promise<T> {
   if (onlyIf !== foreignVersion) return write;
   return write.catch((error: unknown) => Promise.reject(explainVersion(error, table)));

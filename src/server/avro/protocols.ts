@@ -22,8 +22,8 @@ export interface Handler {
   readonly isCostly?: boolean;
   readonly mayWait?: boolean;
   /**
-   * Whether the call holds a page of entries, or a mark for each key, in memory. The connection then counts `pageBytes` more for the call toward its
-   * memory limits.
+   * Whether a call needs much memory while it runs, as a query does for its page of results. The connection then counts an extra `pageBytes` for the call
+   * toward its memory limits.
    */
   readonly keepsPage?: boolean;
   /** Whether the message may name a view instead of a table. Only messages that return values as JSON, and never as stored bytes, can allow that. */
@@ -36,7 +36,10 @@ export interface Handler {
   run(parameters: any, table: TableApi): unknown;
 }
 
-/** A handler returns this if it starts its work in several steps. The connection starts no other call until `started` resolves. */
+/**
+ * A handler returns this if it needs several steps to start its work, such as the writes of a large batch. The connection starts no other call until
+ * `started` resolves, so that later calls cannot overtake this one.
+ */
 export class StartedCall {
   readonly started: Promise<void>;
   readonly response: Promise<unknown>;
@@ -48,11 +51,11 @@ export class StartedCall {
 }
 
 /**
- * The result of a handler with `mayWait` that has to wait for a change before it can respond. It must not keep the call's parameters, because their
- * memory no longer counts toward the connection's limit while the call waits.
+ * A handler with `mayWait` returns this when it has to wait for a change before it can respond. The object must hold no reference to the call's parameters,
+ * because their memory no longer counts toward the connection's limit while the call waits.
  */
 export class LongPoll {
-  /** Resolves with the response, or at once when the signal aborts. */
+  /** Waits for a change, and resolves with the response. If the signal aborts, it stops waiting and resolves with the response that it has by then. */
   readonly response: (signal: AbortSignal) => Promise<unknown>;
 
   constructor(response: (signal: AbortSignal) => Promise<unknown>) {

@@ -45,7 +45,8 @@ export async function queryPage(
     expiresAtMs: stored.expiresAtMs ?? null,
     contentType: shownType(stored.contentType) ?? null,
     included: included?.json ?? null,
-    // `cut` names the included lists that were truncated. It is one string, because an array for each entry could exceed the client's `valuesMax`.
+    // `cut` names the lists of included rows that were truncated. The names are joined into one string, because an array in each entry could exceed the
+    // client's limit on the number of Avro values in a response (`valuesMax`).
     cut: included?.cut.join() || null,
   }));
   const tables = (page.included?.tables ?? []).map((each) => ({

@@ -9,7 +9,7 @@ import type { WithTopic } from './encoders.ts';
 import { LongPoll } from './protocols.ts';
 
 const waitMsMax = 60_000;
-/** The node keeps a filter for this long after a call, so that it goes on tracking which changes match until the client's next call. */
+/** How long the node keeps a watch's filter after a call has ended. Meanwhile, it goes on tracking which changes match, for the client's next call. */
 const filterKeptMs = 5_000;
 const filtersKeptMax = 1_000;
 

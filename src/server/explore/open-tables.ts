@@ -27,8 +27,8 @@ interface Open<About> {
  */
 export const tablesMax = 32;
 /**
- * Tables are closed once memory use exceeds this share of the limit. The share is low enough that tables of records have not begun to drop records,
- * and columns still have room.
+ * Tables are closed once memory use exceeds this fraction of the memory limit. It is low enough to take effect before tables of records begin to drop
+ * records, and before queries run out of room for their cached columns.
  */
 const tablesShare = 0.7;
 
@@ -150,8 +150,8 @@ export class OpenTables<About> {
   }
 
   /**
-   * Whether the topic would not fit into memory even alone, so that closing other tables is useless. It estimates the size only once the table has
-   * a quarter of the memory, because overwritten keys mislead an early estimate.
+   * Whether the topic would not fit into memory even if all other tables were closed. It extrapolates from the part that has been read. It returns false
+   * until the table fills a quarter of the memory, because keys that are overwritten later make an earlier estimate unreliable.
    */
   #cannotFitAlone({ table, settings }: Reading): boolean {
     const { bytesMax } = this.#options.memory;

@@ -28,7 +28,7 @@ export interface GuessedSettings {
   readonly keyFormat: FormatName;
   readonly valueFormat: FormatName;
   readonly rows: 'keys' | 'records';
-  /** True if the rows are keys and Kafka deletes old records from the topic. */
+  /** Set if the table has a row for each key although Kafka deletes the topic's old records, so that rows can disappear with age. */
   readonly allowRetention?: true;
   /** The types of fields, as the user gave them or else as guessed. They are absent if none were given or guessed. */
   readonly types?: TypeList;
@@ -55,7 +55,10 @@ export interface Guess {
   readonly sampled: number;
   /** Sentences about what is uncertain or cannot be decoded, and what to do. */
   readonly notes: readonly string[];
-  /** How many times larger the values are than their rows. It is set only if `keep: rows` would save enough memory. */
+  /**
+   * How many times larger the stored values, such as Debezium's change events, are than the rows inside them. It is set only if the setting `keep: rows`
+   * would save enough memory.
+   */
   readonly envelopeRatio?: number | undefined;
   /** The JSON of the newest entries, as a table with `settings` shows them. */
   readonly preview: readonly string[];
@@ -63,7 +66,7 @@ export interface Guess {
 
 const measuredValues = 16;
 
-/** Guesses from a topic's newest records how to serve it. It writes nothing to Kafka. Rejects with a `BitacoraError`. */
+/** Guesses the table settings for a topic, such as its formats, from its newest records. It writes nothing to Kafka. Rejects with a `BitacoraError`. */
 export async function guessTopic({
   kafka,
   topic,
@@ -87,7 +90,7 @@ export async function guessTopic({
   const rows =
     given.rows ?? (policiesOf(description).includes('compact') || (isDebezium && hasKeys) ? 'keys' : 'records');
   const keyFormat = given.keyFormat ?? key.format;
-  // A table of records shows the whole change event, which is more useful there than only the event's row.
+  // For Debezium's change events in a table of records, choose `connect`. It shows the whole event, which is more useful there than the changed row alone.
   const valueFormat = given.valueFormat ?? (isDebezium && rows === 'records' ? 'connect' : value.format);
   const retention = rows === 'keys' ? retentionNotice(description) : undefined;
 
@@ -95,7 +98,7 @@ export async function guessTopic({
   const notes = [
     records.length === 0 && whyNoRecords(await kafka.hiddenOffsets(topic)),
     problem !== undefined && `Not all of the newest records could be read: ${problem}.`,
-    // Drop the notes on a format if the user has named a type from the schema files, because they would only explain how to find that type.
+    // If the user has named a type from the schema files as the format, omit the advice from guessing it, which would only explain how to find that type.
     ...(isFileFormatName(given.keyFormat ?? '') ? [] : key.notes),
     ...(isFileFormatName(given.valueFormat ?? '') ? [] : value.notes),
     isPolicyUnknown &&

@@ -10,7 +10,10 @@ import { headersJson } from '../../table/replica/apply-records.ts';
 
 const entriesMax = 50;
 const charactersMax = 1024 * 1024;
-/** How long the preview waits for schemas. The guess has already fetched those that records name, so only a subject's latest schema can be missing. */
+/**
+ * How long the preview waits for the schema registry. Guessing the formats has already fetched the schemas that the records name by id, so at most the latest
+ * schema of a registry subject is still missing.
+ */
 const schemasWithinMs = 2_000;
 
 /** Returns the JSON of the first entries that a table would show for `records`, up to `entriesMax` entries. The records must be sorted newest first. */

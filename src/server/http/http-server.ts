@@ -255,7 +255,7 @@ export class HttpServer implements Service {
 
   #listenToServer(): void {
     this.#server.on(this.#connectionEvent, (socket: Socket) => {
-      // A TLS socket needs this flag besides `httpAllowHalfOpen`. It is set after the handshake, so a client that leaves earlier is closed at once.
+      // With TLS, `httpAllowHalfOpen` works only together with this flag. Set it after the handshake, so that a client that leaves earlier is disconnected.
       socket.allowHalfOpen = true;
       this.#sockets.add(socket);
       socket.once('close', () => this.#sockets.delete(socket));
@@ -492,7 +492,7 @@ export class HttpServer implements Service {
       return;
     }
     if (error instanceof BodyTooLargeError || known?.code === 'headers_too_large') {
-      // The rest of the request may still be on the connection, which cannot be used again.
+      // Close the connection, because the unread rest of the request would be mistaken for the next request.
       response.setHeader('Connection', 'close');
       response.once('finish', () => request.socket.destroySoon());
     }

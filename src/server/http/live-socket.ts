@@ -77,7 +77,8 @@ export class LiveSocket {
 
   /** Completes the handshake, waits for the first message, and turns `request` into the POST that the message stands for. */
   static async accept(request: IncomingMessage, response: ServerResponse, api: ApiContext): Promise<void> {
-    // Check the scheme here: Chromium sends no `Sec-Fetch-Site` with a handshake, and `WebGuard` then compares only the host.
+    // Refuse an http page that connects to an https node, unless its origin is allowed. `WebGuard` misses this case: Chromium sends no `Sec-Fetch-Site` with
+    // a WebSocket handshake, and the guard then compares only the host.
     const isInsecurePage = request.headers.origin?.startsWith('http:') && originOf(api, request).startsWith('https:');
     if (isInsecurePage && !response.hasHeader('Access-Control-Allow-Origin'))
       throw new BitacoraError('origin_not_allowed', 'Open the page with https, or name its origin in ALLOWED_ORIGINS.');
@@ -144,8 +145,8 @@ export class LiveSocket {
     }
     this.body = message.subarray(lineEnd + 1);
     if (this.body.length > queryBodyLimit.bytesMax) throw new BodyTooLargeError(queryBodyLimit);
-    // Use the message's login line as the credentials. For a page of another origin, even an empty line counts: browsers add a saved password or a
-    // certificate to every handshake, and such a page must not use those. For plain HTTP, CORS ensures the same.
+    // The first line of the message replaces the header `Authorization`. For a page of another origin, it does so even if it is empty. Browsers add a saved
+    // password or a certificate to every WebSocket handshake, and such a page must not log in with those. For plain HTTP, CORS prevents that.
     const isOtherOrigin = this.#response.hasHeader('Access-Control-Allow-Origin');
     if (lineEnd > 0 || isOtherOrigin) request.headers.authorization = message.toString('utf8', 0, lineEnd);
     request.method = 'POST';

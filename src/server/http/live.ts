@@ -46,8 +46,8 @@ interface Feed {
   /** The beginning of each line for this query, including the query's name. */
   readonly head: string;
   /**
-   * The cache key for this feed's encoded lines. It combines the framing (HTTP or WebSocket) with `head`, so feeds with the same key get the same
-   * bytes for a result.
+   * The key under which this query's encoded lines are cached. It combines the framing (HTTP or WebSocket) with `head`, so all clients with the same key can
+   * be sent the same bytes for a result.
    */
   readonly framingKey: string;
   readonly table: TableApi;
@@ -61,8 +61,8 @@ interface Encoded {
   /** The JSON member `result` or `error`. */
   readonly member: Chunk;
   /**
-   * Caches the complete lines, by the `framingKey` of their feeds. The cache is cleared in the next microtask, because the memory limit on results
-   * does not count it.
+   * Caches the complete lines with this result, by `framingKey`, so that clients can share them. The cache is cleared in the next microtask, because its
+   * memory does not count toward the limit on results.
    */
   readonly lines: Map<string, Chunk>;
 }
@@ -91,7 +91,7 @@ class ResultStream {
   readonly #socket: LiveSocket | undefined;
   readonly #format: typeof lines;
   readonly #feeds: Feed[] = [];
-  /** The index of the feed that the next flush begins with. It rotates, so that a feed that changes constantly cannot starve the others. */
+  /** The index of the query whose result `#flush` sends first. It rotates, so that a query whose result changes constantly cannot starve the others. */
   #nextFeed = 0;
   /** Whether the stream has begun and not yet ended. Checking the abort signal for each result would be slow. */
   #isOpen = false;
@@ -177,14 +177,14 @@ class ResultStream {
     this.#flush();
   }
 
-  /** Sends the new results of all feeds in one socket write, because each system call costs far more than copying the bytes. */
+  /** Sends the new results of all queries of the stream in one socket write, because each system call costs far more than copying the bytes. */
   #flush(): void {
     if (!this.#mayWrite) return;
     const { response } = this.#call;
     const sink = response.socket ?? response;
     response.socket?.cork();
     for (let left = this.#feeds.length; left > 0 && this.#isOpen; left -= 1) {
-      // The `drain` event will flush the remaining feeds.
+      // Stop if the socket is full. The results of the remaining queries are sent after its `drain` event.
       if (sink.writableNeedDrain && sink.writableLength >= gatheredBytesMax) break;
       const feed = this.#feeds[this.#nextFeed]!;
       this.#nextFeed = (this.#nextFeed + 1) % this.#feeds.length;

@@ -189,7 +189,7 @@ export const schemas = {
         'Return groups in place of entries: `by` has fields, or ranges such as `{"field":"ts","every":"1h","zone":"Europe/Madrid"}` and `{"field":"price","every":10}`. `values` has `$count`, `$sum`, `$avg`, `$min` or `$max` for each name.',
     },
     'sort?': { type: 'array', items: string },
-    // Java's clients send an empty list unless the list may be null, and an empty list would return no field.
+    // Allow null, because generated Java clients otherwise send an empty list when `fields` is unset, and an empty list asks for no fields at all.
     'fields?': { type: ['array', 'null'], items: string, minItems: 1, description: 'Return only these fields.' },
     ...{ 'limit?': integer, 'after?': string, 'prefix?': string, 'count?': { type: 'boolean' } },
     'include?': { description: 'Rows of other tables: an array with names of relations, or an object of includes.' },

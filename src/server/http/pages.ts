@@ -69,7 +69,7 @@ export const pages = {
       statuses: { 200: 'Ready.', 503: 'Not ready, and why.' },
     },
   ),
-  // This page is public, because "bitacora doctor" finds nodes in Kafka, and should not send a token to any address that is announced there.
+  // This page needs no login, so that "bitacora doctor" need not send a token. It finds the addresses of nodes in Kafka, and cannot trust them with one.
   ...page(
     '/health/node',
     'nodeFacts',
@@ -173,7 +173,8 @@ function readinessOf(table: Table, { changes }: ApiContext['tables']) {
       next: changes.nextOf(name),
       refuses: table.writes.isReadOnly ? 'read_only' : swapping,
     },
-    // "bitacora status" has no login, so it reads these members here. With SHARD they are always sent, since another node may have skipped records.
+    // `skipped` and `empty` are on this public page because "bitacora status" reads them without a login. With SHARD, they are sent even if this node has
+    // skipped no records, because another node may have.
     ...((skipped || table.shard) && { skipped, empty: ready && values + tombstones === 0 }),
   };
 }
@@ -223,7 +224,7 @@ function shardOf({ all, announced }: ApiContext['tables']) {
   return { shard: String(shard), replicas: shard.replicas, keysAtHome: announced.every((table) => table.areHomesKept) };
 }
 
-/** Spreading this object into a table's description removes the members that need the right `status`. */
+/** The members of a table's description that only clients with the right `status` may see. All are undefined, so spreading this object removes them. */
 const withoutStatus = Object.fromEntries(
   ['topic', 'reason', 'lagMs', 'logAnswers', 'progress', 'ownership', 'hiddenOffsets', 'retention', 'swap'].map(
     (name) => [name, undefined],

@@ -57,7 +57,7 @@ export interface PlainReadsOptions {
   count?(credentials: Credentials | undefined): void;
 }
 
-/** The parsed header fields that a plain read needs. `text` is the raw text of all fields, and serves as the cache key. */
+/** The parsed header fields that are needed to answer a request without node:http. `text` is the raw text of all fields, and serves as the cache key. */
 interface Fields {
   readonly text: string;
   readonly credentials: Credentials | undefined;
@@ -100,7 +100,7 @@ export class PlainReads {
     return (bytes) => {
       if (bytes.length > requestBytesMax) return undefined;
       try {
-        // Only "GET" and "POST /rpc/q" can begin a plain request. Testing bytes first saves converting writes to text.
+        // Only requests that begin with "GET" or "POST /rpc/q" are answered here. Test the bytes for "G", or "P" and "q", so that others need not be decoded.
         if (bytes[0] !== 0x47 && (bytes[0] !== 0x50 || bytes[10] !== 0x71)) return undefined;
         const text = bytes.toString('latin1');
         const line = requestLine.exec(text);
@@ -164,7 +164,7 @@ export class PlainReads {
     return true;
   }
 
-  /** Parses the header fields. Returns undefined if the request is not plain. */
+  /** Parses the header fields. Returns undefined if the request has to be left to node:http. */
   #parse(text: string, socket: Socket): Fields | undefined {
     // The empty line must end the text. Otherwise a body or another request follows it.
     if (text.indexOf('\r\n\r\n') !== text.length - 4) return undefined;

@@ -159,12 +159,12 @@ function showValue(
 ): { readonly etag: string; readonly fields: FieldText; readonly body: () => string | Buffer } {
   const version = versionText(found);
   const entryOf = (): string => `${jsonEntry(format, key, found, { version, topic, source, headers, more })}\n`;
-  // The ETag is strong, so it differs for each version and representation. JSON names the source, so its ETag also differs by source.
+  // A strong ETag must differ whenever the body does. So it has the version and the representation, and for JSON also whether the value came from a peer.
   const form = headers === undefined ? representation : 'json-headers';
   const tagged = representation === 'json' && source === 'peer' ? `${form}-peer` : form;
   const json = representation === 'json' && (!format.isPlain || more !== undefined) ? entryOf() : undefined;
-  // The ETag gets a checksum if one version can have several bodies: a schema may turn up later, other nodes may have other formats, and included
-  // rows have versions of their own.
+  // Add a checksum to the ETag if the same version can give different bodies. That happens if a missing schema is found later, if other nodes are configured
+  // with other formats, or if included rows change.
   const varying = json ?? ((format.keep ?? format.isOfView) && found.latin1);
   const checksum = varying === undefined ? '' : `-${crc32(varying).toString(36)}`;
   const etag = `"${version.join('-')}-${tagged}${checksum}${topicSuffix(topic)}"`;

@@ -18,14 +18,17 @@ export class RequestBorder {
   /** Whether the connection has received no byte yet, so that the next byte begins a request. */
   #isFresh = true;
   #last: IncomingMessage | undefined;
-  /** How many requests began in the last piece. */
+  /** How many requests began in the bytes that were last passed to node:http. */
   #begun = 0;
 
   constructor(socket: Socket) {
     this.#socket = socket;
   }
 
-  /** Whether node:http is between two requests. It is false before the first request, which node:http must see to cancel its timeout for headers. */
+  /**
+   * Whether node:http is between two requests. It is false before the first request, because node:http must see that request to cancel its timeout for
+   * receiving headers.
+   */
   get isReached(): boolean {
     // node:http keeps the current response here.
     const { _httpMessage: response } = this.#socket as { _httpMessage?: ServerResponse | null };
@@ -42,15 +45,16 @@ export class RequestBorder {
   pass(bytes: Buffer, parse: (piece: Buffer) => void): void {
     const socket = this.#socket;
     for (let at = 0; at < bytes.length && socket.writable; ) {
-      // Cut after a blank line. A request with half of its headers would time out while the connection is paused.
+      // Split the input only after a blank line. If the connection is paused at the split, a request with half of its headers would time out.
       const blankAt = bytes.indexOf(blankLine, at + pieceBytesMin);
       const end = blankAt < 0 ? bytes.length : blankAt + blankLine.length;
       this.#passPiece(bytes.subarray(at, end), parse);
       at = end;
       if (at === bytes.length) return;
-      // node:http drops the rest of a piece after an upgrade request. The next piece could then begin inside a body and be mistaken for a request.
+      // Close the connection if input follows an upgrade request. node:http drops the rest of the bytes that it got with such a request, so the remaining
+      // input could begin inside a body and be mistaken for a request.
       if (this.#last?.complete && this.#last.headers.upgrade !== undefined) socket.destroy();
-      // node:http pauses a connection on which many requests wait.
+      // If node:http has paused the connection because many requests are waiting, put the remaining bytes back until it resumes.
       else if (socket.isPaused()) {
         socket.unshift(bytes.subarray(at));
         return;
@@ -61,7 +65,7 @@ export class RequestBorder {
   #passPiece(bytes: Buffer, parse: (piece: Buffer) => void): void {
     const wasWhole = this.#isWhole || this.#isFresh;
     this.#isFresh = false;
-    // Clear the flag before parsing, because node:http may respond during `parse`, and `isReached` must be false then.
+    // Clear `#isWhole` before parsing. node:http may respond during `parse`, and the connection must not appear to be between two requests then.
     this.#isWhole = false;
     this.#begun = 0;
     parse(bytes);
@@ -69,8 +73,8 @@ export class RequestBorder {
     const { headers } = this.#last!;
     if (headers['transfer-encoding'] !== undefined) return;
     const bodyBytes = Number(headers['content-length'] ?? 0);
-    // If the last request has no body and the piece ends in a blank line, the piece ends between two requests. Any further byte other than a line
-    // break would have begun another request.
+    // Find out whether the bytes end exactly between two requests. They do if the last request has no body and they end in a blank line, because any byte
+    // after that request, other than a line break, would have begun another one.
     const endsWithHead = bodyBytes === 0 && bytes.toString('latin1', bytes.length - blankLine.length) === blankLine;
     const isOne = wasWhole && this.#begun === 1 && bytes[0] !== blankLine.charCodeAt(0);
     this.#isWhole = endsWithHead || (isOne && bytes.indexOf(blankLine) + blankLine.length + bodyBytes === bytes.length);

@@ -21,8 +21,8 @@ interface QueuedResponse {
 export class RequestTurns {
   readonly #clock: Clock;
   /**
-   * The connection whose request was started last. `#sinceMs` is the time since which its requests have been started without yielding to other
-   * connections.
+   * The connection whose request was started last, and in `#sinceMs` when its current run of requests began. After `turnMs`, the connection has to yield, so
+   * that it cannot block the others.
    */
   #socket: Socket | undefined;
   #sinceMs = 0;
@@ -47,7 +47,7 @@ export class RequestTurns {
     queued._onPendingData?.(waitingBytes);
     this.#count(response.req.socket, 1);
     response.once('socket', (socket: Socket) => {
-      // Start the request after the event, or the calls for many pipelined requests would nest on the stack.
+      // Start the request only after this event handler has returned. Otherwise the calls for many pipelined requests would nest on the stack.
       process.nextTick(() => {
         queued._onPendingData?.(-waitingBytes);
         this.#count(socket, -1);

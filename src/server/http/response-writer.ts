@@ -23,8 +23,8 @@ export const keepAliveTimeoutMs = 65_000;
  */
 export const noCache: FieldText = 'Cache-Control: no-cache\r\n';
 /**
- * Responses to cross-origin pages get this field instead of `noCache`. The web client then need not bypass the browser's cache. Bypassing it would
- * repeat the CORS preflight for each request.
+ * Responses to pages of other origins get this field instead of `noCache`, so that the browser never caches them. Otherwise the web client would have to
+ * bypass the browser's cache itself, which would repeat the CORS preflight for each request.
  */
 const noStore: FieldText = 'Cache-Control: no-store\r\n';
 
@@ -128,7 +128,7 @@ function freeSocket(request: IncomingMessage, response: ServerResponse): Socket 
     // Only node:http can send headers from `setHeader`: `Connection` during shutdown, and the CORS header for web pages of allowed origins.
     !response.hasHeader('Connection') &&
     !response.hasHeader('Access-Control-Allow-Origin') &&
-    // In HTTP/1.0, a response without a length ends with its connection.
+    // Leave HTTP/1.0 to node:http, because the connection has to be closed there to end a response without a length.
     request.httpVersionMinor === 1 &&
     (request.complete ||
       (request.headers['content-length'] === undefined && request.headers['transfer-encoding'] === undefined));

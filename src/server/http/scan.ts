@@ -9,8 +9,8 @@ import { consistencyOf } from './read.ts';
 import { ageFields, formatAllPositions, positionField, sinceMember } from './session-position.ts';
 
 /**
- * A scan stops adding pages of the store to its response at this many characters of JSON. The limit counts JSON because decoded values may be much
- * larger than the stored ones.
+ * The size limit of a scan's response, in characters of JSON. Once it is reached, no further page is read from the store. The limit counts JSON because
+ * decoded values may be much larger than the stored ones.
  */
 const responseLengthMax = 16 * 1024 * 1024;
 

@@ -6,8 +6,8 @@ import { problemOf } from './problem.ts';
 import { formatPositions, hasForeignPosition, positionField } from './session-position.ts';
 
 /**
- * Whether an error response to this request may depend on the table's topic. The server remembers a request's table only then, which saves work for
- * most requests.
+ * Whether the server may need the table's name and topic to build an error response to this request. If not, it skips remembering which table served the
+ * request, which saves work for most requests.
  */
 export function mayFailByTopic({ headers }: IncomingMessage, table: TableNames): boolean {
   return namedTopic(table) !== undefined || (headers['if-match'] ?? headers['bitacora-position']) !== undefined;
@@ -29,7 +29,7 @@ export function tableProblem(
   return { status, fields: fields + positionField(formatPositions(ends ?? [], topic)) + version, body };
 }
 
-/** Rewrites an error that was caused by a version or position of another topic in the request's headers, so that it names the real reason. */
+/** Rewrites the error to name the real reason if the request's headers have a version or position from another topic, as happens after a swap. */
 export function explained(error: BitacoraError, request: IncomingMessage, table: TableNames): BitacoraError {
   if (error.code === 'condition_failed' && hasForeignVersion(request, table)) return explainVersion(error, table);
   const positions = request.headers['bitacora-position'];

@@ -56,11 +56,11 @@ interface EventFormat {
   /** Formats one event. `json` must be the text of a JSON object. */
   write(name: string, id: string, json: string): string;
   /**
-   * Returns the text that ends a stream when its position `id` is no longer available. A client that tries to resume from `id` learns the same, and
-   * must start over.
+   * Returns the last text of a stream that cannot continue, because the changes after its position `id` are no longer available. A client that tries to
+   * resume from `id` is told so too, and must start over.
    */
   lost(id: string): string;
-  /** Caches the first chunk of each page, because watchers of the same keys get the same page. */
+  /** Caches the first chunk of encoded events for each page of changes. Watchers of the same keys get the same page, so they can share these bytes. */
   readonly written: WeakMap<ChangePage, Promise<Events>>;
 }
 
@@ -77,7 +77,7 @@ const serverSentEvents: EventFormat = {
   // The delay is random, because ten thousand clients may reconnect when a node stops.
   opening: () => `retry: ${retryMsMin + Math.floor(Math.random() * retryMsMin)}\n\n`,
   write: (name, id, json) => `event: ${name}\nid: ${id}\ndata: ${json}\n\n`,
-  // `EventSource` gets `reset` only after it reconnects, together with the new entries, so that a web page is never empty in between.
+  // Only make `EventSource` reconnect soon. It then gets the `reset` event together with the new entries, so a web page is never empty in between.
   lost: () => `retry: ${Math.floor(Math.random() * retryMsMin)}\n\n`,
   written: new WeakMap(),
 };
@@ -156,7 +156,7 @@ async function sendChanges(
   let isSynced = false;
   // The `synced` event names the node's shard, because the client gets no changes to keys outside it.
   const { shard } = table.facts;
-  // `completeSince` is read late, because old records may leave the table while the first events are sent.
+  // This is a function so that `completeSince` is current when it is sent. Old records may leave the table while the first events go out.
   const coverage = (): string =>
     JSON.stringify({ shard: shard?.toString(), replicas: shard?.replicas, completeSince: table.facts.completeSince });
   for (let page = first; !signal.aborted; page = await next(page.position, isSynced ? bookmarkEveryMs : 0)) {

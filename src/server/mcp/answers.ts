@@ -2,7 +2,7 @@ import { itemsOf, membersOf, withoutSpace } from '../../formats/json/text.ts';
 
 /** The result of a tool. Text from rows must never get into `words`: any producer can write that text, and an agent could take it for instructions. */
 export interface Answer {
-  /** The server's own sentences. Items that are false are left out. */
+  /** Explanations for the agent. The server writes them itself, and they never quote a row. Items that are `false` are left out. */
   readonly words: readonly (string | false)[];
   /** The data of the result. It stays text, because parsing would round its numbers. */
   readonly json: string;
@@ -19,7 +19,7 @@ export const limits = {
 
 export interface Fitting {
   readonly shown: readonly string[];
-  /** Whether some of the shown items were too large and were cut to their first part. */
+  /** Whether any item in `shown` was too large, and was truncated. */
   readonly hasParts: boolean;
 }
 

@@ -9,7 +9,7 @@ export class ChannelClosed extends Error {}
 
 /** Wraps a socket in buffered, awaitable reads and writes, with backpressure. Only one async task at a time may wait on it. */
 export class Channel {
-  /** The time at which the task last began to wait for the client to send or take bytes. */
+  /** When a read or write last began to wait for the client to send or take bytes. */
   #activeMs = 0;
   #wake: (() => void) | undefined;
   #input: Buffer[] = [];

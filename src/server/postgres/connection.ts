@@ -24,7 +24,7 @@ export interface ConnectionOptions extends SocketServerOptions {
   readonly socket: Socket;
   readonly sql: Sql;
   readonly connections: ReadonlySet<Connection>;
-  /** Counts the memory that all connections take. Above `bytesMax`, the connection that holds most is closed. */
+  /** The buffered bytes of all connections together. If `bytes` exceeds `bytesMax`, the connection that holds the most is closed. */
   readonly held: { bytes: number; readonly bytesMax: number };
   /** Upgrades the socket to TLS. The encrypted socket then gets a new `Connection`. This callback is undefined if the node has no TLS. */
   readonly secure: ((socket: Socket, connection: Connection) => void) | undefined;

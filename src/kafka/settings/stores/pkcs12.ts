@@ -84,7 +84,7 @@ function decrypt(algorithm: Der, bytes: Buffer, password = ''): Der {
     // Check the content too, because one in 256 wrong passwords gives a valid padding.
     if (value.tag === sequenceTag && value.encoded.length === plain.length) return value;
   } catch {
-    // The padding or the content is not valid.
+    // Invalid padding or content means a wrong password, which the next line reports.
   }
   throw new StoreError('password');
 }

@@ -48,7 +48,7 @@ export class TlsFile {
   identity(certFile: TlsFile = this): { readonly cert: string; readonly key: string } {
     const key = this.#key();
     const certificates = certFile.certificates();
-    // A store has its certificates in any order, and may have others beside the chain.
+    // Build the chain from the key's certificate up through its issuers. A store may list certificates in any order, and may have unrelated ones.
     const chain: X509Certificate[] = [];
     let next = certificates.find((each) => each.checkPrivateKey(key));
     while (next !== undefined && !chain.includes(next)) {
