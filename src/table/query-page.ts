@@ -34,7 +34,10 @@ export interface QueryPage extends Omit<QueryResult, 'entries' | 'after' | 'hori
   readonly hints: readonly Hint[];
   /** Describes the included tables, if the query has `include`. */
   readonly included?: IncludedTables | undefined;
-  /** How many rows were really examined, for metrics and the log. It can differ from `examined`, which counts only the matches in a named view. */
+  /**
+   * How many rows the query really examined, for metrics and the log. For a named view, the client sees only the number
+   * of matches in `examined`, so the two can differ.
+   */
   readonly walked: number;
 }
 
@@ -71,12 +74,12 @@ export function* cutPage(
   let i = 0;
   for (; shownLength < pageBytesMax; i += 1) {
     const mayEnd = entries.length > 0 && !isLive;
-    // The result may have been cut off by its stored size. A named view then fetches more rows, so that the page length does not reveal the
-    // size of hidden fields.
+    // The result may have ended early because of the stored size of its rows, which includes hidden fields. For a named view, fetch more rows then, so that
+    // the page's length does not reveal how large the hidden fields are.
     while (isNamed && i === read.length && after !== undefined && !query.grouping && entries.length < query.limit) {
       const more: QueryResult | undefined = yield* readOn(table, query, after, entries, options.deadline, mayEnd);
       if (more === undefined) break;
-      // The page takes the latest positions, so that the session's later reads are at least as new as every row on the page.
+      // Report the positions of the latest fetch, so that the session's later reads are at least as new as every row on the page.
       ({ entries: read, after, positions } = more);
       i = 0;
     }
@@ -117,14 +120,15 @@ export function* cutPage(
     notJson: isNamed ? 0 : notJson,
     positions,
     hints,
-    // These positions promise that the page's rows reflect every earlier write. Only the first result's positions do so. Those from `readOn` are too new.
+    // Pass the positions of the first fetch, because clients take them to mean that all rows on the page reflect every write up to there. The rows of the
+    // first fetch may lack writes that later fetches by `readOn` have seen.
     included: inclusion?.end(result.positions),
   };
 }
 
 /**
- * Continues the query to fetch more entries for a page. Rows that are already on the page are skipped; a row can recur if its sort fields have
- * changed. With `mayEnd`, returns undefined once the deadline has passed.
+ * Runs the query again from `after`, to fetch more entries for a page. It leaves out rows that the page already has, which can recur if their sort fields
+ * have changed. If the deadline passes and `mayEnd` is true, it returns undefined instead of throwing.
  */
 function* readOn(
   table: Table,

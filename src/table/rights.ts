@@ -28,7 +28,10 @@ export type RightsSummary = { readonly name: string } & Partial<Record<Right, re
 const everyKey = Buffer.alloc(0);
 /** Caches the views of each table, by entry of the access file and by right. An entry never changes, so its views stay valid. */
 const views = new WeakMap<Table, WeakMap<Entry, Partial<Record<Right, View>>>>();
-/** Caches each named view after it is bound to the claims of an access entry. For clients without an entry, `everyKey` is the key of the inner map. */
+/**
+ * Caches each named view as bound to one client's rights and claims, by the client's access entry. On a node without an
+ * access file, `everyKey` stands in for the entry.
+ */
 const boundViews = new WeakMap<NamedView, WeakMap<object, View | BitacoraError | undefined>>();
 
 /** Checks what one client may do with one table during one request. It logs at most one refusal, however many keys it refuses. */
@@ -36,7 +39,10 @@ export class Rights {
   readonly table: Table;
   /** The client, or undefined if there is no access file and so everybody has all rights. */
   readonly client: Client | undefined;
-  /** The named view that the request addresses, if any. The client then needs rights to the view's name, and callers get rows only through `readable`. */
+  /**
+   * The named view that the request addresses instead of the table, if any. Rights are then checked under the view's
+   * name, and callers must get its rows through `readable`.
+   */
   readonly named: NamedView | undefined;
   #entry: Entry | undefined;
   #hasRefused: boolean;
@@ -87,7 +93,7 @@ export class Rights {
     if (this.named === undefined) return this.view('read');
     const view = boundViewOf(this.table, this.named, this.#entry);
     if (view instanceof View) return view;
-    // `refusal` is called even if the claims' own error is thrown instead, because it also writes the audit log.
+    // Call `refusal` even if `view` holds the error to throw (the client's claims do not fit the view), because the call also writes the audit log.
     const refusal = this.client && this.refusal('read', view?.detail);
     throw view ?? refusal;
   }
@@ -99,8 +105,8 @@ export class Rights {
   }
 
   /**
-   * Returns a function that checks whether the client's readable rows have changed since this call. The check does not update this `Rights`
-   * object, because a live result keeps using the object for other clients.
+   * Returns a function that tells whether the set of rows that the client may read has changed since this call. That function does not update this `Rights`
+   * object, because a shared live result may still use the object for other clients.
    */
   watch(): () => boolean {
     const { table, client, named, readable } = this;
@@ -135,8 +141,8 @@ export class Rights {
   }
 
   /**
-   * Returns the rows that the status pages may report on to this client. A monitoring client gets all rows. That is a client with the right `status`, or
-   * one that has neither rights nor a JWT.
+   * Returns the rows about which the status pages may tell this client. These are the rows that it may read or write, or all rows for a monitoring client. A
+   * monitoring client has the right `status`, or has neither any right nor a JWT.
    */
   get shown(): View {
     const { grants = [], login } = this.#entry ?? {};

@@ -1,7 +1,10 @@
 import { BitacoraError } from '../runtime/errors.ts';
 import { nextTurn, paced } from '../runtime/turns.ts';
 
-/** The number of items in a slice if their sizes are unknown. Processing this many small items takes a few milliseconds. */
+/**
+ * Long lists are processed in slices, with a turn of the event loop in between. A slice has this many items if their
+ * sizes are unknown, which takes a few milliseconds for small items.
+ */
 const sliceItems = 128;
 /** The size limit of a slice. In the worst case, a format takes tens of milliseconds for this much JSON. */
 const sliceBytes = 64 * 1024;

@@ -411,7 +411,7 @@ export class Table implements Service {
   /** Runs a query on the partitions that this node keeps, without asking other nodes. */
   async queryHere(query: ViewedQuery, asked: Consistency, end?: GroupsEnd): Promise<QueryResult> {
     const consistency = timed(asked, this);
-    // The scan is checked again, because memory may have been cleared since its wait ended.
+    // Wait as a scan does, and then check once more that the keys are complete and sorted. Memory may have been cleared just after the wait ended.
     (await this.scanHere(consistency, 'bytes')).check();
     return runQuery(this.#queryParts, query, consistency.deadline, end);
   }
@@ -463,7 +463,10 @@ export class Table implements Service {
     return named === undefined ? this.homeOf(key) : Math.min(named, this.check(key) - 1);
   }
 
-  /** Returns the only partition that a read has to wait for. Returns undefined if it has to wait for all partitions, or for all that its session names. */
+  /**
+   * Returns the key's home if a linearizable read needs to wait for that partition alone. Otherwise it returns undefined, and the read waits for all
+   * partitions, or for all that its session names.
+   */
   #scopeOf(key: Buffer, { level }: Consistency): number | undefined {
     const { replica, homes } = this.#parts;
     const partitions = this.check(key);

@@ -9,8 +9,8 @@ import type { StoredValue } from '../store/store.ts';
 export interface ViewedQuery extends Query {
   readonly view: View;
   /**
-   * The query's paths that go deeper than a field that a named view shows, such as `a.b` if the view shows `a`. Indexes and columns are made from whole
-   * rows, and must not serve these paths.
+   * The query's field paths that reach inside a field that a named view shows, such as `a.b` if the view shows `a`. Indexes and columns must not serve these
+   * paths, because they are built from whole rows, including hidden fields.
    */
   readonly inner: readonly Path[];
 }
@@ -30,14 +30,19 @@ export class View {
   /** In a table of records, a row exists only if the record's own key begins with one of these prefixes. */
   readonly recordKeys: Prefixes | undefined;
   readonly hasAllKeys: boolean;
-  /** The named view from the configuration file, if any. Only `ask` applies it. The other methods ignore its filter and fields. */
+  /**
+   * The named view from the configuration file, if any. Only the method `ask` applies its filter and its choice of fields; methods such as `has` ignore both.
+   */
   readonly named: BoundView | undefined;
   /** If set, the view has only the rows in these partitions. With SHARD, another node may ask for just some of them. */
   readonly #partitions: readonly number[] | undefined;
   #name: string | undefined;
   #hasRow: ((key: Buffer) => boolean) | undefined;
 
-  /** Returns the view of a table of keys. `known` has the prefixes of further rows that the client knows of, such as those that a writer may only read. */
+  /**
+   * Returns the view of a table of keys for a client that has a right to the prefixes `granted`. Rows with the prefixes `known` exist for the client too, but
+   * it lacks that right to them: for example, rows that a writer may only read.
+   */
   static ofKeys(granted: Prefixes, known: Prefixes = []): View {
     return granted.some(({ length }) => length === 0)
       ? View.all
@@ -96,8 +101,8 @@ export class View {
   }
 
   /**
-   * Returns a copy of this view whose `has` also calls `hasRow`. Key look-ups use it, so that a hidden row is not chosen over a visible row
-   * with the same key text.
+   * Returns a copy of this view in which a key exists only if `hasRow` also accepts it. A look-up by key uses it so that, among rows with the same key text,
+   * it does not pick one that the named view hides.
    */
   keeping(hasRow: (key: Buffer) => boolean): View {
     const view = this.through(this.named!);
@@ -152,13 +157,17 @@ export class View {
     return false;
   }
 
-  /** Returns whether the client may see this value, whose row key has passed `has`. Only in a table of records can this be false. */
+  /**
+   * In a table of records, returns whether the record's own key is within the client's prefixes. In other tables it
+   * returns true. The caller must also check the row's key with `has`.
+   */
   seesRecord(stored: StoredValue | undefined): boolean {
     return this.recordKeys === undefined || (stored !== undefined && hasRecordKey(stored.value, 0, this.recordKeys));
   }
 
   /**
-   * Narrows the view to a prefix. The method is not `#within`, because TypeScript would then compile `all` to use an alias of the class that is not set yet.
+   * Narrows the view to the keys with this prefix. Do not rename it to `#within`: TypeScript would then compile the
+   * static field `all` to use an alias of the class before that alias is set.
    */
   private within(prefix: Buffer): View {
     const both = this.prefixes.flatMap((each) =>

@@ -71,7 +71,7 @@ export class Connection {
     for (let refusals = 0; ; refusals += 1) {
       this.#login ??= this.#logIn();
       const pending = this.#login;
-      // Calls that fail together share one renewal.
+      // Forget the token only if no other call has replaced it yet, so that calls that fail together cause only one renewal.
       const forgetToken = () => {
         if (this.#login === pending) this.#login = undefined;
       };

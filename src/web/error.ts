@@ -1,6 +1,6 @@
 import type { ErrorCode as NodeErrorCode } from '../runtime/errors.ts';
 
-/** The node's codes, and two of the client's own. */
+/** The error codes that a node sends, plus two that this client produces itself. */
 export type ErrorCode = NodeErrorCode | 'unavailable' | 'response_unexpected';
 
 export interface Problem {

@@ -152,7 +152,7 @@ export class LiveQueries {
       this.#fail(subscription, new DatabaseError(error), true);
       return;
     }
-    // A new stream repeats all results.
+    // Skip a result that equals the last one, because the node sends all results again after each reconnect.
     const text = JSON.stringify([result.entries, result.groups, result.count, result.after]);
     if (text !== subscription.last) this.#notify(subscription, () => subscription.onResult(result as never));
     subscription.last = text;

@@ -18,7 +18,8 @@ export function socketOrStream(silenceMs: number): Fetch {
       options.signal.throwIfAborted();
       openWithinMs = silenceMs / 4;
       hasSocketWorked ||= response?.ok === true;
-      // After a 401, try a stream: a proxy that adds or exchanges tokens cannot do that inside a WebSocket.
+      // If the WebSocket gets a 401 and has never worked, fall back to an HTTP stream. A proxy may be adding or
+      // exchanging tokens, which it cannot do inside a WebSocket.
       if (response && (response.status !== 401 || hasSocketWorked)) return response;
     }
     prefersStream = false;

@@ -269,7 +269,7 @@ function entryOf(body: unknown): unknown {
     }
     if (typeof value === 'string') value = parse(value);
   } catch {
-    // The value is still text, and is refused below.
+    // Ignore the error: `value` is then still a string, so the check below throws `value_not_json`.
   }
   if (isObject(value) && !decodeError) return { ...entry, value };
   const detail = `The value is no JSON object: ${decodeError ?? 'replace it with put, or check VALUE_FORMAT'}.`;

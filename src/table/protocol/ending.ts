@@ -11,7 +11,7 @@ export interface Ending {
   /** The producer id of the owner that wrote the tombstone. A record that was copied from elsewhere has another producer id. */
   readonly producerId: number;
   readonly ended: Version;
-  /** The owner's position in the tombstone's partition. The owner did not know of the records from there on. */
+  /** The offset up to which the owner had read the tombstone's partition when it made the tombstone. It did not know the records from this offset on. */
   readonly readTo: number;
   /** Whether the next record in the batch was written together with the tombstone and has the same key, as in the restore of an overrun. */
   readonly isFollowed: boolean;
@@ -33,7 +33,8 @@ export function readEnding(
   batch: Pick<RecordSlices, 'producerId'>,
 ): Ending | undefined {
   const text = headers.get(endingHeader)?.toString('latin1');
-  // The header counts only together with the expiry header. Earlier releases let clients set `endingHeader`, but never on a tombstone that has both.
+  // Trust the header only if the record also has the expiry header. Earlier releases let clients set `endingHeader`
+  // themselves, but never on a tombstone with an expiry header.
   const fields = text !== undefined && headers.has(timeHeaders.expiresAt) ? version1.exec(text) : null;
   if (fields === null || fields[1] !== (topicId ?? '-')) return undefined;
   const producerId = Number(fields[2]);

@@ -2,7 +2,8 @@ import type { Appended } from '../../kafka/log.ts';
 import { type PartitionerName, partitioners } from '../../kafka/partitioner.ts';
 import { hasPrefixAt } from '../view.ts';
 
-// Nodes of release 0.1.0 keep their agreement in the table's own topic. Later releases read these records, and write them only while they must.
+// Nodes of release 0.1.0 keep their agreement in the table's own topic, as "old records". Later releases read these records too. They write them only while a
+// node of 0.1.0 is in the cluster, or the side topic cannot be used.
 
 /** The keys of old records begin with this prefix. Such keys are not part of the table. */
 const prefix = Buffer.from('\0bitacora/');
@@ -18,9 +19,9 @@ export function isReserved(buffer: Buffer, keyStart: number, keyEnd: number): bo
 export interface Fence {
   readonly producerId: number;
   readonly producerEpoch: number;
-  /** The owner's `host:port`. It is undefined if the producer id was retired, and there is no new owner yet. */
+  /** The owner's `host:port`. It is undefined if the record only takes a producer id out of use, and names no new owner. */
   readonly node: string | undefined;
-  /** The offset and time of the fence's record. */
+  /** The offset and timestamp of the record that announced this owner. */
   readonly offset: number;
   readonly timestampMs: number;
 }
@@ -40,7 +41,7 @@ type Saved = { fences: [number, Fence][]; homes?: AgreedHomes; homesOffset?: num
 export class OldRecords {
   #fences = new Map<number, Fence>();
   homes: AgreedHomes | undefined;
-  /** The offset of the record of `homes`. Older snapshots do not have it. */
+  /** The offset of the record from which the agreement in `homes` was read. It is undefined after resuming from an older snapshot that lacks it. */
   #homesOffset: number | undefined;
 
   fence(partition: number): Fence | undefined {

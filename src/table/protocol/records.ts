@@ -27,7 +27,7 @@ const ownHeaders: ReadonlySet<string> = new Set([
 ]);
 
 export interface Authorship {
-  /** Whether a client's records get a header with its name. If not, that header is treated like any other. */
+  /** Whether nodes put the client's name into the header `bitacora-author` of each record. If false, nodes treat that header like any user header. */
   readonly recordsAuthors?: boolean | undefined;
 }
 
@@ -63,7 +63,10 @@ export function tombstonesLast(ageMs: number, deleteRetentionMs: number): boolea
   return ageMs < deleteRetentionMs - Math.max(marginMsMin, deleteRetentionMs * marginPart);
 }
 
-/** Returns the record that sets or deletes a key. It wins over the key's `copies` in other partitions. The current copy must be first in `copies`. */
+/**
+ * Builds the record that sets or deletes a key, dated so that it wins over the key's `copies` in other partitions. The
+ * copy that counts now must be first in `copies`.
+ */
 export function homeRecord(write: KeyWrite, partition: number, copies: readonly KeyCopy[], nowMs: number): HomeRecord {
   const asOfMs = write.restoredAsOfMs ?? winningTime(write, partition, copies, nowMs);
   const { key, value } = write;
@@ -100,7 +103,7 @@ export function headersOf(
 ): HeaderList | undefined {
   if (asOfMs === undefined && expiresAtMs === undefined && contentType === undefined && author === undefined)
     return headers;
-  // An owner that records no authors may have kept the previous author's header, so it is removed here.
+  // Remove any old author header before adding the new one. A node that does not record authors may have carried it over from the previous record.
   const all = headers?.filter(([name]) => author === undefined || name !== authorHeader) ?? [];
   const add = (name: string, text: string | number): number => all.push([name, Buffer.from(String(text), 'latin1')]);
   if (asOfMs !== undefined) add(timeHeaders.asOf, asOfMs);
@@ -124,7 +127,8 @@ export function keptHeaders(before: HeaderList, rules: Authorship, added: Header
 
 export function contentTypeOf(headers: RecordHeaders): string | undefined {
   const given = headers.get(contentTypeHeader)?.toString('latin1');
-  // A content type from a producer must not be mistaken for the note that a node stores with a kept row.
+  // With `keep: rows`, a node stores its own metadata in place of a row's content type, and marks it with a leading zero byte. Replace that byte in a
+  // producer's content type, so that it cannot pass for such metadata.
   return withSchemaId(isNote(given) ? `?${given.slice(1)}` : given, headers);
 }
 

@@ -26,7 +26,9 @@ const idPrefix = `${sideKeyPrefix}id/`;
 /** One version of the agreement on the homes of keys. */
 export interface Generation extends AgreedHomes {
   readonly generation: number;
-  /** For each partition, the offset after the marker that ended the previous generation. It is undefined if there was no previous generation. */
+  /**
+   * For each partition, the offset after the fence that stopped the owners of the previous version of the agreement. It is undefined for the first version.
+   */
   readonly markers?: readonly number[] | undefined;
 }
 
@@ -37,9 +39,9 @@ export interface SideRecord {
 
 /** The state that the side topic holds for one topic id. */
 export class TableSide {
-  /** The highest active generation, as its first record describes it. */
+  /** The newest version of the agreement that is in force. If several records activate the same version, the first one counts. */
   active: Generation | undefined;
-  /** A higher generation that `bitacora rehome` has begun. */
+  /** A newer version of the agreement that `bitacora rehome` has proposed, and that is not in force yet. */
   pending: Generation | undefined;
   /** The example key whose spelling all nodes give to new keys. The first record that names one wins. */
   spelling: Buffer | undefined;
@@ -55,19 +57,22 @@ export interface LoadMark {
 /** A record of the register, which names the topic of one table of a cluster. */
 export interface TopicChoice {
   readonly topic: string;
-  /** During a swap, this is the last topic that all nodes had. No node takes writes while it is set. */
+  /** During a swap, the topic that the nodes are leaving: the last one that all of them served. No node takes writes while this is set. */
   readonly from: string | undefined;
   /** The node that wrote the record. */
   readonly node: string;
-  /** The nodes that the writer counts among its cluster, itself included. A record of 0.2.0 has only the writer. */
+  /** The nodes in the cluster of the node that wrote the record, including that node. A record written by release 0.2.0 yields only the writer. */
   readonly nodes: readonly string[];
-  /** Each cluster that shares the topic has an entry of its own for a table. Release 0.2.0 knows only entry 0. */
+  /**
+   * The number of the register entry that this record belongs to. Clusters that share the register's topic each use
+   * their own number for a table. Release 0.2.0 knows only entry 0.
+   */
   readonly entry: number;
 }
 
 /** A record for detecting duplicate node ids. One process asks whether its id is in use, and a process with the same id answers with `isTaken`. */
 export interface IdCheck {
-  /** The process that asks. */
+  /** Identifies the process that asked whether its node id is in use. */
   readonly instance: string;
   readonly isTaken: boolean;
 }
@@ -79,13 +84,13 @@ export class SideRecords {
   /** Whether a later release has written records that this one cannot read. */
   hasNewer = false;
   load: LoadMark | undefined;
-  /** Maps each table to the last record of each of its entries, the latest last. Only the cluster's topic has these records. */
+  /** The register: for each table name, the current record of every register entry, oldest first. Only the cluster's topic has these records. */
   readonly tables = new Map<string, readonly TopicChoice[]>();
   /** Maps each node id to the last question or answer about it. Only the cluster's topic has these records. */
   readonly idChecks = new Map<string, IdCheck>();
   #entryCount = 0;
   readonly #byTopicId = new Map<string, TableSide>();
-  /** Caches the last result of `of`. Each write asks several times, and the map compares the ids by their characters. */
+  /** Caches the last result of `of`. Every write calls `of` several times, and each map look-up would compare the topic id character by character. */
   #last: TableSide | undefined;
   #lastTopicId: string | undefined;
 
@@ -132,7 +137,8 @@ export class SideRecords {
     if (version !== formatVersion || !isName(topic) || !isName(node) || !(from === undefined || isName(from))) return;
     if (before === undefined && this.#entryCount >= entriesMax) return;
     if (before === undefined) this.#entryCount += 1;
-    // A record that changes the topic always begins a swap, even if it has no `from` because its writer had not read the previous record.
+    // Treat every change of topic as the start of a swap. The record may lack `from`, because its writer may not have
+    // read the previous record. In that case, take `from` from the previous record.
     const former = before?.topic === topic ? undefined : (before?.from ?? before?.topic);
     const named = Array.isArray(nodes) ? nodes.filter(isName).slice(0, choiceNodesMax) : [];
     const choice = { topic, from: from ?? former, node, nodes: [...new Set([node, ...named])], entry };

@@ -47,8 +47,8 @@ export function isLaterEpoch(a: EpochId | undefined, b: EpochId): boolean {
 }
 
 /**
- * Whether the owner should give out a new ticket, because this one is old, or delays have taken more than half of the call's time.
- * `fullDeadlineMs` is the deadline that the call would have without delays.
+ * Whether the owner should replace this ticket. It should if the ticket is old, or if the ticket's deadline leaves the call less than half of its time.
+ * `fullDeadlineMs` is the deadline that the call would have without a ticket.
  */
 export function isStale({ issuedAtMs, deadlineMs }: ShownTicket, fullDeadlineMs: number, nowMs: number): boolean {
   return nowMs - issuedAtMs > ticketAgeMsMax || deadlineMs - nowMs < fullDeadlineMs - deadlineMs;

@@ -17,8 +17,8 @@ export const fieldsPerSample = 16;
 const idStep = 2_654_435_761;
 
 /**
- * Returns hints on why a query may have found nothing, based on a sample of its view at this node. For a correct filter, the first value usually ends
- * the check. The generator yields promises for the caller to await, but yields none after the deadline.
+ * Returns hints on why a query may have found nothing, by checking its fields against a sample of the view's rows at this node. If the filter has no mistake,
+ * one sampled row is usually enough. The caller must await the promises that the generator yields; none is yielded after the deadline.
  */
 export function* hintsFor(
   table: Pick<Basics, 'store' | 'format' | 'shard' | 'clock'>,
@@ -78,7 +78,7 @@ export function* hintsFor(
   return [...hints.values()];
 }
 
-/** Returns a condition for which `hintsFor` checks only that values have the field. */
+/** Builds the condition "this field exists", so that `hintsFor` can check a field that the query does not compare with anything. */
 export function needing(field: string): FieldFilter {
   return Filter.parse(JSON.stringify({ [field]: { $exists: true } })).fields[0]!;
 }
@@ -88,7 +88,7 @@ export function needing(field: string): FieldFilter {
  * ids depends on keys outside of the view.
  */
 export function* idsOf(rows: Rows, view: View): Generator<number, void> {
-  // Keys do not tell which rows a named view has, so it gets no sample.
+  // A named view gets no sample. Its filter selects its rows, so a sample by key would include rows that the client must not see.
   if (view.named !== undefined) return;
   if (view.hasAllKeys) {
     for (let i = 0, { idEnd } = rows, id = 0; i < idEnd; i += 1, id = (id + idStep) % idEnd) yield id;

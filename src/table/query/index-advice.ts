@@ -7,7 +7,7 @@ import type { FieldIndex } from '../index/field-index.ts';
 export interface WantedIndex {
   /** The fields that the filter compares for equality. Their order in the index does not matter. */
   readonly fixed: readonly string[];
-  /** The field of a range or of the sort. */
+  /** The index's last field, if any: the one that the query sorts by, or restricts to a range. */
   readonly last: string | undefined;
 }
 

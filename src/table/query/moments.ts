@@ -11,13 +11,16 @@ export interface Moment {
   readonly bytes: number;
   /** Returns whether to examine a row that a walk has reached. If this method is absent, every row is examined. */
   enters?(id: number): boolean;
-  /** Removes the rows that must not be added from the block, and calls `add`. Returns the result of `add`: the number of rows left to examine one by one. */
+  /**
+   * Processes a block of rows that were read from columns. It removes the rows that must not enter the result, and calls `add` for the rest. Returns what
+   * `add` returns: the number of rows that the caller still has to read one by one.
+   */
   take(block: Block, add: () => number): number;
   /** Notes that a row is about to change, or has just been added. */
   changing(id: number, isNew: boolean): void;
-  /** Postpones a row whose schema is missing. The schema will have arrived by the next slice. */
+  /** Sets aside a row that cannot be decoded until its schema is fetched. The query waits for the schema before it continues. */
   putOff(id: number, key: string, value: StoredValue): void;
-  /** Examines the rows that `changing` and `putOff` have set aside. Returns false if the slice has ended. */
+  /** Evaluates the rows that `changing` and `putOff` have set aside. Returns false if the query has to pause before all are done. */
   catchUp(isWalkDone: boolean): boolean;
 }
 
@@ -61,7 +64,10 @@ const savedBytesMax = 64 * 1024 * 1024;
 
 /** Makes a result reflect the beginning of its query, by saving the value of each row that is about to change. */
 export class Beginning implements Moment {
-  /** The rows that must not be added, because they were handled already or are new. Rows that did not match may be missing from this set. */
+  /**
+   * The ids of the rows that the query must skip, because it has handled them already or they were added after it
+   * began. A handled row that did not match may be missing from the set.
+   */
   readonly #done = new IdSet();
   readonly #saved: [key: string, value: StoredValue][] = [];
   readonly #rowOf: (id: number) => EntryCursor | undefined;
@@ -110,7 +116,7 @@ export class Beginning implements Moment {
     if (this.#savedBytes <= savedBytesMax) this.#saved.push([key, value]);
   }
 
-  /** Examines the saved values. This happens before the walk continues, so that they do not pile up. */
+  /** Evaluates the saved copies of changed rows. The query does this each time before it reads further rows, so that the copies do not pile up. */
   catchUp(): boolean {
     if (this.#savedBytes > savedBytesMax)
       throw new BitacoraError(

@@ -8,9 +8,12 @@ const paths: readonly AccessPath[] = [throughIndexes, byKey, throughAllRows, thr
 
 /** Reading a row in key order takes about this many times longer than in id order. The first factor holds without columns, and the second with them. */
 const [keyCost, keyCostWithColumns] = [3, 30];
-/** A private view abandons an index that covers more than this share of its rows. The choice must ignore columns, because they depend on other rows. */
+/**
+ * A query of a private view switches to a full scan if its index ranges hold more than this share of the view's rows. The share is the same with and without
+ * columns, because whether columns exist depends on other clients' rows.
+ */
 const privatePartMax = 1 / 4;
-/** An index walk examines this many rows, or twice the limit if that is more, before a walk by key may take turns with it. */
+/** When a query alternates between an index and key order, each turn covers this many rows, or twice the query's limit if that is more. */
 const turnRowsMin = 256;
 
 /** Takes the cheapest offer of all paths. */
@@ -26,13 +29,14 @@ export const cheapest: AccessPath = (search, costMax) => {
 };
 
 /**
- * Opens the offer's walk. For a page without a sort, an index walk may take turns with a walk by key, since either could be much faster. Other slow
- * walks are abandoned once `pays` returns false.
+ * Starts the iteration over rows for the chosen plan. For a page without a sort, it may alternate between the index and key order, since either could be much
+ * faster. Other slow plans are abandoned once `pays` returns false.
  */
 export function walkOf(offer: Offer, search: Search): Walk {
   const { order, view } = search.query;
   const isByKey = search.best !== undefined && order.fields.length === 0;
-  // A table of records never races a walk by key. A turn counts only the client's own records, so one turn could scan all records of other clients.
+  // Do not alternate with key order in a table of records. Only the client's own records count toward the length of a
+  // turn, so one turn could scan all records of other clients.
   const hasRival = isByKey && offer.index !== undefined && offer.expectedRows && view.recordKeys === undefined;
   return hasRival ? raced(offer, search) : offer.open();
 }
@@ -41,7 +45,7 @@ export function walkOf(offer: Offer, search: Search): Walk {
 export function pays(offer: Offer, search: Search): boolean {
   const { examined, query, parts, best } = search;
   if (offer.expectedRows === undefined || examined < costs.triedRows) return true;
-  // A named view stays with its index, because a switch would depend on the rows of others, and show in the response.
+  // A named view never abandons its index. The decision would depend on other clients' rows, and the response would reveal it by naming the index.
   if (query.view.named !== undefined && offer.index !== undefined) return true;
   if (mayEstimate(search))
     return offer.expectedRows(examined) < parts.rows.idEnd / (search.hasColumns ? keyCostWithColumns : keyCost);
@@ -50,7 +54,8 @@ export function pays(offer: Offer, search: Search): boolean {
 }
 
 function mayEstimate({ query: { view } }: Search): boolean {
-  // A named view may use estimates, because its client does not learn how many rows a walk has examined.
+  // The planner may use estimates over the whole table only if they leak nothing. That includes a named view, because
+  // its client does not learn how many rows were read.
   return view.hasAllKeys && view.granted === undefined;
 }
 
@@ -65,7 +70,10 @@ function rivalOf(offer: Offer, search: Search): Walk | undefined {
   return isNarrow ? undefined : byKey(search, Number.POSITIVE_INFINITY)?.open();
 }
 
-/** Lets an index walk and a walk by key take turns until one ends, since either finds the whole page. That costs at most twice as much as the faster walk. */
+/**
+ * Alternates between reading through the index and reading in key order, until one of the two ends. Either finds the
+ * whole page, so this costs at most twice as much as the faster one.
+ */
 function raced(offer: Offer, search: Search): Walk {
   const turnRows = Math.max(turnRowsMin, 2 * search.query.limit);
   let current = offer.open();

@@ -128,7 +128,7 @@ export class QueryLog {
       return 'It examined few rows, so no index helps. The node was busy or had to wait, or the values are large.';
     const matches = end.count ?? end.groupedRows;
     const view = query.view?.named?.definition;
-    // A misspelt field of a view matches no row, and has no index.
+    // If a view's query used no index and found nothing, the view's filter may have a misspelled field. Say so before advising an index.
     if (view?.tested.length && !end.index && !matches && !end.entries?.length)
       return `It found no row in view "${view.name}". If the log warns of a field of that view, correct the field. Otherwise give the table an index for the view's "where".`;
     const matchesMax = Math.max(costs.fewRows, this.#parts.rowCount() / costs.jump);
@@ -161,7 +161,7 @@ export class QueryLog {
 
   #log(shape: string, { atMs, durationMs, error, index, examined, wanted }: Run, outcome: QueryOutcome): void {
     const { table, logger } = this.#parts;
-    // Other failures have a cause outside of the query, which has its own warning.
+    // Warn only of failures that the query itself causes. Any other failure has an outside cause, which is logged as a warning elsewhere.
     const level = outcome === 'too_slow' || error === 'too_many_groups' ? 'warn' : 'info';
     const lines = this.#lines[level];
     if (atMs < lines.nextMs) {

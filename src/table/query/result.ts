@@ -4,9 +4,9 @@ import type { StoredValue } from '../../store/store.ts';
 export interface QueryResult {
   /** The entries of the page, in the order of the query. A count and a query with groups have none. */
   readonly entries: readonly (readonly [key: Buffer, value: StoredValue, place: Place])[];
-  /** The next page begins after this place. The last page has none. */
+  /** The position in the sort order after which the next page begins. It is undefined on the last page. */
   readonly after: Place | undefined;
-  /** The last place in the order that can affect the page or `after`. If it is undefined, a change at any place can affect them. */
+  /** A position in the sort order beyond which a changed row cannot affect the page or `after`. If it is undefined, a change to any row may affect them. */
   readonly horizon?: Place | undefined;
   /** The number of matches, if the query is a count. */
   readonly count: number | undefined;
@@ -16,7 +16,10 @@ export interface QueryResult {
   readonly groupedRows?: number | undefined;
   /** The fields of the grouping for which no row had a usable value. They may be misspelled. */
   readonly idleFields?: readonly string[];
-  /** The kinds of values that the grouping skipped: one set for each member of `values`, then one for each field of `by`. */
+  /**
+   * For hints: the kinds of values that the grouping could not use and ignored. There is one set for each member of the
+   * query's `group.values`, followed by one for each field of `group.by`.
+   */
   readonly passedOver?: readonly ReadonlySet<string>[];
   /** Names the index that was used, if any, by its fields. Commas separate the fields, and ` or ` separates several indexes. */
   readonly index: string | undefined;

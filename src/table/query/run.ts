@@ -40,14 +40,16 @@ const bytesPerClockCheck = 32 * 1024;
 /** A walk by key or through an index begins to use columns only after this many rows, so that a small query builds no columns. */
 const rowsWithoutColumns = 1_024;
 /**
- * A query with few matches decodes at most this many rows of plain JSON into columns, and leaves the rest to a background build. Rejecting
- * such a row with the filter is faster than decoding it.
+ * A query with few matches decodes at most this many rows of plain JSON into columns, and leaves the rest to a background build. For such a query, testing
+ * the stored JSON directly is faster than filling columns.
  */
 const storedRowsMax = 50_000;
 
 /** A run checks whether its plan is still the cheapest each time that it has examined this many rows. */
 const rowsPerPlanCheck = 256;
-/** Grouping a row is charged as this many passes over its bytes, because even a small row may count in many groups. */
+/**
+ * When a query estimates how much time it has used, grouping a row counts like reading its bytes this many times. Even a small row may belong to many groups.
+ */
 const groupPasses = 32;
 
 /** Answers a query. The store's keys must be sorted. Rejects with `query_too_slow`, `too_many_groups`, `schema_unavailable` or `not_caught_up`. */
@@ -102,14 +104,17 @@ class Run<Result> implements Search {
   readonly #reader: DocumentReader;
   readonly #rowFormat: RowFormat;
   /**
-   * The filter that each row must pass. If the query has `inner` paths, this is only the client's filter, and it reads rows without their hidden
-   * fields. The view's filter is then applied separately, to whole rows.
+   * The filter that each row must pass. Usually it combines the client's filter and the named view's. If the query reaches into a field that the view shows
+   * (`query.inner`), it is only the client's filter, and sees rows without their hidden fields. The view's filter is then applied separately, to whole rows.
    */
   readonly #filter: Filter;
   /** The texts of the `$search` conditions that every match must pass. */
   readonly #sought: readonly Sought[];
   readonly #textSieve: TextSieve | undefined;
-  /** A scan whose columns this run does not use, because the text sieve is faster than building them. They may be built after the run. */
+  /**
+   * The column scan that this run has set aside, because searching the stored bytes for the query's text is faster than
+   * building the columns. They may be built after the run.
+   */
   #postponed: ColumnScan | undefined;
   /** The cost of examining a row, as a number of passes over its bytes. */
   readonly #passes: number;
@@ -125,7 +130,10 @@ class Run<Result> implements Search {
   #hasLostKeys = false;
   #scan: ColumnScan | undefined;
   #hasAskedForColumns = false;
-  /** The pre-filter for a text that a field must equal. It is set only if the run uses no index, because most rows that an index finds match anyway. */
+  /**
+   * A quick test that rejects rows that lack a text which the filter requires a field to equal. It is used only without
+   * an index, because most rows that an index finds match anyway.
+   */
   #sieve: Sieve | undefined;
   #lacking: StoredValue | undefined;
   /** A copy of a value on which the filter would take longer than a slice. */
@@ -170,7 +178,10 @@ class Run<Result> implements Search {
           });
   }
 
-  /** Runs the query slice by slice. Returns undefined if it must restart: memory is short, the plan was abandoned, or the keys or rows were invalidated. */
+  /**
+   * Runs the query, and yields to the event loop every `sliceMs`. Returns undefined if the caller must restart the query, because memory is short, the plan
+   * was abandoned, or the table's keys or rows were invalidated meanwhile.
+   */
   async inSlices(path: AccessPath, deadline: Deadline, fits: Fits): Promise<Awaited<Result> | undefined> {
     const { clearings } = this.parts.indexes;
     const offer = path(this, Number.POSITIVE_INFINITY)!;
@@ -193,7 +204,8 @@ class Run<Result> implements Search {
         this.hasLostPlan = offer.isIntact?.() === false;
         if (this.hasLostPlan || this.#hasLostKeys || this.parts.indexes.clearings !== clearings) return undefined;
       }
-      // Check the plan once more. Columns built in this slice may have evicted the paging index before the walk reached it.
+      // Check once more that the plan's index still exists. Columns built since the last pause may have evicted the
+      // paging index before it was read, and the result would then lack rows.
       this.hasLostPlan = offer.isIntact?.() === false;
       if (this.hasLostPlan) return undefined;
       result = this.#result();
@@ -225,12 +237,12 @@ class Run<Result> implements Search {
     this.#hasAskedForColumns = true;
     const { filter, grouping } = this.query;
     const tested = filter.fields.map(({ path }) => path);
-    // A search reads its matches from rows, so columns only serve the other conditions.
+    // `$search` has to read the rows themselves, so columns are useful only if the filter has other conditions too.
     if (filter.hasSearch && tested.length === 0) return undefined;
     this.#scan = this.parts.columns?.scan(filter.expr, tested, filter.hasSearch ? [] : this.#sink.paths);
     if (!this.hasColumns && this.#textSieve?.beatsNewColumns(this.parts.rows))
       [this.#postponed, this.#scan] = [this.#scan, undefined];
-    // A count of all rows has no column that could be built later.
+    // Limit the decoding only if the scan uses columns, which a background build can finish. A count of all rows uses none.
     if (this.#scan?.used.length && grouping === undefined) this.#scan.storedRowsLeft = storedRowsMax;
     return this.#scan;
   }
@@ -257,7 +269,7 @@ class Run<Result> implements Search {
 
   tooSlow({ timeoutMs }: Deadline): BitacoraError {
     if (this.query.view.named !== undefined) {
-      // The usual advice may name hidden fields.
+      // Give only general advice, because the usual advice on indexes could name fields that the view hides.
       const detail = `The query did not end within ${timeoutMs} ms. Narrow it, or ask the node's administrator for an index.`;
       return new BitacoraError('query_too_slow', detail);
     }
@@ -268,7 +280,7 @@ class Run<Result> implements Search {
     return new BitacoraError('query_too_slow', `The query did not end within ${timeoutMs} ms ${how}.${hope} ${cure}`);
   }
 
-  /** The scan whose columns have to be built in the background after the run, if there is one. */
+  /** The column scan whose columns are still missing and should be built in the background after this run, or undefined if there is none. */
   get #unbuilt(): ColumnScan | undefined {
     return this.#scan?.isBuilding ? this.#scan : this.examined > costs.fewRows ? this.#postponed : undefined;
   }
@@ -282,7 +294,7 @@ class Run<Result> implements Search {
     if (this.parts.format.documents?.comparableAt === undefined) return;
     const paths = [...this.query.filter.fields.map(({ path }) => path), ...this.#sink.paths];
     this.#reader.parts = paths.reduce((parts, { rowParts }) => parts | rowParts, 0);
-    // The sort's fields do not count here, because a sort never excludes a record.
+    // Find a field to name in the hint about records that cannot be decoded. Ignore the sort's fields, because a sort never excludes a record.
     const deciding = this.query.grouping ? paths : paths.slice(0, this.query.filter.fields.length);
     this.#valueField = deciding.find(isValueField)?.name;
   }
@@ -316,8 +328,8 @@ class Run<Result> implements Search {
     this.#moment.enters?.(id) === false ? this.goesOn(1) : this.#examine(id, first);
 
   /**
-   * Examines one row, and returns false if the slice must end. `first` is given only if an index entry proves the match. It is the sort text of the
-   * first sort field, or "" if the query has no sort.
+   * Tests one row, and adds it to the result if it matches. Returns false if the query must pause. The caller passes `first` only if an index entry already
+   * proves the match. It is the row's encoded value of the first sort field, or "" if the query has no sort.
    */
   #examine(id: number, first?: string): boolean {
     const entry = rowOf(this.parts.rows, this.query.view, id, this.#nowMs);
@@ -342,7 +354,10 @@ class Run<Result> implements Search {
     return this.goesOn(bytes.length + 1);
   }
 
-  /** Tries to decide a row by its cells, then by its entry in the index. It reads the row itself only if neither is enough. */
+  /**
+   * Decides whether a row matches, in the cheapest way: first by its values cached in columns, then by its index entry.
+   * It decodes the row only if neither is enough.
+   */
   #consider(id: number, entry: EntryCursor, first: string | undefined): void {
     const { indexes } = this.parts;
     const sink = this.#sink;
@@ -359,7 +374,8 @@ class Run<Result> implements Search {
 
   /** Whether a record fails a required `$search`. The record then need not be decoded for the other conditions and the sink. */
   #isRuledOut(row: ShownRow, entry: EntryCursor): boolean {
-    // Only a table of records can skip decoding. Other tables must decode each value, to count those that are not JSON.
+    // Only a table of records may reject a row without decoding it. Other tables must decode each value, because the
+    // result counts the values that are not JSON.
     if (this.parts.format.searchedParts === undefined || entry.bytes * this.#passes > searchBytesPerTurn) return false;
     const isSmall = row.bytes * this.#passes <= searchBytesPerTurn;
     return isSmall && this.#sought.some((sought) => !row.has(sought)) && !row.hasUnread;
@@ -381,7 +397,7 @@ class Run<Result> implements Search {
       read = view.named!.withoutDotted(whole, inner);
     }
     const searchedBytes = filter.hasSearch && typeof read === 'object' ? row!.bytes : 0;
-    // A search may read parts of a record that the document omits, and the schema of such a part may be missing.
+    // `$search` also reads parts of a record that the other conditions do not decode. If the schema of such a part is missing, the row has to wait for it.
     const unread = row?.hasUnread ? entry.copy() : undefined;
     const document = unread && format.lacksSchema?.(unread.latin1, unread.contentType) ? 'lacking' : read;
     if (document === 'lacking') {
@@ -399,12 +415,16 @@ class Run<Result> implements Search {
     else if (!this.#sink.add(id, document, entry)) this.#notJson += 1;
   }
 
-  /** Applies the filter to the copy in `#large`, with pauses. If the row changes meanwhile, the run handles that like any other change. */
+  /**
+   * Applies the filter to the large value that was copied into `#large`, and pauses in between so that other requests can run. If the row changes meanwhile,
+   * the run handles that like any other change.
+   */
   async #considerLarge(pause: () => Promise<void>): Promise<void> {
     const { id, key, document, copy } = this.#large!;
     this.#large = undefined;
     const row = copy && ShownRow.of(this.#rowFormat, key, copy);
-    // Pause only when the slice is used up. On a busy node each pause takes long, so a query that paused after each condition would time out.
+    // Pause only when `sliceMs` or the byte budget is used up. On a busy node each pause takes long, so a query that
+    // paused after each condition would time out.
     const step = async (bytes: number): Promise<void> => {
       this.#largeBytes += bytes;
       if (!this.#budget.spend(bytes) || this.#largeBytes > searchBytesPerTurn) await pause();
@@ -412,7 +432,7 @@ class Run<Result> implements Search {
     const matches = await holdsInSteps(this.#filter.expr, document, step, row);
     if (!matches) this.#hasUnsearched ||= row?.hasUnread ?? false;
     else if (!this.#sink.add(id, document, { keyText: key })) this.#notJson += 1;
-    // Charge the value once more, because a filter that evaluated no condition has not called `step`.
+    // Count the value's bytes against the time budget here too, because `step` has not been called if the filter evaluated no condition.
     await step(document.end);
   }
 

@@ -42,18 +42,18 @@ export interface Search {
   readonly keyCount: number;
   /** Whether the query uses columns, and all of them are fully built. */
   readonly hasColumns: boolean;
-  /** Begins to use columns. Returns undefined if the query cannot use any. */
+  /** Makes the query read field values from columns from now on, and returns the scan that does so. Returns undefined if the query cannot use columns. */
   useColumns(): ColumnScan | undefined;
-  /** Returns a walk over all rows of the view. It passes the sink a row's cells instead of the row where possible. */
+  /** Returns an iteration over all rows of the view that works on the values cached in columns. It reads a row itself only if those values are not enough. */
   walkCells(scan: ColumnScan): Walk;
   /** Charges the cost of reading this many bytes to the current slice. Returns false if the walk must pause. */
   goesOn(bytes: number): boolean;
 }
 
 /**
- * A strategy for finding a query's rows, such as an index or a full scan. It returns undefined if it cannot serve the query, and may do so if it
- * cannot beat `costToBeat`. With a private view, other clients' rows must affect neither the offer nor which rows of the view the walk visits.
- * planner.ts lists all paths. If an index answers a query within one slice, no other path is asked.
+ * A strategy for finding a query's rows, such as an index or a full scan. It returns a plan with its cost (an `Offer`), or undefined if it cannot serve the
+ * query. It may also return undefined if its cost would not be below `costToBeat`. For a private view, other clients' rows must affect neither the plan nor
+ * which of the view's rows it visits. planner.ts lists all strategies. If an index answers a query without a pause, no other strategy is asked.
  */
 export type AccessPath = (search: Search, costToBeat: number) => Offer | undefined;
 
@@ -74,15 +74,15 @@ export interface Offer {
 }
 
 /**
- * The planner's cost constants. The unit is one row read from columns. A walk that may end early costs `triedRows * jump`, and a pass over all
- * rows at least `fewRows * jump`.
+ * The constants with which the planner compares plans. A cost of 1 is reading one row from columns. A plan that may stop early is priced at
+ * `triedRows * jump`, and a scan of all rows at no less than `fewRows * jump`.
  */
 export const costs = {
   /** The cost of reading a row found by an index or by key order. Such a row may lie anywhere in memory. */
   jump: 16,
   /** A walk that may end early examines this many rows before the planner checks whether another plan is cheaper. */
   triedRows: 4_096,
-  /** An index with up to this many entries is always used, so that a small query builds no columns. */
+  /** If the index ranges of a query have at most this many entries, the planner prefers them to a full scan. A small query thus builds no columns. */
   fewRows: 20_000,
 } as const;
 

@@ -10,7 +10,7 @@ import { documentIn, typeFor } from '../index/field-indexes.ts';
 import { costs } from './search.ts';
 
 const sampledRows = 32;
-/** The sample does not search a row with more bytes than this, and counts it as not ruled out. */
+/** When `beatsNewColumns` samples rows, it does not search a row with more bytes than this, and assumes that the row passes the sieve. */
 const sampledBytesMax = 8 * 1024;
 /** The fractional parts of this number's multiples spread evenly, so a repeating pattern in the rows cannot bias the sample. */
 const goldenRatio = 0.618_033_988_75;
@@ -21,10 +21,10 @@ export class TextSieve {
   readonly #format: RowFormat;
   readonly #reader: DocumentReader;
   readonly #hasVerbatimKeys: boolean;
-  /** The sieve lets larger rows pass, because the run searches them in steps. */
+  /** Rows with more bytes than this pass without a search here. The query searches them later, with pauses, so that they do not block the event loop. */
   readonly #rowBytesMax: number;
 
-  /** Returns undefined if the filter needs no text, or reads the rows through a named view. */
+  /** Creates the sieve for a filter. Returns undefined if the filter requires no text to search for, or if the query goes through a named view. */
   static of({ expr, passes, seeksText }: Filter, format: RowFormat, reader: DocumentReader): TextSieve | undefined {
     if (!seeksText || format.view !== undefined) return undefined;
     const sought = neededBy(expr).flatMap((each) => {
@@ -52,7 +52,10 @@ export class TextSieve {
     return false;
   }
 
-  /** Whether the table is large, and the sieve rules out most of a sample. A pass over the rows then takes less time than making columns. */
+  /**
+   * Whether scanning all rows with this sieve is faster than building columns for the query. That is so if the table is
+   * large, and the sieve rejects most rows of a small sample.
+   */
   beatsNewColumns(rows: Rows): boolean {
     if (rows.idEnd <= costs.fewRows) return false;
     let score = 0;

@@ -19,7 +19,7 @@ import { rowOf } from './search.ts';
 type Sampled = Pick<ReplicaParts, 'store' | 'format' | 'clock' | 'replica'>;
 type Checked = readonly [Path, TypeCheck];
 
-/** docs/contributors/NODE-API.md and docs/contributors/QUERIES.md state the numbers of rows. */
+/** Limits on the samples that this file takes. If you change the numbers of rows, update docs/contributors/NODE-API.md and docs/contributors/QUERIES.md. */
 const limits = {
   timeRows: 16,
   checks: 16,
@@ -102,11 +102,11 @@ export function typeHints(table: Sampled, query: ViewedQuery, examined: number):
     const check = field.path.typeIn(types) === undefined ? textTimeCheck(field) : undefined;
     if (check !== undefined) textTimes.push([field.path, check]);
   }
-  // Every query runs this code, and few have anything to check.
+  // Return before allocating more, because every query runs this code and few have a field to check.
   if (unfit.length + textTimes.length === 0) return [];
   const open = new Set([...unfit, ...textTimes].slice(0, limits.checks));
   const hints = new Map<string, Hint>();
-  // The sample of a small query must not take much longer than the query.
+  // Sample no more rows than the query has examined, within fixed bounds, so that the hints do not slow a small query down much.
   const rows = Math.min(Math.max(unfit.length === 0 ? 0 : examined, limits.checkedRowsMin), limits.checkedRowsMax);
   for (const row of sampleOf(table, query.view, rows)) {
     for (const checked of open) {

@@ -8,7 +8,7 @@ import { fieldsPerSample, hintsFor, needing } from './hints.ts';
 
 type Parts = Pick<Basics, 'store' | 'format' | 'clock' | 'logger'>;
 
-/** docs/VIEWS.md states this interval. */
+/** Each named view is checked at most this often. If you change the interval, update docs/VIEWS.md. */
 const checkEveryMs = 60_000;
 const allRows = { view: View.all, texts: {} };
 const claimAdvice =
@@ -40,14 +40,14 @@ export class ViewChecks {
     // Also check that each field exists. A condition such as $ne holds for a missing field, so a misspelled name would silently hide no row.
     const fields = [...filter.fields, ...[...definition.shown.names, ...definition.tested, ...linking].map(needing)];
     for (let at = 0; at < fields.length; at += fieldsPerSample) {
-      // Wait for a new turn first, because each sample may use a whole turn before it pauses.
+      // Yield to the event loop before each sample, because a sample may run for a full time slice before its own first pause.
       await nextTurn();
       const hints = await inSteps(hintsFor(this.#parts, allRows, fields.slice(at, at + fieldsPerSample), undefined));
       for (const { code, field, message } of hints) {
         const mistake = `${code} ${field}`;
         if (code === 'conditions_joined' || logged.has(mistake)) continue;
         logged.add(mistake);
-        // The second part of the hint's message may quote the claim, which is personal data and must not be logged.
+        // Replace the second part of the hint's message, because it may quote a claim from the client's token. That is personal data and must not be logged.
         const isOfClaim = code !== 'field_unknown' && definition.claimed.includes(field);
         const text = isOfClaim ? `${message.split(', and ')[0]}, ${claimAdvice}` : message;
         this.#parts.logger.warn(`view "${definition.name}" may show other rows or fields than you meant. ${text}`);

@@ -18,7 +18,7 @@ const checkPositionEveryMs = 500;
 /** Waits until memory is as current as a read asks for. */
 export class ConsistentReads {
   readonly #options: ConsistentReadsOptions;
-  /** When a session read last made the node look for new partitions. */
+  /** The last time at which a read made the node check Kafka for new partitions, on the monotonic clock. */
   #lookedAtMs = Number.NEGATIVE_INFINITY;
   /** The ends of the partitions, from the last time that a session read asked Kafka. */
   #ends: { readonly askedAtMs: number; readonly answer: Promise<readonly number[] | undefined> } | undefined;
@@ -50,8 +50,8 @@ export class ConsistentReads {
       if (missing.length === 0) return;
       const startedMs = clock.monotonicMs();
       const isAhead = missing.some(([partition]) => partition >= replica.positions.length);
-      // Session reads look for new partitions only at intervals, because a client can name any partition and would otherwise cause a request to Kafka each
-      // time.
+      // If the read names a partition that this node does not know, check Kafka for new partitions. For session reads, do so only at intervals: a client can
+      // name any partition, and could otherwise cause a request to Kafka with every read.
       if (isAhead && (!isSession || startedMs - this.#lookedAtMs >= patienceMs)) {
         this.#lookedAtMs = startedMs;
         replica.look();
@@ -94,7 +94,8 @@ export class ConsistentReads {
     const ends = await withDeadline(this.#ends.answer, timeoutMs, clock);
     if (ends === undefined) return;
     const lost = [...positions].filter(([partition, seen]) => seen > (ends[partition] ?? 0));
-    // A position counts as lost only if this node has not read beyond the partition's end. If it has, it has yet to notice that the topic changed.
+    // Do not fail the session if this node has itself read beyond the partition's end. The node has then not yet
+    // noticed that the topic was recreated or truncated.
     const isLost = ([partition]: Target): boolean => (ends[partition] ?? 0) >= replica.position(partition);
     const latePartitions = new Set(late.map(([partition]) => partition));
     const first = lost.find((each) => isLost(each) && latePartitions.has(each[0]));
@@ -108,13 +109,14 @@ export class ConsistentReads {
   }
 
   /**
-   * Returns the positions that this node must reach for a session. All partitions count, because the key may have a record in any of them. A node that is
-   * still reading a compacted topic does not have the state at its position (see `LookupRace`), so it must also reach the last known end.
+   * Returns the positions that this node must reach before it serves a session's read. It covers all partitions of the session, because the key may have a
+   * record in any of them. If the node is still catching up, it must also reach the partition's last known end: compaction may have removed a record in favor
+   * of a later one that the node has not read yet.
    */
   #targetsOf({ positions }: { readonly positions: ReadonlyMap<number, number> }): readonly Target[] {
     const { replica } = this.#options;
     return [...positions].map(([partition, position]) => {
-      // A client that has seen nothing of the partition accepts any state of it.
+      // At position 0 the client has seen nothing of the partition, so it need not wait for the node to catch up.
       if (position === 0 || replica.isCaughtUp(partition)) return [partition, position];
       return [partition, Math.max(position, replica.end(partition))];
     });

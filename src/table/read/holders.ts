@@ -29,7 +29,7 @@ interface Share<T> {
 export type Send = (what: Partial<SentQuestion>) => Promise<HolderAnswer | BitacoraError | undefined>;
 type AskHolder<T> = (holder: Holder, partitions: readonly number[]) => Asking<T>;
 
-/** A question to one node that is under way. */
+/** A request to one node that has not been answered yet. */
 interface Asking<T> {
   readonly answer: Promise<T | BitacoraError | undefined>;
   /** Resolves to true if the node is still working on the question, so that no other node needs to be asked. */
@@ -49,7 +49,7 @@ interface HeldCopies {
 /** The limits on the keys in one question to another node. Most questions have one key. */
 const [questionKeysMax, questionBytesMax] = [1_000, 512 * 1024];
 const retryEveryMs = 50;
-/** A node that runs a query gets at least this long to answer a probe. */
+/** While another node is slow to answer a query, this node sends it an empty request to see whether it is alive. That request gets at least this long. */
 const probeTimeoutMsMin = 1_000;
 
 /** Finds nodes that together keep some partitions, and asks them. */
@@ -89,7 +89,10 @@ export class Holders {
     return this.#divide(this.all, []).lacking[0];
   }
 
-  /** Returns each key's copies in the partitions that this node does not keep, read at `positions` or later. Rejects if no holder answers. */
+  /**
+   * Fetches each key's copies from the partitions that this node does not keep. The answering nodes must have reached
+   * `positions`, if given. Rejects if no holder of some partition answers.
+   */
   async elsewhere(
     keys: readonly Buffer[],
     { withValues, positions }: { withValues?: boolean; positions?: readonly number[] | undefined } = {},
@@ -208,7 +211,8 @@ export class Holders {
           for (const [i, owner] of answer.owners.entries()) this.#owners.set(part[i]!, owner);
         return answer;
       };
-      // A slow query would be just as slow at another node. An empty question shows whether this holder responds and has reached the positions.
+      // Do not repeat a slow query at another node, where it would be just as slow. Instead, send this holder an empty request, which shows whether it is
+      // alive and has reached the required positions.
       const isAtWork = async (): Promise<boolean> =>
         isQuery && isAnswer(await withDeadline(send({ timeoutMs: probeMs }), probeMs, clock));
       return { answer: ask(send, part), isAtWork };
@@ -242,7 +246,10 @@ export class Holders {
     return peers.holders?.(replica.topic?.topic ?? '') ?? [];
   }
 
-  /** Restricts the consistency to the partitions. It adds the writes made through this node, so that local reads show them whichever node answers. */
+  /**
+   * Returns the consistency to request from a holder of these partitions. It drops the positions of other partitions. It adds the positions of the writes
+   * made through this node, so that even a `local` read shows them, whichever holder answers.
+   */
   #narrowed(consistency: Consistency, partitions: readonly number[]): Consistency {
     if (consistency.level === 'linearizable') return consistency;
     const seen = consistency.level === 'session' ? consistency.positions : new Map<number, number>();
@@ -281,7 +288,7 @@ export class Holders {
     return [...found, { partitions: lacking, answer: failure ?? this.unavailable(lacking[0]!) }];
   }
 
-  /** Resolves with the answer, or with undefined once the node is late. */
+  /** Waits for a node's answer. Resolves with undefined if the peer timeout passes first and the node is not known to be still working on the request. */
   async #inTime<T>({ answer, isAtWork }: Asking<T>): Promise<Pick<Share<T | undefined>, 'answer'> | undefined> {
     const { peers, clock } = this.#options;
     const arrived = answer.then((each) => ({ answer: each }));
@@ -327,7 +334,10 @@ function isAnswer(answer: unknown): boolean {
   return answer !== undefined && !(answer instanceof BitacoraError);
 }
 
-/** Whether the answer is a success, or an error that a retry cannot fix. A slow query has used up its time, and every node would refuse too many groups. */
+/**
+ * Whether there is no point in asking another node. That is so after a success, after `query_too_slow` (the time is
+ * used up), and after `too_many_groups` (every node would refuse).
+ */
 function isFinal(answer: unknown): boolean {
   return isAnswer(answer) || hasCode(answer, 'query_too_slow') || hasCode(answer, 'too_many_groups');
 }

@@ -10,7 +10,7 @@ import type { Replica, ReplicaParts } from '../replica/replica.ts';
 /** This node's knowledge of the topic at one moment. */
 export interface LocalView {
   readonly partitions: number;
-  /** The applied position. */
+  /** Returns the next offset that this node will apply in the partition. */
   readonly position: (partition: number) => number;
   /** Returns the partition's last known end, which is never below the applied position. */
   readonly end: (partition: number) => number;
@@ -27,8 +27,8 @@ export type LookupOutcome =
   /** A peer or this node itself found no value at `position` of the key's home. */
   | { readonly kind: 'absent'; readonly position: number; readonly source: 'peer' | 'log' }
   /**
-   * No peer gave a usable answer in time, and this node cannot tell whether the key exists. `shown` is true if a peer has a value from
-   * beyond the last known end of its partition, and Kafka did not confirm that the partition goes that far.
+   * No peer gave a usable answer in time, so this node cannot tell whether the key exists. `shown` is true if a peer did report a value, but from beyond the
+   * partition's last known end, and Kafka did not confirm that the partition is that long.
    */
   | { readonly kind: 'unknown'; readonly shown: boolean };
 
@@ -40,7 +40,7 @@ class DroppedAnswers {
   forged = 0;
   /** The answer is from beyond the last known end of the partition, and Kafka did not confirm it. */
   unverified = 0;
-  /** This node has read past the value's record without finding it, so a later record has replaced the value. */
+  /** The peer's value is outdated: this node has read past its offset without seeing it, so compaction has removed it in favor of a later record. */
   contradicted = 0;
   /** The peer answered "not found" while it was still reading the topic. */
   unread = 0;
@@ -53,7 +53,10 @@ interface Ahead {
   inquiry: 'none' | 'open' | 'failed';
 }
 
-/** The state of the key at exactly these positions, taken from an answer that lies within the known ends of the topic. */
+/**
+ * A peer's answer that this node has accepted, because it lies within the known ends of the topic. It gives the key's
+ * value, or its absence, as of `positions`.
+ */
 type State = Omit<PeerAnswer, 'caughtUp'>;
 
 /**
@@ -80,12 +83,12 @@ export class LookupRace {
   readonly #pending: Set<string>;
   /** The ends that Kafka has reported, by partition. */
   readonly #ends = new Map<number, number>();
-  /** The partition that Kafka is asked about. */
+  /** The partition whose end is being requested from Kafka, or undefined if no request is under way. */
   #asked: number | undefined;
   #states: State[] = [];
   #ahead: Ahead[] = [];
 
-  /** `home` is the partition in which an answer of "not found" is judged. */
+  /** `home` is the key's home partition. A peer's "not found" is ranked by how far the peer has read that partition. */
   constructor(peers: Iterable<string>, home: number, here: LocalView) {
     this.#pending = new Set(peers);
     this.#home = home;
@@ -93,8 +96,9 @@ export class LookupRace {
   }
 
   /**
-   * The partition whose end Kafka must report before a waiting answer can be judged. The caller then calls `endAsked`, and later `endIs` or
-   * `endUnknown`. Only one request is under way at a time, and it judges only the answers that came before it was sent.
+   * The partition whose end the caller should now request from Kafka, to verify an answer from beyond the known end. It
+   * is undefined if there is none, or if a request is under way. The caller calls `endAsked`, and later `endIs` or
+   * `endUnknown`. Kafka's reply can refute only the answers that came before the request was sent.
    */
   get wantedEnd(): number | undefined {
     if (this.outcome !== undefined || this.#asked !== undefined) return undefined;
@@ -122,7 +126,9 @@ export class LookupRace {
     for (const waiting of this.#ahead) if (this.#partitionOf(waiting.answer) === this.#asked) waiting.inquiry = 'open';
   }
 
-  /** Notes the partition's end, as Kafka reported it after `endAsked`. Answers that were waiting for it and lie beyond it are dropped. */
+  /**
+   * Takes the partition's end as Kafka has reported it. Peers' answers that came before the request and lie beyond this end cannot be true, and are dropped.
+   */
   endIs(end: number, here: LocalView): void {
     const partition = this.#asked!;
     this.#asked = undefined;
@@ -167,7 +173,10 @@ export class LookupRace {
     return Math.max(this.#ends.get(partition) ?? 0, here.end(partition));
   }
 
-  /** Moves the answers that lie within the known ends from `#ahead` to `#states`. Drops the answers and states that this node has read past. */
+  /**
+   * Accepts the waiting answers that now lie within the known ends of the topic, by moving them from `#ahead` to
+   * `#states`. Drops from both lists the answers that are older than this node's memory.
+   */
   #admit(here: LocalView): void {
     this.#ahead = this.#ahead.filter(({ answer }) => {
       if (this.#isPassed(answer, here)) return false;
@@ -179,7 +188,7 @@ export class LookupRace {
     this.#states = this.#states.filter((state) => !this.#isPassed(state, here));
   }
 
-  /** Returns true, and counts the answer as dropped, if this node has already read past it. */
+  /** Whether a peer's answer is outdated, because this node has already read further. If so, it also counts the answer in `dropped`. */
   #isPassed(state: State, here: LocalView): boolean {
     const { value } = state;
     const isBehind = (partition: number): boolean => positionIn(state, partition) < here.position(partition);
@@ -214,7 +223,10 @@ export class LookupRace {
     } else this.outcome = { kind: 'unknown', shown: shown.length > 0 };
   }
 
-  /** Whether the peer and this node together have read every partition to its known end, so that no answer can be newer. */
+  /**
+   * Whether no newer answer is possible, so that the look-up can end. That is so if each partition has been read to its
+   * known end, by the answering peer or by this node.
+   */
   #isAtEnds(state: State, here: LocalView): boolean {
     const own = this.#partitionOf(state);
     return isInEvery(here, (partition) => {

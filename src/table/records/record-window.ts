@@ -26,8 +26,8 @@ const stretchesPerWindow = 2_048;
 const stretchesPerPartition = 16;
 const stretchBytesMin = 1_024;
 /**
- * At the start, the node skips old records only if the unread ones exceed what fits into memory by this factor. Below that, reading them is cheaper than
- * searching for the offset to skip to.
+ * While it catches up, the node jumps over old records only if the unread records are more than this many times what fits into memory. With fewer, reading
+ * them all is cheaper than searching for the offset to jump to.
  */
 const skipFactor = 2;
 const searchStepsMax = 24;
@@ -47,11 +47,13 @@ export class RecordWindow {
   #floors: number[] = [];
   /** The earliest offset of each partition when Kafka was last asked. */
   #earliest: readonly number[] = [];
-  /** All records before the floors are older than this. */
+  /** The table has all records since this time: every record before the offsets in `#floors` is older. */
   #completeMs = Number.NEGATIVE_INFINITY;
-  /** The time at which `since` last moved the floors, and the number of partitions at that time. */
+  /** When `#floors` was last raised to drop records that are older than the setting `since`, and how many partitions the topic had then. */
   #aged: { readonly atMs: number; readonly partitions: number } | undefined;
-  /** The number of offsets that fit into memory. It is set only while the first read of the topic should skip ahead. */
+  /**
+   * How many offsets fit into memory, by estimate. It is set only while the node is catching up and is about to jump over older records that would not fit.
+   */
   #fitting: number | undefined;
   #hasSkipped = false;
 
@@ -65,7 +67,7 @@ export class RecordWindow {
     return isCut ? new Date(Math.min(Math.max(0, this.#completeMs), 8.64e15)).toISOString() : 'beginning';
   }
 
-  /** Says whether the setting `since`, and not the limit of memory, has decided `completeSince`. */
+  /** Whether the table begins at `completeSince` because of the age limit (the setting `since`), rather than because of the memory limit. */
   get isCutByAge(): boolean {
     return this.#aged !== undefined && this.#completeMs <= Math.max(0, this.#aged.atMs - this.#options.sinceMs!);
   }
@@ -148,7 +150,7 @@ export class RecordWindow {
   }
 
   /**
-   * Moves the floors to the first records since `time`. A single record with a future timestamp can make that time far too late, so
+   * Raises `#floors`, so that each partition begins at its first record since `time`. One record with a future timestamp can make that time far too late, so
    * each partition keeps at least its share of `keptOffsets`. Returns false if memory was cleared meanwhile.
    */
   async #raiseFloors(ends: readonly PartitionEnds[], time: () => Promise<number>, keptOffsets = 0): Promise<boolean> {
@@ -165,7 +167,7 @@ export class RecordWindow {
     return true;
   }
 
-  /** Searches for a recent time since which the topic has at least `count` offsets. */
+  /** Finds, by bisection, a time such that the records since then span at least `count` offsets, and if possible not many more. */
   async #timeOfNewest(ends: readonly PartitionEnds[], count: number): Promise<number> {
     let [low, high] = [Math.max(0, this.#completeMs), this.#options.clock.nowMs()];
     for (let step = 0; step < searchStepsMax && high - low > 1; step += 1) {

@@ -3,7 +3,7 @@ import type { RecordHeaders, RecordSlices } from '../../kafka/log.ts';
 
 /** Consecutive records of one partition, which leave memory together. */
 export interface Stretch {
-  /** The offset after the stretch's last record. */
+  /** The offset after the last of these records. */
   end: number;
   bytes: number;
   oldestMs: number;
@@ -15,11 +15,11 @@ const rowBytes = headBytes + 64;
 
 /** Tracks the approximate size and age of the records in memory, in groups of consecutive records. */
 export class Stretches {
-  /** The stretches of each partition, oldest first. */
+  /** For each partition, its groups of consecutive records, oldest first. */
   readonly #all: Stretch[][] = [];
   bytes = 0;
 
-  /** Adds the records to the last stretch of their partition, and begins a new stretch whenever that one has reached `bytesMax`. */
+  /** Accounts for newly applied records. They extend the last group of their partition; a new group begins whenever the last one has reached `bytesMax`. */
   add(records: RecordSlices, bytesMax: number): void {
     const { partition, count, offsets, timestampsMs, keyLengths, valueLengths, headers } = records;
     this.#all[partition] ??= [];
@@ -41,8 +41,8 @@ export class Stretches {
   }
 
   /**
-   * Removes and returns the stretch that ends earliest among the first stretches of all partitions, or undefined if none is left. A stretch counts as
-   * ending no later than the next one begins, so that a record with a future timestamp cannot keep all later records in memory.
+   * Removes and returns the oldest group of records of any partition, or undefined if none is left. A group's age is that of its newest record. If the next
+   * group has an older record, that time counts instead, so that one record with a future timestamp cannot keep all later records in memory.
    */
   takeOldest(): { readonly partition: number; readonly stretch: Stretch } | undefined {
     let [partition, earliestMs] = [-1, Number.POSITIVE_INFINITY];

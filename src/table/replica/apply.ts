@@ -21,7 +21,7 @@ const aheadMsMax = 3_600_000;
 /** How many records' keys are hashed and prefetched in the store at once. */
 const groupRecords = 256;
 
-/** A reusable buffer in which a row is joined to its key, unless they are too large for it. */
+/** A reusable buffer into which a record's key and its decoded row are copied side by side. If they do not fit, a new buffer is allocated. */
 const scratch = Buffer.allocUnsafeSlow(64 * 1024);
 /** The most UTF-8 bytes that one UTF-16 code unit of a string can take. */
 const utf8BytesMax = 3;
@@ -131,7 +131,8 @@ export function applyRecords(context: ApplyContext, slices: RecordSlices, nowMs:
     record.contentType = contentType;
     const row = valueLengths[i]! < 0 ? 'deletion' : decoding === undefined ? 'row' : decoded(context, decoding, record);
     if (typeof row === 'object') keepRow(record, row, counters);
-    // A record without a row replaces the key's earlier records in Kafka's compaction, so it must replace them here too.
+    // Apply a record that holds no row, such as a Debezium heartbeat, as a deletion. Compaction removes the key's
+    // earlier records because of it, so memory must lose them too.
     const isDeletion = row === 'deletion' || row === 'other';
     if (isFirstWatched) firstRecords.applied(record);
     if (valueLengths[i]! < 0 && headers !== undefined) {
@@ -150,7 +151,10 @@ export function applyRecords(context: ApplyContext, slices: RecordSlices, nowMs:
   store.listeners.endBatch();
 }
 
-/** Decodes the record's value to its row or its kind, and counts the columns that have Debezium's placeholder. */
+/**
+ * Decodes the record's value. Returns the row to store, or else the kind of the record, such as `deletion`. It also
+ * counts the columns for which Debezium sent a placeholder instead of a value.
+ */
 function decoded({ unavailable }: ApplyContext, decoding: Decoding, record: RecordView): KeptRow | RecordKind {
   const value = record.buffer.subarray(record.valueStart, record.valueEnd);
   const row = decoding.rowOf(value, record.contentType);
@@ -183,7 +187,10 @@ function keepRow(record: RecordView, { value, note }: KeptRow, counters: ApplyCo
   if (isFailure(note)) counters.undecodable += 1;
 }
 
-/** Prepares the store for the records from `first` on, and fills in the hashes of their keys. */
+/**
+ * Hashes the keys of the next group of records, from the index `first` on, into `hashes`. It then has the store
+ * prefetch the memory for these keys, so that applying them is faster.
+ */
 function touchGroup(store: Store, slices: RecordSlices, first: number, hashes: Int32Array): void {
   const { count, buffer, keyStarts, keyLengths } = slices;
   const groupCount = Math.min(groupRecords, count - first);

@@ -46,7 +46,7 @@ export class Dropper {
       if (chosen === undefined) return;
       const starts = lineage.logStarts.map((start, partition) => Math.max(start, chosen[partition] ?? 0));
       if (starts.every((start, partition) => start === lineage.logStarts[partition])) return;
-      // Records that were deleted before this node read them must not count as applied, so the waits for offsets fail.
+      // If records are dropped that this node has not read yet, fail all callers that wait for an offset. Otherwise they would take those records as applied.
       if (starts.some((start, partition) => start > lineage.positions[partition]!)) waits.abandon();
       changes.beginRemovals(starts);
       if (!(await this.drop(starts))) return;

@@ -7,8 +7,8 @@ import { type Version, versionOf } from '../protocol/operation.ts';
 export interface Overrun extends Version {
   readonly key: Buffer;
   /**
-   * The offset of the owner's record that overwrote this one. If the tombstone was written under another spelling of the key, it is this record's own
-   * offset.
+   * The offset of the owner's record that overwrote this one. If the tombstone was written under another spelling of
+   * the key, no record of this key overwrote it, and `by` equals `offset`.
    */
   readonly by: number;
 }
@@ -37,7 +37,10 @@ export class Overruns {
     this.#logger = logger;
   }
 
-  /** Notes an overrun if the tombstone replaces a record that its writer had not read. Call it before the store gets the tombstone. */
+  /**
+   * Checks whether an expiry's tombstone overwrites a record that the owner had not read when it wrote the tombstone,
+   * and if so adds an overrun. Call it before the store applies the tombstone.
+   */
   applying(key: Buffer, tombstone: Version, { ended, readTo, isFollowed }: Ending): void {
     const { partition } = tombstone;
     const before = tombstone.offset > readTo ? this.#copyIn(partition, key) : undefined;
@@ -47,7 +50,10 @@ export class Overruns {
     this.add({ key: Buffer.from(key), partition, offset: before.offset, by: tombstone.offset + Number(isFollowed) });
   }
 
-  /** Passes the open overruns to the restorer. Call it only when the node has caught up, since a restore may be among the unread records. */
+  /**
+   * Passes the overruns that still need a restore to the restorer. Call it only when the node has caught up, because
+   * the unread records may already contain a restore.
+   */
   review(): void {
     this.hasNew = false;
     const open = this.#open();
@@ -55,8 +61,8 @@ export class Overruns {
   }
 
   /**
-   * Whether the overrun still needs a restore. That is so if it is still listed, and the key's last record in the partition is at or before the offset
-   * `by`. Returns false if the key has no record in the partition.
+   * Whether the overrun still needs a restore: it is still listed, and the key has had no record in the partition after the offset `by`. Returns false if the
+   * key has no record in the partition at all.
    */
   isOpen(overrun: Overrun): boolean {
     const last = this.#copyIn(overrun.partition, overrun.key);
@@ -75,8 +81,8 @@ export class Overruns {
   }
 
   /**
-   * Returns the open overruns as text for a snapshot, or undefined if there are none. They must be saved separately, because the snapshot's entries have
-   * only the tombstones that replaced the overrun records.
+   * Serializes the overruns that still need a restore, for a snapshot. Returns undefined if there are none. They cannot be recomputed from the snapshot's
+   * entries, which have only the tombstones and not the overwritten records.
    */
   toText(): string | undefined {
     const records = this.#open().map(

@@ -42,7 +42,7 @@ export interface ReplicaOptions
   /** Without these options, every start reads the whole topic. */
   readonly snapshots?: SnapshotOptions | undefined;
   readonly homes: Homes;
-  /** Says whether to accept a topic whose retention deletes values. By default, such a topic is refused. */
+  /** Whether to accept a topic from which Kafka deletes old records by age or size. By default, such a topic is refused. */
   readonly retention?: RetentionRule | undefined;
   /** If true, the node waits for a topic that is missing or unusable. Otherwise such a topic is a fatal error at the start. */
   readonly waitsForTopic?: boolean;
@@ -52,7 +52,7 @@ export interface ReplicaOptions
   readonly readyFromSnapshot?: boolean;
   /** Called when the table has been given up, because the node's tables take more than `memory` allows. */
   readonly onMemoryFull?: (() => void) | undefined;
-  /** Set for a table of records. */
+  /** Decides which records a table of records keeps. It is undefined for a table of keys. */
   readonly window?: RecordWindow | undefined;
   /** Lets other threads read the store. */
   readonly share?: Share | undefined;
@@ -84,7 +84,10 @@ interface Upkeep extends Pick<FollowerOptions, 'narrow'>, Pick<TopicMemory, 'pre
 const closed = 'the table was closed';
 const waitsForSchema = 'the node reads no further until the schema registry returns the schema of a record';
 const sweepEveryMs = 2_000;
-/** The most sweep steps in one round. At this rate, fifty thousand entries a second can be dropped, and ten million keys are swept in about three minutes. */
+/**
+ * The most steps that the periodic sweep for expired values and old tombstones takes before it pauses for `sweepEveryMs`. At this rate, it can drop fifty
+ * thousand entries a second, and covers ten million keys in about three minutes.
+ */
 const sweepsPerRound = 200;
 
 /** Keeps the store equal to the topic: applies records, drops what has expired or what Kafka has deleted, orders the keys, and writes snapshots. */
@@ -161,7 +164,7 @@ export class Replica implements Service {
       resume: (opening, signal) => this.#resume(opening, signal),
       resumeEarly: async (signal) => {
         const early = await this.#snapshots?.resumeEarly(signal);
-        // Sorting waits for one turn of the event loop, so that the follower has taken over the snapshot's positions.
+        // Sort the keys only in the next turn of the event loop. By then, the follower (the topic's reader) has taken over the snapshot's positions.
         if (early !== undefined) this.sorting = yieldToEventLoop().then(() => this.#orderKeys());
         return early;
       },
@@ -302,7 +305,10 @@ export class Replica implements Service {
     return isEarly ? Math.max(0, this.#options.clock.nowMs() - lineage!.caughtUpAtMs) : undefined;
   }
 
-  /** Makes the follower check the topic now, for example because a client has seen partitions that this node does not read yet. */
+  /**
+   * Asks Kafka for the topic's current state now, instead of at the next periodic check. One reason is that a client
+   * has seen partitions that this node does not read yet.
+   */
   look(): void {
     this.#follower.look();
   }
@@ -417,7 +423,7 @@ export class Replica implements Service {
     if (resumed === undefined) return undefined;
     const starts = opening.ends.map(({ earliest }) => earliest);
     const hasMoved = resumed.logStarts.some((start, partition) => start < starts[partition]!);
-    // There may be watchers if the node has served the snapshot while Kafka was away.
+    // Wake the watchers after the drop. There can be some already, if the node has served the snapshot while Kafka was unreachable.
     if (hasMoved && (await this.dropper.drop(starts))) this.changes.endRemovals();
     return resumed;
   }

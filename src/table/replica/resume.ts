@@ -50,7 +50,7 @@ export function refusalOf(header: SnapshotHeader, summary: SnapshotSummary, now:
   let isWritten = false;
   for (const { partition, earliest, end } of ends) {
     if (partition >= header.positions.length) {
-      // The partition was added after the snapshot.
+      // This partition was added after the snapshot, so any record in it was written since.
       isWritten ||= end > earliest;
       continue;
     }
@@ -69,7 +69,8 @@ export function refusalOf(header: SnapshotHeader, summary: SnapshotSummary, now:
     }
     if (end > position) isWritten = true;
   }
-  // If nothing was written since, no tombstone can have come and gone.
+  // The snapshot's age matters only if the topic has got records since. Otherwise there is no tombstone that Kafka
+  // could have removed before this node read it.
   return isWritten ? tooOld(header, topic.deleteRetentionMs, nowMs) : undefined;
 }
 
@@ -113,7 +114,8 @@ export function hasSameSettings({ coverage: then = whole }: SnapshotHeader, now 
 export function tooOld(header: SnapshotHeader, deleteRetentionMs: number, nowMs: number): Refusal | undefined {
   const ageMs = nowMs - header.caughtUpAtMs;
   if (ageMs < 0) return { code: 'too_old', reason: 'the snapshot is from the future: a clock was set back' };
-  // Kafka fixes a tombstone's lifetime at its first compaction. The setting may have been raised since, so the lower value counts.
+  // Use the lower of the current `delete.retention.ms` and the one in the snapshot. Kafka sets a tombstone's lifetime when it first compacts it, so raising
+  // the setting later does not extend that lifetime.
   const retentionMs = Math.min(deleteRetentionMs, header.deleteRetentionMs);
   if (tombstonesLast(ageMs, retentionMs)) return undefined;
   const reason =

@@ -82,7 +82,7 @@ export class SkippedRecords {
     const texts = found.map(
       (name) => `${withCommas(counts[name]!)} record${counts[name] === 1 ? '' : 's'} ${reasons[name].what}`,
     );
-    // A truncation has no key, so clients find it in both counts.
+    // Truncation events have no key, so the status counts them under `withoutKey` as well as under `truncations`.
     const withoutKey = counts.truncations && { withoutKey: (counts.withoutKey ?? 0) + counts.truncations };
     return {
       ...counts,

@@ -314,7 +314,7 @@ export class SnapshotKeeper {
     });
     try {
       const { bytes, keys } = await file.write({ ...about, createdAtMs: clock.nowMs() }, reach, signal);
-      // The write was aborted just after the file was in place. The file may be removed, so it does not count as saved.
+      // If the abort came just after the file was complete, do not record the snapshot as saved, because the file may be about to be removed.
       if (signal.aborted) return;
       const durationMs = clock.monotonicMs() - startedMs;
       this.#saved = saved;

@@ -33,21 +33,22 @@ export class Sweeper {
   }
 
   /**
-   * Takes one step, and returns true at the end of a pass. A deleted key is dropped only once the node has caught up with the
-   * time of its deletion, because unread records of other partitions may hold older values of the key.
+   * Checks the next `sweepEntries` entries of the store, and returns true if it has reached the store's end. It drops a tombstone only after the node has
+   * read all partitions up to the time of the deletion, because unread records may hold older values of the key.
    */
   step(lineage: Lineage | undefined, deleter: Pick<ExpiredValues, 'found'> | undefined): boolean {
     const { store, clock, changes, overruns } = this.#parts;
     this.#startedMs ??= clock.monotonicMs();
     if (!lineage?.hasCaughtUp) return true;
     const nowMs = clock.nowMs();
-    // A value that gets no tombstone is normally dropped after `expiredKeptMs`. A node that has run for less time drops none, so that values that
-    // expired long ago still get their tombstones.
+    // An expired value that gets no tombstone is dropped `expiredKeptMs` after its expiry. During the first `expiredKeptMs` after its start, the node drops
+    // none, so that it has time to write tombstones for values that expired long ago.
     const isNew = clock.monotonicMs() - this.#startedMs < expiredKeptMs;
     let givenUpMs = isNew ? Number.NEGATIVE_INFINITY : nowMs - expiredKeptMs;
     if (deleter === undefined) givenUpMs = Number.POSITIVE_INFINITY;
     const found: ExpiredValues['found'] = (key, value, id) => {
-      // Each pass finds the value again until it is deleted, so only recent expiries are reported.
+      // Tell listeners only of values that have expired since the previous sweep of the store began. Every sweep finds
+      // an expired value again until it is deleted.
       if (value.expiresAtMs >= this.#formerPassMs) changes.expired(key, id);
       deleter?.found(key, value, id);
     };

@@ -43,7 +43,7 @@ export function awaitValueSchemas(
     const framing = buffer.toString('latin1', start, start + framingBytes(buffer, start, valueLengths[i]!));
     lacking.set(`${contentType} ${framing}`, [framing, contentType]);
   }
-  // The format `registry` reads values without a schema id with the latest schema of the subject.
+  // For values without a schema id, the format `registry` needs the subject's latest schema. An empty prefix stands for that schema here.
   if (hasUnframed) lacking.set('', ['', undefined]);
   const missing = () => [...lacking.values()].filter((each) => format.lacksSchema?.(...each));
   if (missing().length === 0) return undefined;

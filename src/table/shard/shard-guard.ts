@@ -15,27 +15,36 @@ export interface ShardGuardParts extends Pick<ReplicaParts, 'replica' | 'clock' 
 }
 
 const keysPerQuestion = 500;
-/** Limits the memory of the dead copies that the sweep has offered for dropping. A copy that does not fit is offered again in the sweep's next pass. */
+/**
+ * Limits the memory for the tombstones and expired values that the store's sweep wants to drop, and that wait here for a check with other nodes. Beyond the
+ * limit, `offer` ignores them, and the next sweep offers them again.
+ */
 const offeredBytesMax = 8 * 1024 * 1024;
-/** An offered copy takes about this much memory besides its key. */
+/** The approximate memory that a tombstone or expired value takes while it waits here, besides its key. */
 const copyBytes = 250;
 const hidingMax = 100_000;
 const askAgainMs = 60_000;
 /**
- * Dead copies are dropped without confirmation once other nodes have not answered for this long. This applies only if each key has one spelling and can
- * only be in its home.
+ * If other nodes have not answered for this long, tombstones and expired values are dropped without their confirmation.
+ * This applies only if each key has one spelling and can only be in its home.
  */
 const unansweredMsMax = 3_600_000;
 
 /** Keeps a tombstone or an expired value in memory while it hides a value at another node. See docs/adr/0019-tables-larger-than-one-node.md. */
 export class ShardGuard implements DropGuard {
   readonly #parts: ShardGuardParts;
-  /** The versions of all offered copies: those that wait to be checked with other nodes, those being checked, and those that are cleared for dropping. */
+  /**
+   * The versions of all tombstones and expired values that this guard is handling: waiting for a check with other
+   * nodes, being checked, or cleared for dropping.
+   */
   #offered = new Set<string>();
   #offeredBytes = 0;
   #waiting: DeadCopy[] = [];
   #allowed: DeadCopy[] = [];
-  /** The versions of the copies that hide a value and must stay. They are remembered so that not every pass of the sweep asks about them. */
+  /**
+   * The versions of the tombstones and expired values that must stay, because they hide a value at another node. They
+   * are remembered so that other nodes are not asked again in every sweep.
+   */
   readonly #hiding = new Set<string>();
   #hidingSinceMs = 0;
   #unansweredSinceMs: number | undefined;
@@ -80,10 +89,10 @@ export class ShardGuard implements DropGuard {
     this.#offeredBytes -= copyBytes + copy.key.length;
   }
 
-  /** Asks the other nodes about all waiting copies. Never rejects. */
+  /** Asks the other nodes which of the waiting tombstones and expired values may be dropped. Never rejects. */
   async #askAll(): Promise<void> {
     this.#isAsking = true;
-    // The store must not be read inside its sweep.
+    // Wait for the next turn first, because the store calls `offer` in the middle of its sweep and must not be read then.
     for (await nextTurn(); this.#waiting.length > 0; await nextTurn()) {
       const [offered, copies] = [this.#offered, this.#waiting.splice(0, keysPerQuestion)];
       const hides = await this.#whichHide(copies).catch(() => undefined);
@@ -113,7 +122,10 @@ export class ShardGuard implements DropGuard {
     }
   }
 
-  /** Says for each copy whether it hides a value. Returns undefined or rejects if the other nodes cannot tell. */
+  /**
+   * Returns, for each tombstone or expired value, whether dropping it would bring back a value that another node holds.
+   * Returns undefined or rejects if the other nodes cannot tell.
+   */
   async #whichHide(copies: readonly DeadCopy[]): Promise<boolean[] | undefined> {
     const { holders, replica, finder } = this.#parts;
     if (holders.orphan !== undefined) return undefined;
@@ -125,9 +137,11 @@ export class ShardGuard implements DropGuard {
     const held = await holders.copies(keys, { partitions, consistency: { level: 'linearizable' } });
     if (held.partitions > count || held.copies.some((each) => each instanceof BitacoraError)) return undefined;
     const positions = new Map([...held.places].map(([partition, { position }]) => [partition, position]));
-    // The deadline makes a node fail if some of its keys still wait for their schema. Without one, the node would leave those keys out of its answer.
+    // Set a deadline, because that makes another node fail the request if it still lacks the schema of some of its
+    // keys. Without a deadline, it would silently leave those keys out.
     const session = timed({ level: 'session', positions }, this.#parts);
-    // Any answer tells this node whether other nodes have keys with a schema. If they do, this node's plain keys may be spellings of those keys.
+    // If this node has seen only plain keys, ask about any one key, to learn whether other nodes have keys with a
+    // schema. If they do, the plain keys may be other spellings of those.
     if (finder?.isPlain) await finder.gather!([], keys.slice(0, 1), session);
     const spellings = finder?.haveSpellings ? await finder.spellingsEverywhere(keys, session) : [];
     return copies.map((copy, i) => {

@@ -8,10 +8,13 @@ import type { KeyFinder } from '../keys/key-finder.ts';
 import type { Lookup } from '../keys/row.ts';
 import type { Holders } from '../read/holders.ts';
 
-/** The most texts, and the most keys, in one question. The limit lets their spellings fit into the answer. */
+/** One request to another node asks for at most this many key texts and this many keys in bytes, so that all their spellings fit into the answer. */
 const askedMax = 100;
 
-/** Collects the stored spellings of the texts and keys from nodes that together keep all partitions, because each spelling may be in a different partition. */
+/**
+ * Finds all stored spellings of some keys, which are given as texts (`given`) or as bytes (`keys`). It asks nodes that together keep all partitions, because
+ * each spelling may be in a different partition.
+ */
 export async function gatherKeys(
   holders: Holders,
   finder: KeyFinder,
@@ -21,9 +24,10 @@ export async function gatherKeys(
 ): Promise<Lookup> {
   const partitions = holders.all;
   const { values } = finder;
-  // Only nodes that have seen a schema can decode a plain-text key to a value, so such a key is asked for both as text and as bytes.
+  // Send a plain-text key both as text and as bytes. This node may have seen no schema and so cannot decode it, while another node can.
   const texts = values.takesText && given.length === 0 ? keys.filter((key) => !values.mayHaveValue(key)) : given;
-  // A node of release 0.1.0 returns no spellings, so the given bytes are candidates too. With the format `auto`, a text may itself be a stored key.
+  // Also look up the given keys and texts exactly as they are. A node of release 0.1.0 returns no spellings, and with
+  // the format `auto` a text may itself be a stored key.
   const candidates = new Map([...keys, ...texts].map((key) => [key.toString('latin1'), key]));
   const named: Buffer[] = [];
   const needsAllKeys = consistency.level !== 'local' && consistency.deadline !== undefined;
@@ -45,7 +49,8 @@ export async function gatherKeys(
     const bestFirst = orThrow(each).toSorted((a, b) => (beats(a, b) ? -1 : 1));
     return bestFirst.length === 0 ? [] : [spelledOf(asked[i]!, bestFirst)];
   });
-  // An example key from another node may no longer have a record, so the schema is learned from all keys that the nodes named.
+  // If this node knows no key schema yet, learn it from all keys that the other nodes returned, not only from `stored`.
+  // A node may have returned an example key that no longer has a record.
   if (values.takesText && !values.hasAny) await finder.placesOf(named);
   await finder.placesOf(stored.map(({ key }) => key));
   const byKey = new Map(stored.map((each) => [each.key.toString('latin1'), each]));
@@ -53,7 +58,8 @@ export async function gatherKeys(
   let version: number | undefined;
   return {
     spellings(value) {
-      // A key's place in the sort order changes when this node sees its fields in another order. That may happen after the answers came.
+      // Regroup the spellings if the sort order of keys has changed since the last call. It changes when this node sees
+      // a key whose fields are in another order.
       if (version !== finder.placesVersion) {
         version = finder.placesVersion;
         byPlace.clear();

@@ -40,7 +40,10 @@ export class ShardedQuery {
   /** Whether each row is in only one partition, so that the nodes' counts and groups can simply be added up. */
   readonly #areDisjoint: boolean;
   readonly #indexes = new Set<string>();
-  /** The first round of questions uses the client's consistency. Later rounds wait for the positions that earlier rounds have seen. */
+  /**
+   * The consistency for the next request to other nodes. At first it is the client's. Afterwards it is a session with
+   * the positions of the answers so far, so that no later answer is older.
+   */
   #consistency: Consistency;
   #examined = 0;
   #notJson = 0;
@@ -84,14 +87,15 @@ export class ShardedQuery {
       const { items: candidates, end } = answer;
       for await (const [{ key }, value, document] of this.#matching(candidates)) {
         const keyText = key.toString('latin1');
-        // Duplicates are detected by sort text, because a row may get another spelling between two rounds. A new order of key fields changes all sort
-        // texts, so the set is rebuilt then.
+        // Identify a row by its key's sort text, not by its bytes, because it may get another spelling between two requests. All sort texts change if this
+        // node learns a new order of key fields; the set of seen rows is then rebuilt.
         let row = rowOf(key);
         while (version !== this.#finder?.placesVersion) {
           version = this.#finder?.placesVersion;
           [rows, row] = [new Set(matches.map(([each]) => rowOf(each))), rowOf(key)];
         }
-        // A row that sorts after `end` is skipped, because rows before it may not have been fetched yet.
+        // Skip a duplicate. Also skip a row whose latest value sorts after the end of the fetched candidates, because
+        // rows before it may not have been fetched yet.
         if (rows.has(row) || (end !== undefined && order.placeOf(document, keyText).text > end.text)) continue;
         rows.add(row);
         sink.add(matches.push([key, value]) - 1, document, { keyText });
@@ -136,7 +140,7 @@ export class ShardedQuery {
         shares = await this.#ask({ count: true, [hasRanges ? 'rangeGroup' : 'group']: json }, holds);
         if (!isHolding) return undefined;
       } finally {
-        // Drops the groups of any later answer. A slow node may still answer after another node has answered in its place.
+        // Make `holds` discard the groups of any answer that comes from now on. A slow node may still answer after another node has answered in its place.
         isHolding = false;
       }
       for (const [member, kinds] of sink.groups.passedOver.entries())
@@ -200,8 +204,8 @@ export class ShardedQuery {
   }
 
   /**
-   * Sends the query to nodes that together keep all partitions, and returns each node's matches. The callback `holds` gets each answer with groups as it
-   * arrives, and returns false to drop those groups.
+   * Sends the query to nodes that together keep all partitions, and returns each node's matches. For a grouped query, `holds` is called with each answer as
+   * it arrives. If it returns false, that answer's groups are discarded to save memory.
    */
   async #ask(question: Question, holds?: (matches: HeldMatches) => boolean) {
     const { filter, order, grouping, view } = this.#query;

@@ -34,7 +34,10 @@ export async function readShards(
   });
 }
 
-/** Runs the rounds of questions of one scan or query. It notes the positions of the answers, so that no later round sees an older state. */
+/**
+ * Sends the successive requests of one scan or query to other nodes. It remembers the positions that their answers had,
+ * so that no later request sees an older state.
+ */
 export class ShardSession {
   deadline: Deadline | undefined;
   readonly #parts: ShardParts;
@@ -83,7 +86,7 @@ export function mergePages<T extends { readonly text: string }, End extends { re
 ): { readonly items: readonly T[]; readonly end: T | End | undefined } {
   const byText = (a: T | End, b: T | End): number => (a.text < b.text ? -1 : a.text > b.text ? 1 : 0);
   const sorted = items.toSorted(byText);
-  // The merged page stops at the earliest end of a node's page, because that node's later keys have not been fetched.
+  // End the merged page where the first of the nodes' pages ends. Beyond that point, that node may have keys that were not fetched yet.
   const [end] = [...ends, ...(sorted.length > limit ? [sorted[limit - 1]!] : [])].sort(byText);
   return { items: sorted.filter(({ text }) => end === undefined || text <= end.text), end };
 }

@@ -51,7 +51,7 @@ export class ShardedScan extends Scan {
 
   async #keysIn(range: KeyRange, consistency: Consistency): Promise<{ keys: Buffer[]; after: Buffer | undefined }> {
     const finder = range.byValue ? this.#finder : undefined;
-    // Invalid bounds are refused here, because other nodes could only report that they cannot answer.
+    // Throw here if a bound is invalid. Other nodes would only report that they cannot answer, and the client would not learn why.
     for (const text of [range.from, range.to]) if (text !== undefined) finder?.values.bound(text);
     const [version, orders] = [finder?.placesVersion, finder?.values.orders.all];
     const shares = await this.#session.ask({ consistency }, (send) =>
@@ -61,7 +61,8 @@ export class ShardedScan extends Scan {
     const keys = shares.flatMap(({ answer }) => answer.keys);
     const both = [...keys, ...shares.flatMap(({ answer }) => answer.after ?? [])];
     const texts = await finder?.placesOf(both);
-    // The order of keys has changed, so ask again: the nodes compared fields in different orders, or only some of them had seen a schema.
+    // Ask again if these answers have changed how this node orders keys. That happens if the nodes compared key fields
+    // in different orders, or if only some of them had seen a schema.
     if (version !== finder?.placesVersion) return this.#keysIn(range, consistency);
     const placed = both.map((key, i) => ({ key, text: texts?.[i] ?? key.toString('latin1') }));
     const distinct = new Map(placed.slice(0, keys.length).map((each) => [each.text, each]));

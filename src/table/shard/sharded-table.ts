@@ -32,7 +32,7 @@ export class ShardedTable extends Table {
   #hasMet = false;
 
   constructor(parts: TableParts & ShardParts) {
-    // Missing keys are requested from the holders of their partitions, so the look-up at all peers is turned off.
+    // Turn off asking all peers for a key that is not in memory. A sharded table asks the holders of the key's partitions instead.
     super({ ...parts, missLookup: 'never' });
     this.#own = parts;
     const { shard, holders, clock } = parts;

@@ -8,7 +8,7 @@ export interface Change extends KeyState {
   readonly position: WatchPosition;
   /** The key's values before and after the change. It is set for a live query, if the value that the watcher had before is known. */
   readonly transition?: Transition | undefined;
-  /** The value, if it matches a live query. */
+  /** The key's decoded value. It is set only for a live query, and only if the value matches the query. */
   readonly match?: Decoded;
   /** True if the key is reported as deleted only because its value does not match the live query. */
   readonly isUnmatched?: boolean;

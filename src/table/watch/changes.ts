@@ -21,7 +21,7 @@ export interface ChangesOptions extends PositionsOptions {
 
 interface SharedPage {
   readonly after: WatchPosition;
-  /** The watched keys and the limit. */
+  /** A cache key that encodes the watched keys, the page's limit, and whether the watcher has a live query. */
   readonly name: string;
   readonly page: ChangePage;
 }
@@ -31,7 +31,10 @@ const defaultRecentBytesMax = 8 * 1024 * 1024;
 const keptWithoutWatchersMs = 120_000;
 /** The most pages in the cache of shared pages. Watchers that keep pace with each other need no more. */
 const sharedPagesMax = 32;
-/** The number of live queries that are woken in one turn. It can be high, because a query that compares with constants mostly gets one change per page. */
+/**
+ * How many waiting live queries are woken in one turn of the event loop. It can be high, because they are woken only by
+ * changes that have their constants, so each usually has just one change to send.
+ */
 const interestedPerTurn = 256;
 
 /**
@@ -40,7 +43,7 @@ const interestedPerTurn = 256;
  * that has changed. See docs/adr/0017-watches-without-state.md.
  */
 export class Changes {
-  /** Returns the spellings of a key, whose watchers are woken when the key changes. If it returns undefined, all watchers are woken. */
+  /** Returns all spellings of a changed key, so that their watchers are woken too. If it returns undefined, all watchers are woken. */
   spellingsOf: ((key: Buffer) => readonly { readonly key: Buffer }[] | undefined) | undefined;
   readonly positions: Positions;
   readonly #options: ChangesOptions;
@@ -50,7 +53,10 @@ export class Changes {
   #usedAtMs = 0;
   readonly #removals = new Removals();
   readonly #waits = new WaitingWatchers();
-  /** The waiting watchers that have an `Interest`. They are indexed by the names of its postings, and not by keys. */
+  /**
+   * The waiting watchers whose live query requires a field to equal a constant. They wait for changes with that
+   * constant (see `Interests`), instead of for changes of keys.
+   */
   readonly #interested = new WaitingWatchers(interestedPerTurn);
   readonly #interests = new Interests((name) => {
     if (name === undefined) this.#interested.wakeAll(this.#beforeNext());
@@ -90,8 +96,8 @@ export class Changes {
     const state = store.state(key, clock.nowMs())!;
     // The key's state is unchanged if the record lost to a newer copy in another partition.
     const isSame = before?.partition === state.record.partition && before.offset === state.record.offset;
-    // Once Kafka has deleted records, even a record that changes nothing here is kept as a change. A watcher may come from a node that still had the
-    // deleted records, and then needs the key's state.
+    // Ignore a record that changes nothing here, but only if Kafka has never deleted records of the topic. Otherwise a watcher may come from a node that
+    // still had the deleted records. Its state of the key may differ, so it needs this change.
     if (isSame && !lineage()!.logStarts.some((start) => start > 0)) return;
     const name = key.toString('latin1');
     if (!isSame) this.#tell(name, state.record);
@@ -105,7 +111,7 @@ export class Changes {
     }
     let transition: Transition | undefined;
     if (this.#interests.size > 0) {
-      // If memory dropped an expired value before its tombstone came, it is unknown which live queries matched that value.
+      // If memory had already dropped the expired value before its tombstone came, the former value is unknown, and so is which live queries it matched.
       const isFormerLost =
         formerState === undefined &&
         state.gone === 'expired' &&
@@ -136,13 +142,16 @@ export class Changes {
     for (const listener of listeners.with.expired) listener.expired(key, id);
   }
 
-  /** Call this before memory drops the records before `starts`. */
+  /**
+   * Starts to collect the keys that are about to be dropped, so that watchers can be told of them. Call it before
+   * memory drops the records below the offsets `starts`.
+   */
   beginRemovals(starts: readonly number[]): void {
     if (this.#options.onlyGrows) return;
     const { logStarts, positions } = this.#options.lineage()!;
     for (const [partition, start] of starts.entries()) {
-      // Removals are tracked only if this node has read all deleted records. Otherwise a watcher from another node may have keys that this node cannot
-      // name.
+      // Collect the dropped keys only if this node has read all the deleted records. Otherwise the list would be
+      // incomplete for a watcher that comes from another node.
       const isRead = start <= positions[partition]!;
       if (isRead && start > logStarts[partition]!) this.#removals.begin(partition, logStarts[partition]!, start);
     }

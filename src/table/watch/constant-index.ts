@@ -7,7 +7,7 @@ import { getOrAdd } from '../../runtime/maps.ts';
 
 /** Limits the bytes that are searched for one change. The search for each field may pass over the whole value. */
 const searchedBytesMax = 2 * 1024 * 1024;
-/** No constant of a filter has a longer sort text. */
+/** A field's value is encoded only up to this length before it is looked up, because no constant in a filter has a longer encoding (sort text). */
 const textLengthMax = 4 * filterLimits.bytes;
 
 /** A field and the sort text of a constant that a filter compares it with. */
@@ -25,7 +25,7 @@ interface Field<Posting> {
 }
 
 export interface Entered<Posting> {
-  /** The filter's postings. For any document that matches the filter, `search` finds at least one of them. */
+  /** The index entries under which the filter is listed. If a document matches the filter, `search` reports at least one of them. */
   readonly postings: readonly Posting[];
   leave(): void;
 }

@@ -4,7 +4,7 @@ import { ConstantIndex } from './constant-index.ts';
 import type { Decoded, Transition } from './decoded.ts';
 import type { WatchFilter } from './watch-filter.ts';
 
-/** An interest with more lists than this is merged into one list, which is cheaper than searching each list for every change. */
+/** If a live query depends on more lists of changes than this, they are merged into one. That is cheaper than searching every list for each next change. */
 const listsMax = 16;
 
 /**
@@ -12,15 +12,15 @@ const listsMax = 16;
  * that field.
  */
 interface Posting {
-  /** Watchers wait under this name. */
+  /** A unique name for this entry. Watchers register under it to be woken when the entry gets a change. */
   readonly name: string;
-  /** The numbers of the changes, ascending. */
+  /** The sequence numbers that these changes have in `RecentChanges`, ascending. */
   readonly numbers: number[];
 }
 
 /** The changes that may concern one live query. */
 export interface Interest {
-  /** The number of the first change that the lists cover. */
+  /** The sequence number of the first change after the query was registered. `lists` says nothing about earlier changes. */
   readonly since: number;
   readonly names: readonly string[];
   readonly lists: readonly (readonly number[])[];
@@ -28,7 +28,10 @@ export interface Interest {
 
 /** Indexes a table's live queries by the constants that they compare with, so that a change finds its watchers and a watcher finds its changes. */
 export class Interests {
-  /** Maps each live query to its interest, or to undefined if its filter needs no constant, so that any change may concern it. */
+  /**
+   * Maps each live query to the changes that may concern it. The value is undefined if the filter does not require any
+   * field to equal a constant; any change may then concern the query.
+   */
   readonly #queries = new Map<WatchFilter, Interest | undefined>();
   readonly #constants = new ConstantIndex<Posting>(
     () => ({ name: String(this.#nextName++), numbers: [] }),
@@ -45,7 +48,7 @@ export class Interests {
   #nextName = 0;
   #number = 0;
 
-  /** `add` calls `wake` with the name of each posting that gets the change, or with undefined to wake all watchers. */
+  /** `wake` wakes the watchers that wait for a change. It gets the name of an index entry that has a new change, or undefined to wake all watchers. */
   constructor(wake: (name: string | undefined) => void) {
     this.#wake = wake;
   }
@@ -55,7 +58,10 @@ export class Interests {
     return this.#queries.size;
   }
 
-  /** Returns the query's interest, and registers the query if it is new. `next` is the number that the next change will have. */
+  /**
+   * Returns the lists of changes that may concern the query, or undefined if any change may. It registers the query if
+   * it is new. `next` is the sequence number that the next change will have.
+   */
   of(query: WatchFilter, next: number): Interest | undefined {
     const known = this.#queries.get(query);
     if (known !== undefined || this.#queries.has(query) || query.signal.aborted) return known;
@@ -75,7 +81,10 @@ export class Interests {
     return interest;
   }
 
-  /** Adds a change to the postings of its old and new values. A change without a transition concerns all queries. */
+  /**
+   * Lists a change under the constants that its old and new values have, and wakes the watchers of those constants. If the values are unknown or cannot be
+   * decoded yet, the change concerns all queries.
+   */
   add(number: number, transition: Transition | undefined): void {
     if (this.#constants.isEmpty) return;
     this.#number = number;
@@ -96,7 +105,7 @@ export class Interests {
     for (const { numbers } of this.#constants.postings()) drop(numbers);
   }
 
-  /** Adds the current change to the postings of the value's constants. Returns false if the value's schema has not been fetched yet. */
+  /** Lists the current change under each constant that the value has. Returns false if the value's schema has not been fetched yet. */
   #post(value: Decoded | undefined): boolean {
     const document = value?.peek(this.#reader!);
     if (typeof document !== 'object') return document !== 'lacking';
@@ -105,7 +114,10 @@ export class Interests {
   }
 }
 
-/** Merges the interest's lists into one if there are many. A merged list covers only the changes that exist now, from the number `from` on. */
+/**
+ * Merges a live query's lists of changes into one if there are more than `listsMax`. The merged list is a copy that
+ * begins at the sequence number `from`, and does not get later changes.
+ */
 export function merged(interest: Interest, from: number): Interest {
   if (interest.lists.length <= listsMax) return interest;
   const all = new Set<number>();

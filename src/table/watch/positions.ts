@@ -39,7 +39,7 @@ export class Positions {
     throw new BitacoraError('not_caught_up', 'The node is reading the topic again. Try again later.');
   }
 
-  /** The position of what is in memory now. */
+  /** Returns the position of a watcher that has seen everything that this node has applied. */
   now({ topic, positions, logStarts, caughtUpAtMs }: Lineage): WatchPosition {
     const now = { topic: this.#nameOf(topic), timeMs: Math.max(caughtUpAtMs, this.clearedAtMs), seen: [...positions] };
     return logStarts.some((start) => start > 0) ? withStarts(now, logStarts) : now;
@@ -53,7 +53,10 @@ export class Positions {
     throw gone(`the topic was recreated or has lost records${other}`);
   }
 
-  /** Throws `position_gone` if changes since the position may be missing. `isRecent` says that the recent changes reach back to the position. */
+  /**
+   * Throws `position_gone` if this node cannot report all changes since the watcher's position. `isRecent` is true if
+   * the list of recent changes still has every change since that position.
+   */
   check(position: WatchPosition, now: WatchPosition, isRecent: boolean): void {
     this.recognize(position);
     const { timeMs, seen, walk } = position;

@@ -40,7 +40,7 @@ export class Recorded implements Version {
   readonly bytes: number;
   /** The values before and after the change. They are kept only while there are live queries. */
   readonly transition: Transition | undefined;
-  /** The position before the batch of records in which this change was applied. */
+  /** The node's position before it applied the batch of records that has this change. */
   readonly #base: WatchPosition;
   #position: WatchPosition | undefined;
 
@@ -64,7 +64,7 @@ export class Recorded implements Version {
     this.#base = base;
   }
 
-  /** The position after the change. It is always the same object, because shared pages are found by the identity of their position. */
+  /** The position after the change. Every call returns the same object, because the cache of pages that watchers share compares positions by identity. */
   get position(): WatchPosition {
     if (this.#position !== undefined) return this.#position;
     const { topic, timeMs, starts } = this.#base;
@@ -139,16 +139,17 @@ export class RecentChanges {
   }
 
   /**
-   * Returns a page of the selected changes since `seen`. The watcher may come from a node that applied the partitions in another order. The page
-   * therefore treats the changes specially up to the first moment at which this node had everything that the watcher has seen. In that range, it omits
-   * the changes that the watcher knows, and shows each key as it was at that moment.
+   * Returns a page of the selected changes since `seen`. The watcher may come from a node that applied the partitions in another order, so the list may mix
+   * changes that it has seen with ones that it has not. That mix ends at the first change with which this node had everything that the watcher has seen.
+   * Within the mix, the page omits the seen changes, and shows each key as it was at the end of the mix.
    */
   page(seen: readonly number[], now: WatchPosition, { matches, limit, isLive, interest }: Selection): ChangePage {
     const recent = this.#changes;
     const isNew = ({ partition, offset }: Recorded): boolean => offset >= (seen[partition] ?? 0);
     const first = firstWhere(recent, (change) => change.isBeyond(seen));
     const meeting = firstWhere(recent, (change) => change.covers(seen));
-    // From the index `inStep` on, the watcher's state of a key equals this node's state before the change, so the change's transition is valid.
+    // From the index `inStep` on, the watcher has seen none of the changes and everything before them. The former value of such a change is thus the one that
+    // the watcher has, and can be sent along.
     const inStep = first >= meeting ? first : meeting + 1;
     const mixed = first < meeting ? mixedChanges(recent.slice(first, inStep), first, isNew) : undefined;
     const changes: Change[] = [];
@@ -165,8 +166,8 @@ export class RecentChanges {
       if (i >= meeting) changes.push(change.at(change.position, isLive && i >= inStep));
       else {
         const { last, lastNew, lastSeen } = mixed!.get(change.name)!;
-        // A live query also gets the intermediate changes. If its page ends here, it must not be left with an older value, because the next node may omit
-        // the change that replaces that value.
+        // Where seen and unseen changes are mixed, a key is normally sent once, in its last state. A live query also gets the key's earlier unseen changes.
+        // Otherwise, if the page ended here, it could keep an outdated value, because the next node may omit the change that replaces that value.
         const shown = change === lastNew ? last : isLive && i > lastSeen ? change : undefined;
         if (shown === undefined) continue;
         changes.push(shown.at({ ...change.position, seen: [...known] }, false));

@@ -7,18 +7,21 @@ export interface Removal {
   readonly name: string;
   /** The record, without its value. */
   readonly record: StoredValue;
-  /** True for a tombstone that hid no value at this node. At a node that dropped it later, it may have hidden a record that came in between. */
+  /**
+   * True for a tombstone whose removal changed nothing at this node. At a node that dropped it later, it may have hidden a record that arrived in the
+   * meantime, so that node's watchers may still need the key's state.
+   */
   readonly isIdle?: boolean;
 }
 
-/** The removals caused by one move of a partition's start, from `from` to `to`, in the order of their offsets. */
+/** The records that were dropped when Kafka moved one partition's first offset from `from` to `to`, in the order of their offsets. */
 interface Run {
   readonly partition: number;
   readonly from: number;
   readonly to: number;
   readonly removals: Removal[];
   bytes: number;
-  /** The positions of this node when the run ended. */
+  /** How far this node had read each partition when it finished dropping these records. */
   seen: readonly number[];
 }
 
@@ -32,9 +35,9 @@ const removalBytes = 140;
  */
 export class Removals {
   readonly #bytesMax: number;
-  /** The finished runs, oldest first. */
+  /** The completed lists of dropped records, oldest first. */
   #runs: Run[] = [];
-  /** The unfinished run of each partition. A partition is left out if it has too many removals to keep. */
+  /** For each partition, the list of dropped records that is still being filled. A list is discarded if it outgrows the memory limit. */
   readonly #open = new Map<number, Run>();
   #bytes = 0;
 
@@ -42,7 +45,7 @@ export class Removals {
     this.#bytesMax = bytesMax;
   }
 
-  /** Begins a run, because the partition's start moves. Call `add` next for each record that memory drops as a result. */
+  /** Starts a list of dropped records, because the partition's first offset moves from `from` to `to`. Call `add` next for each record that memory drops. */
   begin(partition: number, from: number, to: number): void {
     this.#open.set(partition, { partition, from, to, removals: [], bytes: 0, seen: [] });
   }
@@ -58,12 +61,12 @@ export class Removals {
     this.#open.delete(run.partition);
   }
 
-  /** Finishes the open runs. Call it when all removals since `begin` have been added. */
+  /** Completes the lists that `begin` has started. Call it when all dropped records have been added. `seen` is how far this node has read each partition. */
   end(seen: readonly number[] = []): void {
     for (const run of this.#open.values()) {
       run.seen = seen;
       run.removals.sort((a, b) => a.record.offset - b.record.offset);
-      // The run itself counts towards the memory limit, so that empty runs cannot pile up.
+      // Count the list itself toward the memory limit, so that empty lists cannot pile up.
       this.#count(run, removalBytes);
       this.#runs.push(run);
     }
@@ -72,8 +75,9 @@ export class Removals {
   }
 
   /**
-   * Returns, for each partition, the offset from which a watcher must be told of removals. It may be lower than the watcher's own start. A removed record
-   * may have hidden records that the watcher has yet to see, so the watcher gets that removal again even if another node has reported it.
+   * Returns, for each partition, the offset from which dropped records must be reported to a watcher. Normally that is the watcher's own `starts`. It is
+   * lower if this node dropped records after applying changes that the watcher has not seen. A dropped record may have hidden those changes, so it is
+   * reported again, even if another node has reported it.
    */
   untold(starts: readonly number[], seen: readonly number[]): readonly number[] {
     let untold = starts;
@@ -85,7 +89,7 @@ export class Removals {
     return untold;
   }
 
-  /** Whether the kept runs include every removal from the starts `from` up to the starts `to`. */
+  /** Whether every record that was dropped between the offsets `from` and `to` is still listed. Both arrays have one offset for each partition. */
   hasAll(from: readonly number[], to: readonly number[]): boolean {
     const reached = [...from];
     for (const run of this.#runs)
@@ -93,7 +97,7 @@ export class Removals {
     return to.every((start, partition) => reached[partition]! >= start);
   }
 
-  /** The removals from these starts on. Those of one partition come in the order of their offsets. */
+  /** Yields the dropped records at or after the offset that `starts` gives for their partition. Those of one partition come in the order of their offsets. */
   *since(starts: readonly number[]): Generator<Removal, void> {
     for (const { partition, removals } of this.#runs) {
       const first = firstWhere(removals, ({ record }) => record.offset >= starts[partition]!);

@@ -9,7 +9,7 @@ import type { WatchPosition } from './watch-position.ts';
 type Outcome = WatchPosition | 'unchanged' | 'cleared';
 
 interface Waiting {
-  /** Set when the watcher is woken, before its turn comes. */
+  /** Why the wait ends. It is set as soon as the watcher is woken, while `end` may be called some turns of the event loop later. */
   outcome?: Outcome;
   end(): void;
 }
@@ -30,7 +30,7 @@ export class WaitingWatchers {
     this.#wokenPerTurn = wokenPerTurn;
   }
 
-  /** Whether a watcher waits for exactly this name. */
+  /** Whether a watcher waits for exactly this key, or for the entry of `Interests` with this name. Prefixes are not checked. */
   has(name: string): boolean {
     return this.#byKey.has(name);
   }
@@ -68,7 +68,7 @@ export class WaitingWatchers {
     });
   }
 
-  /** The waits that the signal ends. */
+  /** Returns the set of waits that end when this signal aborts. The first call for a signal adds its one abort listener. */
   #endedBy(signal: AbortSignal): Set<Waiting> {
     return getOrAdd(this.#bySignal, signal, () => {
       signal.addEventListener('abort', () => {

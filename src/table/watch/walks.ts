@@ -20,8 +20,8 @@ export function newWalk(since: Walk['since']): Walk {
 }
 
 /**
- * Returns the next page of a walk, which sends all keys of the store in order. New changes to keys that the walk has passed come
- * first. If the watcher is so slow that these changes are no longer kept, a second walk follows the first.
+ * Returns the next page of a *walk*, which sends a watcher the keys of the store in order. Each page begins with new changes to keys that were already sent.
+ * If the watcher is so slow that these changes are no longer kept, a second walk follows the first to deliver them.
  */
 export function walkPage(
   { store, clock }: Parts,
@@ -34,7 +34,8 @@ export function walkPage(
   const { keys, limit, isLive } = selection;
   const changes: Change[] = [];
   let { timeMs, seen } = from;
-  // If some changes since `seen` are no longer kept, the rest are not sent either: the walk may already have sent newer states of their keys.
+  // If some changes since `seen` are no longer kept, send none of them, and leave them to a second walk. The remaining
+  // ones could be older than the states that this walk has already sent.
   const isMissing = from.walk!.reached !== undefined || !recent.hasAllSince(seen);
   if (!isMissing) {
     const passed = recent.page(seen, now, { ...selection, matches: matcher(keys, after) });
@@ -49,7 +50,7 @@ export function walkPage(
   const changesIn = ({ prefix, to }: Pick<KeyRange, 'prefix' | 'to'>): ChangedKeys => {
     const [range, nowMs] = [{ prefix, to, after, limit: limit - changes.length }, clock.nowMs()];
     if (since === undefined || keys.spellingsOf === undefined) return store.changes(range, since, nowMs);
-    // A key also counts as changed if one of its spellings has changed, because the walk may not visit that spelling.
+    // A key also counts as changed if another spelling of it has changed, because that spelling may lie outside of the watched keys.
     const hasChanged = ({ key }: { key: Buffer }): boolean =>
       store.copies(key, nowMs).some(({ partition, offset }) => offset >= (since[partition] ?? 0));
     const all = store.changes(range, [], nowMs);
@@ -73,8 +74,8 @@ export function walkPage(
 }
 
 /**
- * Adds the keys whose records Kafka has deleted since the page's position. The watcher has seen all records, so each key can be sent as it
- * is now: it may have a newer record, or an older one in another partition.
+ * Extends a page with the keys whose records Kafka has deleted since the watcher's position. It does so only once the watcher has seen all records, so each
+ * key can be sent in its current state. The key may still have a value: a newer one, or an older one in another partition.
  */
 export function withRemovals(
   { store, clock }: Parts,
@@ -87,8 +88,8 @@ export function withRemovals(
   const starts = now.starts!;
   const known = typeof after === 'string' ? starts : removals.untold(after.starts ?? [], after.seen);
   if (known === starts) return pageWithStarts(page, starts);
-  // The watcher may know later starts than this node. This node may then send it values that Kafka has deleted, and must report their removal again. So
-  // the lower of the two starts counts.
+  // Use the lower of the watcher's and this node's first offset for each partition. If the watcher has heard of more deletions than this node, this node may
+  // send it values that Kafka has deleted, and must later report their removal again.
   const told = starts.map((start, partition) => Math.min(start, known[partition] ?? 0));
   if (told.every((start, partition) => start === starts[partition])) return pageWithStarts(page, starts);
   if (!removals.hasAll(told, starts))

@@ -14,7 +14,10 @@ export interface WatchRequest {
   readonly after: WatchPosition | 'start' | 'now';
   /** The filter of a live query. Only values that match it count. */
   readonly query?: WatchFilter | undefined;
-  /** If true, the watcher gets every change, and not only those whose values have the constants that `query` compares with. */
+  /**
+   * If true, the watcher gets every change. Otherwise the node skips changes that cannot match `query`, because their
+   * values lack a constant that it requires.
+   */
   readonly needsAll?: boolean;
   /** The most changes in a page. */
   readonly limit: number;
@@ -24,7 +27,10 @@ export interface WatchRequest {
   readonly signal?: AbortSignal | undefined;
 }
 
-/** A watcher waits for a new turn of the event loop before it filters a value of this size, because one change may wake hundreds of watchers at once. */
+/**
+ * Before a watcher filters a value of at least this size, it yields to the event loop. One change may wake hundreds of
+ * watchers, which would otherwise block the loop together.
+ */
 const largeValueBytes = 64 * 1024;
 
 /** The filter of one watcher, for all of its requests. */

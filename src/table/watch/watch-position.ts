@@ -8,7 +8,10 @@ export interface WatchPosition {
   readonly timeMs: number;
   /** By partition, the next offset that the watcher has not seen. */
   readonly seen: readonly number[];
-  /** For each partition, the offset before which the watcher knows that Kafka has deleted the records. If this is undefined, all starts are 0. */
+  /**
+   * The first offset of each partition, as far as the watcher has been told: it knows that Kafka has deleted all
+   * earlier records. Undefined means 0 for all partitions.
+   */
   readonly starts?: readonly number[] | undefined;
   /** The progress of a walk, which sends the watcher all keys in order. While it is set, `seen` applies only to the keys up to `walk.after`. */
   readonly walk?: Walk | undefined;
@@ -18,11 +21,14 @@ export interface Walk {
   /** The last key that was sent. It is empty before the first key. */
   readonly after: Buffer;
   /**
-   * For the keys that the walk has yet to reach: the positions up to which the watcher has seen their changes. It is undefined if the watcher has seen none
-   * of these keys.
+   * How far the watcher had read each partition before the walk began. Of the keys after `after`, the walk sends only those that have changed since. It is
+   * undefined for a new watcher, which gets all keys.
    */
   readonly since: readonly number[] | undefined;
-  /** The node's positions when it sent the last keys, if they are beyond `seen`. The next node must reach them first, or it would send older states. */
+  /**
+   * How far the node had read when it sent the last keys. It is set only if that is beyond `seen`. A node that
+   * continues the walk must read this far first, or it would send older states.
+   */
   readonly reached?: readonly number[] | undefined;
 }
 
@@ -31,7 +37,8 @@ const partitionsMax = 100_000;
 const separator = '~';
 
 /**
- * Formats a position as text that is short enough for a header. Numbers are in base 36. The starts are appended to the time, where older nodes ignore them.
+ * Formats a position as text that is short enough for an HTTP header, with numbers in base 36. `starts` is appended to
+ * the field that has the time, because nodes of older releases ignore it there.
  */
 export function formatWatchPosition({ topic, timeMs, seen, starts, walk }: WatchPosition): string {
   const time = starts === undefined ? timeMs.toString(36) : vectorText([timeMs, ...starts]);
@@ -58,8 +65,8 @@ export function parseWatchPosition(text: string): WatchPosition {
 }
 
 /**
- * Returns the position with these starts. If it already has them, the same object is returned, because the cache of shared pages compares positions by
- * identity.
+ * Returns the position with its member `starts` replaced. If `starts` is the same array, it returns the same object,
+ * because the cache of pages that watchers share compares positions by identity.
  */
 export function withStarts(position: WatchPosition, starts: WatchPosition['starts']): WatchPosition {
   if (position.starts === starts) return position;
@@ -67,7 +74,10 @@ export function withStarts(position: WatchPosition, starts: WatchPosition['start
   return { topic, timeMs, seen, starts, walk };
 }
 
-/** Cuts a client's position to the topic's number of partitions, because each change of a walk repeats the position. */
+/**
+ * Removes from a client's position the offsets of partitions that the topic does not have. The position is repeated
+ * with every key that a walk sends, so an oversized one would inflate the response.
+ */
 export function withinPartitions(position: WatchPosition, partitions: number): WatchPosition {
   const { seen, walk } = position;
   const cut = walk && {

@@ -16,7 +16,10 @@ export class Admission {
     this.#parts = parts;
   }
 
-  /** Throws unless the table takes writes. Returns the deadline of a write that begins now, or `notAfterMs` for a write that was held and begins again. */
+  /**
+   * Throws if the table does not take writes now. Otherwise it returns the write's deadline. A write that had to wait
+   * and starts again passes its original deadline as `notAfterMs`, and keeps it.
+   */
   begin(notAfterMs?: number): number {
     const { refuseWrites, replica, clock, writeTimeoutMs } = this.#parts;
     checkTakesWrites(replica.kind);
@@ -46,20 +49,24 @@ export class Admission {
   }
 
   /**
-   * Resolves when the hold on a write ends, or rejects shortly before the write's deadline. A write sent any later would often end with an unknown outcome.
+   * Waits for `held`, the promise that a write must await before it may be sent. Rejects shortly before the write's deadline, because a write sent any later
+   * would often end with an unknown outcome.
    */
   async released(held: Promise<void>, deadlineMs: number): Promise<void> {
     const { clock } = this.#parts;
     const waitMs = 0.9 * (deadlineMs - clock.monotonicMs());
     const ended = held.then(() => true);
-    // After a pause of the process, the end of the hold may be noticed before the timer.
+    // Check the clock as well. If the process was suspended, `ended` may win against the timer although the deadline has passed.
     if ((await withDeadline(ended, Math.max(0, waitMs), clock)) && clock.monotonicMs() < deadlineMs) return;
     const detail =
       'The node did not learn in time from Kafka what other nodes have done. Nothing was written. Try again later.';
     throw new BitacoraError('log_unavailable', detail);
   }
 
-  /** Admits a write, waits for one hold at most, and then calls `work` with the deadline. */
+  /**
+   * Checks that the table takes writes, and calls `work` with the write's deadline. If the table is holding writes
+   * back, it first waits for that to end, but only once.
+   */
   async admit<T>(work: (deadlineMs: number) => Promise<T>): Promise<T> {
     const deadlineMs = this.begin();
     const held = this.hold(deadlineMs);

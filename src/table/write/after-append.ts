@@ -50,7 +50,7 @@ export function afterAppend(parts: WriteParts, records: Records, wait: Wait, sta
   const { replica, holders } = parts;
   const last = records.at(-1);
   if (last === undefined) return visible;
-  // The node had read this offset before, so the topic was recreated or truncated.
+  // Kafka gave the write an offset that this node had already read past before the write began. So the topic was recreated or truncated.
   if (last.partition === start.partition && last.offset < start.position && replica.topic === start.topic) {
     replica.look();
     return inOtherTopic;
@@ -72,7 +72,7 @@ async function awaitApplied(parts: WriteParts, records: Records, wait: Wait, sta
   else if (!applied && reason === undefined && wait === 'applied' && replica.isCaughtUp(partition)) {
     applied = await replica.reaches(partition, offset + 1, leftMs);
   }
-  // The clean-up comes last, because the node may have read newer records of the key by now.
+  // Delete older copies only after the wait. By then the node may have read newer records of the key, which change what has to be deleted.
   for (const record of records) if (record.isDeletion) await cleanUp(parts, record, start.author);
   return reason === undefined ? { applied } : { applied, reason };
 }

@@ -56,7 +56,10 @@ export class Agreement {
     return this.#side()?.spelling;
   }
 
-  /** Proposes this key's spelling for all new keys, unless a spelling is agreed already or the side topic cannot be used. */
+  /**
+   * Proposes that all nodes encode new keys the way that `example` is encoded. It does nothing if the nodes have
+   * already agreed on a spelling, or if the side topic cannot be used.
+   */
   async agreeOnSpelling(example: Buffer): Promise<void> {
     const { side, replica } = this.#options;
     await this.refresh();
@@ -101,7 +104,10 @@ export class Agreement {
     return this.#options.side.refresh();
   }
 
-  /** Does one step to reach an agreement, so that `terms` becomes defined. It proposes an agreement if there is none, or waits for a pending one. */
+  /**
+   * Tries once to bring about an agreement: it proposes one if there is none, or waits for a proposed change to take
+   * effect. Callers repeat it until `terms` is defined.
+   */
   settle(): Promise<void> {
     return this.#settling.join(() => this.#settle());
   }
@@ -113,7 +119,10 @@ export class Agreement {
       if (shard?.reads(partition) ?? true) await this.#reach(partition, end);
   }
 
-  /** Tells other nodes that this one owns the partition. Returns the offset after the fence, or after the old record if one had to be written. */
+  /**
+   * Tells other nodes that this node now owns the partition. Returns the offset at which its own writes can begin: after the fence, or after the announcement
+   * if that had to go into the table's topic.
+   */
   async announce(partition: number, epoch: Epoch): Promise<number> {
     const { side, replica, peers } = this.#options;
     const owner = { producerId: epoch.producerId, producerEpoch: epoch.producerEpoch, node: peers?.ownId ?? '' };
@@ -153,7 +162,8 @@ export class Agreement {
       if (topicId !== undefined || partitions >= active.partitions) return replica.look();
       return this.#propose('active', { ...homes.proposal(partitions), generation: active.generation + 1 });
     }
-    // Once there is an agreement, plain writes go through owners too. They would all fail if Kafka allows no take-over, so that is checked first.
+    // Before the first agreement, check that Kafka lets this node take partitions over. With an agreement, plain writes
+    // go through owners too, so all writes would fail otherwise.
     if (homes.agreed === undefined) await log.checkTakeOver();
     // Reads partition 0 to its end, because another node may have just written its agreement there as an old record.
     await this.#reach(0, (await log.latestEnds(0))[0]!);
@@ -203,8 +213,8 @@ export class Agreement {
   }
 
   /**
-   * Fences the owners of all partitions, then activates the pending generation. An owner that takes over after the fence reads
-   * that generation before it writes.
+   * Puts the proposed version of the agreement into force. It first fences the owners of all partitions, so that none writes under the old version any more.
+   * An owner that takes over afterwards reads the new version before it writes.
    */
   async #activate(): Promise<void> {
     const { log, clock, writeTimeoutMs } = this.#options;

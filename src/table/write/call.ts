@@ -24,17 +24,20 @@ export class Call {
   readonly bytes: number;
   /** The deadline on the monotonic clock. A ticket may shorten it. */
   deadlineMs: number;
-  /** The ticket of a forwarded call, as in `OwnerCall`, or undefined if the call needs none. */
+  /** The ticket that came with a forwarded call. It is null if the sender has none yet and asks for one, and undefined if the call needs none. */
   ticket: ShownTicket | null | undefined;
   /** A timestamp that the call's records must outrank, if the arguments give one. See `KeyWrite.beatsMs`. */
   readonly beatsMs: number | undefined;
   readonly author: string | undefined;
   /**
-   * True for a plain write that needs no owner. It goes through the router only to stay behind earlier calls for its key, which began before the table
-   * had owners.
+   * True for a plain write that could go straight to Kafka. It is queued like an owner's call only so that it does not overtake earlier calls for its key,
+   * which began before the table had owners.
    */
   onlyFollows = false;
-  /** True if later writes of the key need not wait for this call, because they make its condition false. */
+  /**
+   * True if later writes of the key may go ahead of this call. That is safe for the conditional tombstone of an expired
+   * value, because a later write makes its condition false.
+   */
   mayBeOvertaken = false;
   #names: readonly string[] | undefined;
 

@@ -26,7 +26,10 @@ const requestBytesMax = 1024 * 1024;
 const waitingBytesMax = 64 * 1024 * 1024;
 /** The lowest assumed ratio of the owner's clock rate to the sender's. NTP changes the rate of each clock by at most 0.05 %. */
 const clockRateMin = 0.999;
-/** With less time left than this, a sender waits for its deadline instead of fencing the owner. */
+/**
+ * To stop an owner that has not answered from writing later, the sender fences it. If less than this time is left, the
+ * sender just waits until the call's deadline has passed.
+ */
 const fenceMsMin = 1_000;
 
 /** Sends calls to the owners of partitions. While one request for a partition is in progress, further calls wait and then go together. */
@@ -81,7 +84,10 @@ export class Forwarding {
     this.#routes.delete(route);
   }
 
-  /** Sends the calls and returns an outcome for each. If an outcome is unknown, the ticket is revoked first, because the client may then write again. */
+  /**
+   * Sends the calls to the owner, and returns an outcome for each. If an outcome is unknown, it first makes sure that the owner can no longer run the call.
+   * Otherwise the call could overwrite the client's next write.
+   */
   async #request(peer: Peer, partition: number, sent: readonly Waiting[], nowMs: number): Promise<Forwarded[]> {
     const { isCandidate, replica } = this.#options;
     // There is no topic while the node opens it again.
@@ -98,8 +104,8 @@ export class Forwarding {
   }
 
   /**
-   * Returns the ticket to send, with a deadline on the owner's clock, or null if there is none. The owner read its clock before
-   * this node got the ticket, so that deadline is never later than `deadlineMs`.
+   * Returns the ticket to send to this owner, or null if this node has none from it. The ticket gets `deadlineMs`, converted to the owner's clock. The
+   * conversion errs on the early side, because the owner read its clock before this node received the ticket.
    */
   #ticketFor(partition: number, node: string, deadlineMs: number): ShownTicket | null {
     const held = this.#tickets.get(partition);
@@ -108,14 +114,17 @@ export class Forwarding {
     return { ...ticket, deadlineMs: Math.floor(ticket.issuedAtMs + (deadlineMs - gotAtMs) * clockRateMin) };
   }
 
-  /** Resolves when the owner can no longer write calls with this ticket, because its epoch has ended or the deadline has passed. */
+  /**
+   * Makes sure that the owner can no longer write the calls that were sent with this ticket. It fences the owner, or
+   * else waits until another node has done so or the deadline has passed.
+   */
   async #revoke(partition: number, ticket: Ticket, deadlineMs: number): Promise<void> {
     const { log, agreement, clock } = this.#options;
     const leftMs = (): number => Math.ceil(deadlineMs - clock.monotonicMs());
     for (const backoff = new Backoff(50, 500); leftMs() > 0; ) {
       if (isLaterEpoch(agreement.ownerOf(partition), ticket)) return;
       if (leftMs() >= fenceMsMin) {
-        // This fails if Kafka is away, or if another node takes over at the same moment.
+        // Fencing fails if Kafka is unreachable, or if another node takes over at the same moment. The loop then tries again.
         const fenced = log.takeOver(partition, ticket.producerId).catch(() => undefined);
         if ((await withDeadline(fenced, leftMs(), clock)) !== undefined) return;
       }

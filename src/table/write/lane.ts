@@ -13,7 +13,10 @@ export interface Try {
 export interface LaneOptions {
   /** Chooses the node that is to run the call. Returns undefined if `recover` has to run first. */
   plan(call: Call): Try | undefined;
-  /** Whether the call needs an owner. When `recover` fails, a call that needs none stays in the queue only behind an earlier call for one of its keys. */
+  /**
+   * Whether the call has to run at an owner. If `recover` fails, a call that needs no owner is passed to `fail`, unless
+   * it must stay queued behind an earlier call for one of its keys.
+   */
   needsOwner(call: Call): boolean;
   /** Whether to try the call again after this error. `failingSinceMs` is the time of the call's first error. */
   mayRetry(call: Call, error: unknown, failingSinceMs: number): boolean;
@@ -35,7 +38,7 @@ interface Turn {
   isOvertaken?: boolean;
 }
 
-/** When `recover` fails, all calls whose deadlines are within this time fail together. */
+/** When `recover` fails, a queued call counts as out of time if its deadline is at most this far away. Such calls then fail together instead of one by one. */
 const lateWithinMs = 100;
 
 /**
@@ -50,7 +53,7 @@ export class Lane {
   /** The node to which the calls that are under way were sent. */
   #node: unknown;
   #held: Turn[] = [];
-  /** The held calls that have failed and wait for a retry, indexed by their keys. */
+  /** For each key, the queued calls that have failed and wait for a retry. */
   readonly #failed = new Map<string, Turn[]>();
   #isResuming = false;
 
@@ -123,7 +126,7 @@ export class Lane {
     const { clock } = this.#options;
     this.#isResuming = true;
     const errors = this.#held.flatMap(({ error }) => error ?? []);
-    // This awaits even without an error, so that the calls that are held in this turn of the event loop recover together.
+    // Await even if there is no error to back off from. Further calls that are queued synchronously then join this one, and share one call of `recover`.
     await (errors.length > 0 ? pause(clock, this.#backoff.nextMs()) : undefined);
     this.#held.sort((a, b) => a.number - b.number);
     for (let isRecovered = false; !isRecovered && this.#held.length > 0; ) isRecovered = await this.#recover(errors);
@@ -139,8 +142,8 @@ export class Lane {
   }
 
   /**
-   * Runs `recover` and returns whether it succeeded. If it fails, the held calls fail too, unless the oldest call merely ran out
-   * of time: then calls with time left can stay.
+   * Calls `recover` for the oldest queued call, and returns whether it succeeded. If it fails, normally all queued calls fail. But if the oldest call has
+   * merely run out of time, calls that still have time may stay queued.
    */
   async #recover(errors: readonly unknown[]): Promise<boolean> {
     const { recover, needsOwner, clock } = this.#options;

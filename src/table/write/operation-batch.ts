@@ -59,7 +59,8 @@ export class OperationBatch implements Batch<Job> {
       return 'later';
     }
     if (job.isBlind) state.run(job);
-    // While long work is paused, a further operation that reads goes into the next batch. The first one has already waited in `OwnedPartition.prepare`.
+    // If the node is pausing CPU-heavy work (see long-work.ts), leave this operation to the next batch. The batch's first operation that reads is exempt,
+    // because it has already waited in `OwnedPartition.prepare`.
     else if (this.#watch !== undefined && isResting()) return 'full';
     else asLongWork(() => state.run(job));
     if (!this.#fits(job)) {
@@ -94,8 +95,8 @@ export class OperationBatch implements Batch<Job> {
   }
 
   /**
-   * Adds the job's records to the batch's size, and returns whether they fit. The node must be able to apply a batch at once, so
-   * that no reader sees part of an operation.
+   * Adds the job's records to the batch's size, and returns whether they fit. A batch must be small enough for nodes to
+   * apply it in one step, so that no reader sees part of an operation.
    */
   #fits({ first }: Job): boolean {
     const { writes } = this.#state;
@@ -148,7 +149,8 @@ export class OperationBatch implements Batch<Job> {
       return new Map(jobs.map((job) => [job, error as BitacoraError]));
     }
     const leftMs = Math.max(...jobs.map(({ deadlineMs }) => deadlineMs)) - clock.monotonicMs();
-    // A lower offset means that the topic was recreated, so the operations ran on the old one.
+    // Read the records that other producers wrote before the batch. If `to` is below the position at which the
+    // operations ran, the topic was recreated, and nothing can be confirmed.
     const isRead =
       to >= this.#state.from &&
       (await replica.reaches(partition, to, appended === undefined ? readBackMsMax : Math.max(0, leftMs))) &&
@@ -156,7 +158,10 @@ export class OperationBatch implements Batch<Job> {
     return this.#judge(jobs, isRead ? to : undefined);
   }
 
-  /** Returns the end of the partition at a moment after the operations ran, and makes sure that their keys still belonged to the partition then. */
+  /**
+   * Asks Kafka for the partition's end, for a batch that wrote nothing. Throws `owner_changed` if the agreement has
+   * changed, because the keys may then belong to another partition.
+   */
   async #provenEnd(): Promise<number> {
     const { partition, log, replica, agreement } = this.#options;
     const tenure = this.sender;
@@ -167,22 +172,25 @@ export class OperationBatch implements Batch<Job> {
       throw new BitacoraError('log_unavailable', detail);
     }
     if (end === tenure.end) return end;
-    // Someone else has appended to the partition. That may be the marker of `bitacora rehome`, so the agreement is read again.
+    // The partition has grown by something that this owner did not write. That may be the fence of `bitacora rehome`, so read the agreement again.
     await agreement.refresh();
     if (!tenure.isValid) throw ownerChanged();
     tenure.end = end;
     return end;
   }
 
-  /** Decides which jobs must run again or fail. `gapEnd` is the offset up to which other producers wrote, or undefined if the node could not read that far. */
+  /**
+   * Decides which jobs must run again or fail, because another producer may have written their keys between their read and their write. `gapEnd` is the
+   * offset up to which the node has looked for such records, or undefined if it could not read that far.
+   */
   #judge(jobs: readonly Job[], gapEnd: number | undefined): Exceptions<Job> {
     const doubtful = new Set([...this.#watch!].flatMap(([name, offset]) => (offset < (gapEnd ?? 0) ? [name] : [])));
     const exceptions = new Map<Job, BitacoraError | 'again'>(refusalsOf(jobs));
     for (const job of jobs) {
       if (job.isBlind || job.terms !== this.sender.terms) continue;
       const isDoubtful = gapEnd === undefined || job.call.names.some((name) => doubtful.has(name));
-      // A job that wrote nothing runs again if its keys are in doubt, or if it read a pending write. That write may have got another offset than the job
-      // saw, and the job's result may include the offset.
+      // Repeat a job that wrote nothing if another producer may have written its keys. Also repeat it if it read an earlier write of this batch: that write
+      // may have got another offset than predicted, and the job's result may include the offset.
       if (job.count === 0 && (isDoubtful || job.hasReadPending)) exceptions.set(job, 'again');
       if (job.count === 0 || !isDoubtful) continue;
       exceptions.set(job, unconfirmed());

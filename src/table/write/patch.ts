@@ -8,7 +8,7 @@ import { checkHash } from './write-checks.ts';
 export interface Patch extends NewExpiry {
   /** A JSON merge patch (RFC 7396). */
   readonly patch: Buffer;
-  /** The `valueReading` of the node that took the request. */
+  /** Identifies how the node that took the request decodes values (see `valueReading`). The owner refuses the patch if it decodes them differently. */
   readonly format: string;
   /** The new time of expiry. If it is undefined, the value keeps its expiry. */
   readonly expiresAtMs: number | undefined;

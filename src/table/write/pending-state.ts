@@ -51,13 +51,13 @@ export class PendingState implements Transaction {
   readonly nowMs: number;
   /** The batch's writes in order, including those of the running job. */
   readonly writes: PendingValue[] = [];
-  /** The node's position in the partition. The first record gets this offset, unless another producer comes first. */
+  /** The node's position in the partition when the batch was begun. The batch's first record gets this offset, unless another producer writes first. */
   readonly from: number;
   readonly #options: PartitionParts;
   readonly #tenure: Tenure;
-  /** The memory that is known to be free. A batch is formed in one turn, so the store does not grow meanwhile. */
+  /** The free memory when the batch was begun. It stays valid, because a batch is built synchronously, so the store cannot grow meanwhile. */
   readonly #roomBytes: number;
-  /** The last write of each key among the first `#indexed` writes. Batches without reads never need it. */
+  /** Maps each key to its last write in this batch. It is filled only when an operation reads; `#indexed` says how many of `writes` it covers so far. */
   readonly #byName = new Map<string, PendingValue>();
   #indexed = 0;
   #job!: Job;

@@ -81,7 +81,8 @@ async function settledPartitions({ log, agreement, writeTimeoutMs, clock }: Owne
 async function removeOldRecords(parts: OwnerParts): Promise<number> {
   const { log, replica, homes, agreement, writeTimeoutMs, clock } = parts;
   const { homes: old, all } = homes.records;
-  // Nodes that have read the tombstone and nodes that have not must choose the same homes.
+  // First make the side topic's agreement equal to the one in the old record. Nodes then choose the same homes whether
+  // or not they have read that record's tombstone yet.
   if (old !== undefined && !isSame(old, agreement.active!)) await agreement.move(old);
   for (const { partition, key } of all) {
     const { offset } = await log.append({ partition, key, value: null, timestampMs: clock.nowMs() });

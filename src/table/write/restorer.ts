@@ -36,7 +36,9 @@ export class Restorer {
   /** The overruns that are due for a restore, oldest last. */
   #waiting: Overrun[] = [];
   #running = 0;
-  /** The versions of the hidden values whose tombstones were fetched, or are being fetched. */
+  /**
+   * The versions of the values that `ended` has already checked, or is checking. This keeps later sweeps from fetching the same tombstone from Kafka again.
+   */
   readonly #examined = new Set<string>();
   #examining = 0;
 
@@ -57,8 +59,8 @@ export class Restorer {
   }
 
   /**
-   * Checks whether the key's expiry tombstone wrongly hides a value under another spelling, and if so adds an overrun. The sweep calls it, because the
-   * node cannot tell that while it applies the tombstone.
+   * Checks whether the tombstone of an expired key wrongly hides a value that is stored under another spelling of the key. If so, it schedules that value for
+   * a restore. The store's periodic sweep calls it, because the node cannot tell this while it applies the tombstone.
    */
   readonly ended = (key: Buffer): void => {
     const index = this.#options.keyIndex();
@@ -70,7 +72,7 @@ export class Restorer {
     this.#examined.add(versionOf(hidden.copy));
     this.#examining += 1;
     this.#examine(first!, hidden)
-      // The next sweep finds the value again.
+      // If the check fails, forget that it was made, so that the next sweep repeats it.
       .catch(() => this.#examined.delete(versionOf(hidden.copy)))
       .finally(() => (this.#examining -= 1));
   };
@@ -83,8 +85,8 @@ export class Restorer {
   }
 
   /**
-   * Returns whether a tombstone wrongly hides the record `hidden`, which has another spelling. That is so if the tombstone is from an expiry, and all
-   * records that it replaced are older than `hidden`.
+   * Whether a tombstone under one spelling of a key wrongly hides the record `hidden`, which has another spelling. It does if it was written for an expiry,
+   * and `hidden` is newer than every record that the tombstone replaced.
    */
   async #hidesByMistake({ key, copy: tombstone }: Spelled, hidden: Omit<Copy, 'isTombstone'>): Promise<boolean> {
     const { log, replica } = this.#options;
@@ -93,7 +95,8 @@ export class Restorer {
       return headers && readEnding(headers, replica.topic?.topicId, slices);
     });
     if (ending === undefined) return false;
-    // Between partitions the time decides, and the tombstone is dated just after the record that it names.
+    // Check that `hidden` is newer than the expired record. In the same partition, compare offsets. Otherwise compare times; the tombstone's time serves for
+    // that, because it is set to just after the expired record's.
     const isNewer =
       ending.ended.partition === hidden.partition
         ? hidden.offset > ending.ended.offset
@@ -132,8 +135,8 @@ export class Restorer {
     await keyIndex()?.working;
     const home = homes.of(key, replica.partitions!);
     if (!this.#isWanted(overrun, home, store.copies(key, 0)[0])) return;
-    // The record is fetched, because the store keeps no headers. Also, only Kafka can show that compaction has not removed a later
-    // record that this node never read.
+    // Fetch the record from Kafka, because the store keeps no headers. Finding it there also shows that it was not
+    // compacted away in favor of a later record that this node never read.
     const [record, headers] = await Promise.all([
       readAt(log, overrun, recordAt),
       log.headersAt(partition, offset, key),
@@ -151,8 +154,8 @@ export class Restorer {
   }
 
   /**
-   * Returns the operation that writes the overrun record again. It is never forwarded, because it skips the checks that clients' writes have to pass.
-   * `mistaken` has the versions of the tombstones under other spellings that the restore may hide.
+   * Returns the operation that writes the overwritten record again. It must run at this node, because it skips the checks on clients' writes and so cannot be
+   * forwarded. `mistaken` has the versions of the tombstones under other spellings that were found to be wrong, and that the restore may override.
    */
   #operation(overrun: Overrun, home: number, record: WholeRecord, mistaken: Set<string>): Operation<undefined> {
     const { key, value, expiresAtMs, contentType, headers } = record;
@@ -164,26 +167,31 @@ export class Restorer {
       run: (transaction) => {
         const last = transaction.last(key);
         if (!this.#isWanted(overrun, home, last)) return;
-        // A new tombstone has appeared under another spelling. The next try examines it.
+        // Fail if another spelling of the key has got a tombstone that has not been checked yet. The next attempt checks it.
         if (this.#laterSpellings(overrun).some(({ copy }) => !mistaken.has(versionOf(copy))))
           throw new BitacoraError('condition_failed', 'Another spelling of the key has just expired.');
-        // The restored record keeps its original time where it can, so that it hides nothing in other partitions that it did not hide before.
+        // If the record goes back into its original partition, it keeps its original time, so that it hides no additional copies in other partitions.
+        // Otherwise it is dated late enough to beat the key's current copy.
         const toBeatMs = home === overrun.partition ? 0 : rankMs(last!.timestampMs) + 1;
         const restoredAsOfMs = Math.max(rankMs(record.timestampMs), toBeatMs);
-        // The restore can itself overrun a record, so it is preceded by a tombstone whose header lets nodes detect that.
+        // The restore can itself overwrite a record that another producer writes at the same moment. Write a tombstone first, because its `bitacora-ends`
+        // header lets nodes detect that, as for any expiry.
         transaction.write({ key, value: null, expiresAtMs: transaction.nowMs, ends: last, restoredAsOfMs });
         transaction.write({ key, value, expiresAtMs, contentType, headers: kept, restoredAsOfMs });
       },
     };
   }
 
-  /** Whether the restore is still needed and would overwrite no later write that is in memory. `last` is the winning copy of the key in this spelling. */
+  /**
+   * Whether the restore is still needed, and would not overwrite a later write that this node has applied. `last` is
+   * the copy that currently counts for the key's exact bytes.
+   */
   #isWanted(overrun: Overrun, home: number, last: KeyCopy | undefined): boolean {
     const { store, replica } = this.#options;
     const { partition, by } = overrun;
     if (last === undefined || !replica.overruns.isOpen(overrun)) return false;
-    // If the winning copy is in another partition, the restore is safe only if it goes to the overrun's own partition. It then keeps its original time, so
-    // that copy keeps its rank.
+    // If the copy that counts is in another partition, restore only if the record goes back into its original
+    // partition. There it keeps its original time, so it cannot wrongly win over that copy.
     if (last.partition === partition ? last.offset > by : home !== partition) return false;
     return this.#laterSpellings(overrun).every(
       ({ key, copy }) => copy.isTombstone && store.state(key, 0)?.gone === 'expired',

@@ -12,7 +12,7 @@ import { Lane, type Try } from './lane.ts';
 import { type OldOwner, runForOldOwner, suitsOldOwner } from './old-owners.ts';
 import { OwnedPartition } from './owned-partition.ts';
 
-/** A node that has not taken its partition over again for this long no longer counts as the owner. */
+/** An owner's announcement is ignored once it is this old. An active owner takes its partition over again at this interval, and so renews the announcement. */
 const ownerMsMax = 3_600_000;
 /**
  * How long a call is retried while no holder of its partition is known. In a rolling restart, one holder may stop before this node has heard that the
@@ -40,7 +40,10 @@ export class Router {
   readonly #partitions = new Map<number, OwnedPartition>();
   readonly #lanes = new Map<number, Lane>();
   readonly #forwarding: Forwarding;
-  /** With SHARD, maps each partition to a promise that resolves when all its calls so far have fetched their keys' copies from other nodes. */
+  /**
+   * With SHARD, a call first fetches its keys' copies from other nodes. For each partition, this has a promise that
+   * resolves when the fetches of all calls so far have ended.
+   */
   readonly #asking = new Map<number, Promise<unknown>>();
 
   constructor(options: OwnerParts, read: OldOwner['read']) {
@@ -53,7 +56,8 @@ export class Router {
   /** Whether this node is the one to expire or restore the key, whose record is in this partition. */
   readonly isInCharge = (key: Buffer, partition: number): boolean => {
     const { replica, homes, holders } = this.#options;
-    // With SHARD, the record's partition decides, because the nodes that keep the key's home may not keep the partition that has the value.
+    // Normally the preferred owner of the key's home is in charge. With SHARD, use the record's partition instead,
+    // because the nodes that keep the home may not have the record.
     const seenIn = holders === undefined ? homes.of(key, replica.partitions ?? 1) : partition;
     return replica.staleMs === undefined && !this.isRetiring && this.candidates(seenIn)[0] === 'self';
   };
@@ -91,7 +95,8 @@ export class Router {
     try {
       await this.#agree(call);
       if (this.#homeOf(call) === partition && this.#keeps(partition)) return await this.#runHere(call, partition);
-      // One of the two nodes has not read the latest agreement.
+      // This node and the sender disagree on the call's partition or its holders, so one of them may have an outdated
+      // agreement. Read it again, and let the sender retry.
       await this.#options.agreement.refresh();
     } catch (error) {
       throw blameQuota(this.#options.log, error);
@@ -106,7 +111,7 @@ export class Router {
     // The topic is undefined while the node opens a recreated topic.
     if (replica.topic === undefined) return [];
     const ranked = peers.ranked(replica.topic.topic, partition);
-    // The owner keeps the partition while it can, since each change of owner takes time.
+    // Put the current owner first, because each change of owner delays writes.
     const ownerId = this.#ownerIdOf(partition);
     const rank = (node: Peer | 'self'): number => {
       if (node === 'self' && this.isRetiring) return 2;
@@ -118,7 +123,8 @@ export class Router {
   #ownerIdOf(partition: number): string | undefined {
     const { agreement, peers, holders, clock } = this.#options;
     if (this.#partitions.get(partition)?.isOwned) return peers?.ownId;
-    // With old records, the owner is recorded only in the partition itself. A node that does not keep the partition relies on what its holders report.
+    // While owners announce themselves in the table's own topic, a node sees the announcement only if it keeps the
+    // partition. Otherwise it relies on what the holders report.
     if (!this.#keeps(partition) && agreement.whyOldRecords !== undefined) return holders!.ownerOf(partition);
     const owner = agreement.ownerOf(partition);
     return owner !== undefined && Math.abs(clock.nowMs() - owner.timestampMs) < ownerMsMax ? owner.node : undefined;
@@ -145,7 +151,7 @@ export class Router {
     const nowMs = clock.monotonicMs();
     if (hasCode(error, 'owner_changed')) return nowMs < deadlineMs;
     if (peers?.recheck === undefined || !hasCode(error, 'partition_unavailable')) return false;
-    // Retries stop before the deadline, so that a holder that turns up still has time for the write.
+    // Stop retrying `holderWaitMs` before the deadline, so that a holder that appears at the last moment still has time for the write.
     return nowMs < Math.min(failingSinceMs + holderWaitMs, deadlineMs - holderWaitMs);
   }
 
@@ -168,13 +174,13 @@ export class Router {
     for (let attempts = 0; agreement.terms === undefined; attempts += 1) {
       if (attempts > 0) await pause(clock, Math.min(100, 5 * attempts));
       await this.#withinDeadline(call, agreement.settle()).catch((error: unknown) => {
-        // Other nodes may be settling the agreement at the same moment.
+        // Retry after `owner_changed`, which can happen if another node is setting up the agreement at the same moment.
         if (!this.#mayRetry(call, error, 0)) throw error;
       });
     }
   }
 
-  /** Reads what the new owner has announced. */
+  /** Finds out which node owns the call's partition now, after a call has failed with `owner_changed`. */
   async #learnOwner(call: Call): Promise<void> {
     const { log, replica, homes, holders, agreement, clock } = this.#options;
     await agreement.refresh();
@@ -217,7 +223,7 @@ export class Router {
 
   async #runHere(call: Call, partition: number): Promise<Outcome> {
     const { agreement, holders, replica, store, clock } = this.#options;
-    // This node cannot run operations yet, and would take the partition from one that can.
+    // A node that has not caught up cannot run operations. Refuse here, so that it does not take the partition away from a node that can.
     if (!replica.hasCaughtUp) throw notCaughtUp('Another node has to write.');
     const { terms } = agreement;
     if (terms === undefined || this.#homeOf(call) !== partition) throw ownerChanged();
@@ -225,7 +231,8 @@ export class Router {
     if (holders !== undefined) {
       const withValues = !call.operation.isBlind?.(call.args);
       const asked = holders.elsewhere(call.keys, { withValues, positions: agreement.active?.markers });
-      // Answers come in any order, so each call waits for the earlier ones. That keeps the writes of one key in order.
+      // The fetches from other nodes may end in any order, so each call also waits for the fetches of earlier calls.
+      // That keeps the writes of one key in order.
       const inTurn = Promise.allSettled([this.#asking.get(partition), asked]).then(() => {});
       this.#asking.set(partition, inTurn);
       elsewhere = await inTurn.then(() => asked);

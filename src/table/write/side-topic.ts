@@ -71,7 +71,7 @@ export class SideTopic {
     const { log, timeoutMs, clock } = this.#options;
     this.run();
     const read = async (): Promise<boolean> => {
-      // A search that is under way may have begun before the topic was created, so a new one follows it.
+      // If a check for the topic's existence is under way, wait for it and then check again. It may have begun before the topic was created.
       if (this.#finding.running !== undefined) await this.#finding.running;
       await this.#find();
       const follower = this.#follower;
@@ -101,7 +101,8 @@ export class SideTopic {
       }
       if (this.refusal === undefined) await log.append({ partition: 0, key, value, timestampMs: clock.nowMs() });
     } catch (error) {
-      // Only this record's outcome is unknown. The client's own write has not begun, so the error can say that nothing was written.
+      // Do not pass `write_outcome_unknown` on. It concerns only this side record; the client's own write has not
+      // begun, so the client can be told that nothing was written.
       if (hasCode(error, 'write_outcome_unknown')) {
         const detail = `Cannot write to ${log.name}. Nothing was written. Try again later.`;
         throw new BitacoraError('log_unavailable', detail);
@@ -141,12 +142,12 @@ export class SideTopic {
       const topic = await log.describe();
       if (topic === undefined) return;
       if (unfit(topic) !== undefined) {
-        // The topic may belong to a user, and compacting it would destroy records.
+        // Refuse the topic instead of turning compaction on: it may belong to a user, and compaction would destroy its records.
         const why = `${log.name} is not compacted. Rename that topic if another program uses it, or else delete it`;
         this.#refusal = { why, atMs: clock.monotonicMs() };
         return;
       }
-      // This read tests the right to read, without which a follower would wait forever.
+      // Make a test read, to find out whether this user may read the topic. Without that right, the `Follower` below would wait forever.
       await log.headersAt(0, await log.highWatermark(0));
     } catch (error) {
       return this.#refusedBy(error);

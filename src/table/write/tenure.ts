@@ -44,7 +44,8 @@ export class Tenure implements BatchSender {
     const tenure = new Tenure(options);
     await agreement.reachMarkers();
     const former = agreement.ownerOf(partition);
-    // An owner stops writing after `tenureMsMax`. The extra `renewAfterMs` is a margin for clocks that differ.
+    // Fence the former owner's producer id only if that owner could still be writing. It stops after `tenureMsMax`;
+    // `renewAfterMs` is added as a margin for clocks that differ.
     const mayWrite = former !== undefined && clock.nowMs() - former.timestampMs < tenureMsMax + renewAfterMs;
     tenure.#epoch = await log.takeOver(partition, mayWrite ? former.producerId : undefined);
     tenure.end = await agreement.announce(partition, tenure.#epoch);
@@ -56,7 +57,7 @@ export class Tenure implements BatchSender {
     return this.#epoch.producerId;
   }
 
-  /** Whether the agreement and the topic are still those under which the tenure began. */
+  /** Whether the agreement and the topic are unchanged since this node took the partition over. */
   get isValid(): boolean {
     const { replica, agreement } = this.#options;
     return this.terms !== undefined && this.terms === agreement.terms && this.topic === replica.topic;
@@ -92,7 +93,10 @@ export class Tenure implements BatchSender {
     return undefined;
   }
 
-  /** Returns a new ticket if the call needs one and has none of this epoch. */
+  /**
+   * Checks that a forwarded call's ticket is from the current epoch. If not, returns the error that gives the sender a
+   * new ticket. A call that needs no ticket always passes.
+   */
   checkTicket({ ticket }: Call): NewTicket | undefined {
     const isValid = ticket === undefined || (ticket !== null && isSameEpoch(ticket, this.#epoch));
     return isValid ? undefined : this.#newTicket();
@@ -113,7 +117,10 @@ export class Tenure implements BatchSender {
     return outcome;
   }
 
-  /** Ends the tenure after a batch was given up. With the same epoch, Kafka could mistake the next batch for a repetition of that one. */
+  /**
+   * Stops using this epoch after a batch was abandoned, so that the next write takes the partition over again. In the same epoch, Kafka could mistake the
+   * next batch for a retry of the abandoned one.
+   */
   forget(): void {
     this.#hasEnded = true;
     this.#epoch.forget();

@@ -75,7 +75,7 @@ interface Caller {
   reject(error: unknown, place: number): void;
 }
 
-/** The clock and memory readings that all writes of one call share, because they begin in the same turn. */
+/** The deadline, time and free memory, read once for all writes of one call. They can share these readings, because they are all sent synchronously. */
 interface Moment {
   readonly deadlineMs: number;
   readonly nowMs: number;
@@ -100,8 +100,8 @@ export class Writes {
   readonly #expiry: Expiry;
   readonly #restorer: Restorer;
   /**
-   * Counts, for each key, the running calls that began before the table had owners. A write straight to Kafka would overtake them, so it goes through
-   * the router instead.
+   * For each key, the number of running calls that began before the table had owners. While a key has any, its plain writes go through the router too,
+   * because a write straight to Kafka would overtake those calls.
    */
   readonly #firstCalls = new Map<string, number>();
   #isRunning = false;
@@ -122,7 +122,10 @@ export class Writes {
     this.isReadOnly = readOnly;
   }
 
-  /** Starts to follow the side topic. A process that never owns a partition does so only if its reads rely on the homes of keys. */
+  /**
+   * Starts to read the side topic. A process that never owns a partition reads it only if the user has named a
+   * partitioner, because its reads then rely on the agreed homes of keys.
+   */
   run(): void {
     this.#isRunning = true;
     if (this.#mayOwn || this.#options.homes.isChosen) this.#side.run();
@@ -258,7 +261,10 @@ export class Writes {
     );
   }
 
-  /** Hands a write to its owner, or straight to Kafka. It makes no promise if this node writes the record itself. */
+  /**
+   * Sends a write through its partition's owner, or straight to Kafka if it needs no owner. The outcome goes to `caller`, so that no promise has to be
+   * allocated if this node writes the record itself.
+   */
   #send(write: OwnedWrite, moment: Moment, caller: Caller, place: number, mayFollow = true): void {
     const { log, store, replica, homes } = this.#options;
     const { deadlineMs, nowMs, roomBytes } = moment;
@@ -283,7 +289,8 @@ export class Writes {
     }
     const call = new Call(writeOperation, [write], deadlineMs, write.author);
     call.onlyFollows = !needsOwner;
-    // Only a local call may be overtaken. Another node might judge the condition before it has read a write that this node sent straight to Kafka.
+    // Let later writes overtake an expiry's tombstone only if this node is to be the owner. Another node might check the tombstone's condition before it has
+    // read a write that this node sent straight to Kafka.
     call.mayBeOvertaken = isExpiry(write) && write.onlyIf !== undefined && this.#router.candidates(home)[0] === 'self';
     const resolve = ({ records }: Outcome): void => this.#complete(records[0]!, start, caller, place);
     const reject = (error: unknown): void => {
@@ -299,11 +306,15 @@ export class Writes {
     else this.#router.begin(call, home, resolve, reject);
   }
 
-  /** Whether a plain write may go straight to Kafka after it failed, unwritten, in the queue behind the table's first conditional write. */
+  /**
+   * Whether to send a failed plain write again, straight to Kafka. The write was only queued behind the table's first conditional write, and needs no owner
+   * itself. The error must show that nothing was written.
+   */
   #mayGoWithoutOwner(write: OwnedWrite, deadlineMs: number, error: unknown): boolean {
     const { writeTimeoutMs, clock } = this.#options;
     if (!(error instanceof BitacoraError && unwritten.has(error.code)) || this.#needsOwner(write)) return false;
-    // A write sent with less time left would often end with an unknown outcome instead of a certain failure.
+    // Require a tenth of the write timeout to be left. With less, the write would often end with an unknown outcome,
+    // which is worse for the client than a certain failure.
     return deadlineMs - clock.monotonicMs() >= writeTimeoutMs / 10 && this.#side.isKnown && !this.admission.isHeld;
   }
 

@@ -11,8 +11,8 @@ import { ownCostsOf, ownEntryCount } from './own-sample.ts';
 import { entriesOf, indexesOf, isSorted, type Stretch, type Stretches, stretchesOf } from './stretches.ts';
 
 /**
- * Finds rows through the table's indexes. For a private view, the choice of index ignores the sizes of stretches, which would reveal other clients'
- * rows. A named view chooses by fixed rules, and any other private view by a sample of its own rows.
+ * Finds rows through the table's indexes. The response names the chosen index, so for a private view the choice must not depend on how many entries other
+ * clients' rows have. A named view therefore chooses by fixed rules, and any other private view by a sample of its own rows.
  */
 export const throughIndexes: AccessPath = (search) => {
   const { query } = search;
@@ -33,8 +33,8 @@ export const throughIndexes: AccessPath = (search) => {
 };
 
 /**
- * Ranks indexes for a named view without counting rows, since the choice must not depend on the rows of others. It prefers an index that
- * leads to the client's own rows, then one with more fixed fields, and then one in the order of the sort.
+ * Ranks the indexes for a named view by fixed rules, because the choice must not depend on other clients' rows. It prefers an index that begins with a field
+ * that the view compares with the client's claims. Next it prefers more fields that are compared for equality, and then the order of the query's sort.
  */
 function costsByRule({ claimed }: NamedView): (choices: readonly Stretches[]) => number[] {
   const meritOf = ({ index, fixed }: Stretch): number =>
@@ -58,7 +58,10 @@ export const throughPagingIndex: AccessPath = (search, costToBeat) => {
   return stretches && new IndexOffer(stretches, search, undefined);
 };
 
-/** An offer to walk stretches of indexes. It is a class rather than a set of closures, because every small query makes one and calls few of its methods. */
+/**
+ * A plan that finds rows by reading ranges of indexes. It is a class rather than a set of closures, because every small
+ * query creates one and calls few of its methods.
+ */
 class IndexOffer implements Offer {
   /** The name of the index, or undefined for the paging index. */
   readonly index: string | undefined;
@@ -80,7 +83,8 @@ class IndexOffer implements Offer {
 
   expectedRows(examined: number): number {
     const { best, query } = this.#search;
-    // For a count or groups, `cost` already covers the whole walk, unless the view is private.
+    // Return 0 for a count or a grouped query, so that the planner never abandons this index: `cost` has already
+    // counted all entries. For a private view, `cost` has not.
     if (best === undefined && !query.view.isPrivate) return 0;
     this.#entries ??= best === undefined ? ownEntryCount(this.#search, this.#stretches) : entriesOf(this.#stretches);
     return best === undefined ? this.#entries : Math.min(examined, this.#entries);
@@ -98,7 +102,8 @@ class IndexOffer implements Offer {
     // Changed rows are walked first, because the index does not have their current entries yet.
     if (this.index === undefined) walks.push(listWalk(paging!.changed));
     else if (indexes.backlog.size > 0) walks.push(listWalk(indexes.backlog.ids));
-    // Skip empty sections, since most indexes use only one. A row that enters a skipped section during the query is still examined, as a changed row.
+    // Skip the ranges in an empty section of the index (see `sections`); most indexes fill only one section. If a row enters such a section during the query,
+    // the query still handles it, as it does any changed row.
     for (const stretch of this.#stretches)
       if (stretch.index.texts.mayBeginWith(stretch.from.charCodeAt(0))) walks.push(indexWalk(stretch, search, own));
     return own?.beside(chained(walks)) ?? chained(walks);
@@ -134,7 +139,7 @@ function indexWalk(stretch: Stretch, { query, best }: Search, own: OwnEntries | 
         : sortedAfter === undefined
           ? ''
           : shortText(text, sortedAfter.length, length - idBytes);
-      // Check the index again, because the columns that a row fills may push a paging index out of memory.
+      // Check that the index still exists. Reading a row may fill columns, and the memory for them may evict the temporary paging index.
       if (examine(id, first) && index.isBuilt) return true;
       if (descends) to = shortText(text, 0, length);
       else from = `${shortText(text, 0, length)}\0`;

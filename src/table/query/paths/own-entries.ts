@@ -10,7 +10,7 @@ import { indexesOf, type Stretch, type Stretches } from './stretches.ts';
 const turnEntries = 256;
 /** Copying one entry takes as long as skipping this many. */
 const copyCost = 8;
-/** A copy pays off only if the index has more than this many entries of other keys for each entry within the query's prefixes. */
+/** Copying the index pays off only if, for each entry within the query's key prefixes, it has more than this many entries outside of them. */
 const othersPerOwn = 16;
 /** Reading this many bytes of a row takes as long as skipping one entry. */
 const bytesPerEntry = 64;
@@ -26,11 +26,14 @@ const list = new TextList();
 export class OwnEntries {
   readonly #stretches: Stretches;
   readonly #search: Search;
-  /** These two fields hold the copy of each index, and the walk that fills the copies. Both are made when copying gets its first turn. */
+  /** `#copies` holds the partial copy of each index, and `#keys` iterates over the rows to copy. Both are created when copying begins. */
   #copies: Map<FieldIndex, SortedTexts> | undefined;
   #keys: Walk | undefined;
   #state: 'copying' | 'whole' | 'given up' = 'copying';
-  /** The work that copying may still do, measured in skipped entries. Each skipped entry adds 1, and each examined row subtracts `othersPerOwn`. */
+  /**
+   * The budget for copying, in units of the time that skipping one index entry takes. Skipping an entry of another key adds 1. Finding a row within the
+   * prefixes subtracts `othersPerOwn`, because the index then serves well as it is.
+   */
   #credit = 0;
 
   constructor(stretches: Stretches, search: Search) {
@@ -42,7 +45,7 @@ export class OwnEntries {
     return this.#state === 'whole' ? this.#copies!.get(index)! : index.texts;
   }
 
-  /** Wraps the walk so that it takes turns with copying. */
+  /** Wraps the walk through the index, so that it stops to copy some rows whenever `#credit` has grown large enough. */
   beside(walk: Walk): Walk {
     return (examine) => {
       let goesOn = true;
@@ -64,7 +67,7 @@ export class OwnEntries {
     return this.#credit >= turnEntries && this.#state === 'copying';
   }
 
-  /** Copies rows until the credit is used up, and returns whether the slice goes on. */
+  /** Copies rows until `#credit` is used up. Returns false if the query has to pause. */
   #takeTurn(): boolean {
     const { rows, format } = this.#search.parts;
     const reader = new DocumentReader(format);
@@ -82,12 +85,13 @@ export class OwnEntries {
     return goesOn;
   }
 
-  /** Adds a row's entries to the copies. Returns the cost, measured in skipped entries. */
+  /** Adds a row's index entries to the copies. Returns the work done, in the unit of `#credit`. */
   #copyRow(id: number, reader: DocumentReader): number {
     const entry = this.#search.parts.rows.valueOf(id);
     if (entry === undefined) return 1;
     const document = documentIn(reader, entry);
-    // Only the index knows whether the row lacked its schema when it was read.
+    // If the row's schema was missing when it was indexed, the index lists it as unindexed, and the copy must do the
+    // same. The row itself does not show that, so look in the index.
     const unindexed = reader.decodes ? sections.unindexed + uint32Text(id) : undefined;
     let cost = 0;
     let copiedBytes = 0;

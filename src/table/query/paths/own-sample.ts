@@ -14,22 +14,28 @@ const goldenPart = (Math.sqrt(5) - 1) / 2;
 /** Maps each index to the entries that a few rows of a private view have in it. */
 type Sample = Map<FieldIndex, string[]>;
 
-/** Returns a function that estimates the cost of each choice of indexes from the first rows of a private view. It reads the rows only when needed. */
+/**
+ * Returns a function that estimates what each candidate set of index ranges costs for a private view. The estimate uses
+ * only the view's first rows, which are read when a cost is first needed.
+ */
 export function ownCostsOf(search: Search): (choices: readonly Stretches[]) => number[] {
   const { view } = search.query;
   const sample: Sample = new Map();
   const costOf = (stretches: Stretches): number => {
     addTo(sample, stretches, search, keyWalk(search.parts.rows, view));
     let rows = countCovered(stretches, sample);
-    // Add a tie-breaker for a sample without matches: an index with more distinct values is likely to have fewer matches.
+    // Break ties, as when no sampled row falls into any range: an index with more distinct values is likely to have fewer matches.
     for (const index of indexesOf(stretches)) rows += 1 / (new Set(sample.get(index)).size + 1);
     return isSorted(stretches) ? rows / sortedFactor : rows;
   };
-  // A client's first records may lie anywhere, so a table of records has no sample.
+  // In a table of records, all choices cost the same. Sampling is too expensive there, because the client's first records may lie anywhere in the table.
   return (choices) => choices.map((each) => (view.recordKeys === undefined ? costOf(each) : 0));
 }
 
-/** Estimates how many entries the stretches have in the view. The sample is spread over all of the view's keys, because fields often rise with the key. */
+/**
+ * Estimates how many entries in these index ranges belong to the view's rows. It samples evenly across the view's keys,
+ * because field values often rise with the key, so the first rows would mislead.
+ */
 export function ownEntryCount(search: Search, stretches: Stretches): number {
   const { rows } = search.parts;
   const { prefixes } = search.query.view;
@@ -48,7 +54,7 @@ export function ownEntryCount(search: Search, stretches: Stretches): number {
   return (keys * countCovered(stretches, sample)) / Math.max(1, drawn);
 }
 
-/** Adds the first rows of the walk to the sample, for each index of the stretches that the sample does not have yet. */
+/** Extends the sample to those indexes in `stretches` that it lacks. For each, it stores the index entries of the first rows that `walk` visits. */
 function addTo(sample: Sample, stretches: Stretches, { parts: { rows, format } }: Search, walk: Walk): void {
   const lacking = indexesOf(stretches).filter((index) => !sample.has(index));
   if (lacking.length === 0) return;

@@ -57,7 +57,8 @@ export class PagingIndex implements Cache {
     }
     this.oldestUseMs = nowMs;
     this.#pages += 1;
-    // The index is opened only at exactly this count, so a dropped index is not built again until the client has paused.
+    // Build the index only when the count equals `pagesMin`, not when it is higher. A dropped index is thus not rebuilt
+    // until the count restarts, as after the client has paused.
     if (this.#pages === pagesMin) this.#open(field);
     return this.#index?.isBuilt ? this.#index : undefined;
   }
@@ -116,7 +117,7 @@ export class PagingIndex implements Cache {
     const reader = new DocumentReader(format);
     const documentOf = (entry: EntryCursor): Document | NoDocument => {
       const document = documentIn(reader, entry);
-      // A value that cannot be decoded now may be decoded later.
+      // Treat a value that cannot be decoded like one whose schema is missing, because decoding may succeed later. Every page then checks that row.
       return document === 'not JSON' && reader.decodes ? 'lacking' : document;
     };
     const budget = new WorkBudget(clock);

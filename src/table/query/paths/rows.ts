@@ -12,14 +12,14 @@ export const byKey: AccessPath = ({ parts: { rows }, query: { view, order, after
   return {
     cost: () => 2 * costs.triedRows * costs.jump,
     open: () => keyWalk(rows, view, after && Buffer.from(after.text, 'latin1'), isBeyondPage),
-    // The end of the page is far away if matches are rare.
+    // Until the page is full, extrapolate from the share of matches so far: the rarer they are, the more rows the page needs.
     expectedRows: (examined) => (best.bound === undefined ? (examined * limit) / (best.size + 1) : 0),
   };
 };
 
 /**
- * Scans all rows of the view. It walks by key if the view is a small part of the table. Otherwise it uses columns, or walks by id if there are none.
- * All three ways examine the same rows, so the choice reveals nothing about other rows to the client of a private view.
+ * Scans all rows of the view. If the view is a small part of the table, it goes through the view's keys. Otherwise it reads columns, or goes through all row
+ * ids if there are no columns. All three ways check the same rows, so the choice tells the client of a private view nothing about other rows.
  */
 export const throughAllRows: AccessPath = (search, costToBeat) => {
   const { rows, columns } = search.parts;
@@ -34,7 +34,7 @@ export const throughAllRows: AccessPath = (search, costToBeat) => {
   const scan = search.useColumns();
   if (costToBeat === Number.POSITIVE_INFINITY || search.hasColumns)
     return { cost: () => cost, open: () => (scan === undefined ? idWalk(rows) : search.walkCells(scan)) };
-  // The other path serves until the columns are built.
+  // Another plan is available, so leave this query to it, and build the columns in the background for later queries.
   columns?.build(scan?.used.map(({ path }) => path.name) ?? []);
   return undefined;
 };

@@ -11,23 +11,29 @@ export interface Stretch {
   readonly to: string;
   /** The number of the index's leading fields that the filter compares for equality. */
   readonly fixed: number;
-  /** If the entries are in the order of the query's first sort field, this is their common prefix. The field's sort text follows it. */
+  /**
+   * Set if the range's entries are in the order of the query's first sort field. It is the prefix that all of them
+   * share; the encoded value of the sort field comes right after it.
+   */
   readonly sortedAfter: string | undefined;
   /** Whether all rows in this index range match the filter. A row must still be tested if its value is not JSON or has changed since it was indexed. */
   readonly hasOnlyMatches: boolean;
-  /** Whether the first sort field is the index's last field, so that only the row's id follows its text. */
+  /** Whether the query's first sort field is the index's last field. In each entry, only the row's id then follows that field's value. */
   readonly endsWithSort: boolean;
 }
 
 /** A list of index ranges that together have an entry for every matching document. */
 export type Stretches = readonly Stretch[];
 
-/** Limits the combinations of values in several `$in`. The filters of an `$or` share this limit. */
+/** Limits how many index ranges a query gets by combining the values of several `$in` conditions. The branches of an `$or` share this limit. */
 const beginningsMax = 4_000;
 const entryBytes = 12;
 const unindexedEnd = successor(sections.unindexed);
 
-/** Returns the cheapest stretches for the query, or undefined if no index helps. `costsOf` rates the choices, by default by their sizes. */
+/**
+ * Chooses the cheapest set of index ranges that covers the query's matches. Returns undefined if no index helps.
+ * `costsOf` rates the candidate sets, by default by their sizes.
+ */
 export function stretchesOf(
   { filter, grouping, order, limit, isCount }: Query,
   format: Format,
@@ -59,8 +65,8 @@ export function stretchesOf(
 }
 
 /**
- * Narrows the ranges of a `$prefix` if the field has no times. For times, the ranges also cover the day before and the day after the prefix,
- * because a time may be in any zone. Plain text does not need those days.
+ * Tightens the index ranges of a `$prefix` condition if the field holds no times. By default, the ranges also cover the day before and the day after the
+ * prefix, because a time may be written in any zone.
  */
 function narrowed(condition: Condition, format: Format): Condition {
   const { path, rangesWithoutTimes: ranges } = condition;
@@ -78,7 +84,7 @@ export function indexesOf(stretches: Stretches): FieldIndex[] {
   return indexes;
 }
 
-/** Estimates the number of entries. */
+/** Estimates how many index entries the ranges contain. */
 export function entriesOf(stretches: Stretches): number {
   return stretches.reduce((sum, { index, from, to }) => sum + index.texts.bytesBetween(from, to), 1) / entryBytes;
 }
@@ -86,7 +92,8 @@ export function entriesOf(stretches: Stretches): number {
 function costsBySize(choices: readonly Stretches[], limit: number): number[] {
   const sizes = choices.map(entriesOf);
   const smallest = Math.min(...sizes);
-  // A sorted walk ends at the limit. The more of its entries match, the sooner it gets there.
+  // Ranges in the query's sort order cost less than their size, because reading stops once `limit` matches are found.
+  // The smallest choice serves as an estimate of the number of matches.
   return sizes.map((size, i) => (isSorted(choices[i]!) ? Math.min(size, (limit * size) / smallest) : size));
 }
 
@@ -98,7 +105,7 @@ function stretchesIn(
   combinationsMax: number,
 ): Stretches | undefined {
   let beginnings = [''];
-  // Only combinations of lists are limited here. The limits of a filter already bound each single list.
+  // Only the product of several lists of values is limited here. The filter's own limits already keep each single list short.
   const areTooMany = ({ length }: readonly unknown[]): boolean =>
     length > 1 && beginnings.length > 1 && length * beginnings.length > combinationsMax;
   let fixed = 0;
@@ -136,15 +143,16 @@ function stretchesIn(
   };
   const ranges = conditions.map((condition) => condition.ranges);
   add(sections.single, ranges.length === 0 ? undefined : ranges.reduce(intersection));
-  // Rows with arrays use only the first condition's ranges, because each condition may hold for a different item.
+  // For rows with arrays, use only the first condition's ranges instead of the intersection of all, because each
+  // condition may be met by a different item of the array.
   add(sections.several, ranges[0]);
   push(sections.unindexed, unindexedEnd, undefined, false);
   return stretches;
 }
 
 /**
- * Whether the stretches enforce every condition completely. Each condition must be the only one on one of the index's first `fixed` fields, or be in
- * `next`, the conditions on the following field.
+ * Whether the index ranges alone guarantee all conditions, so that rows need not be tested. A condition is guaranteed if it is the only one on one of the
+ * index's first `fixed` fields. It is also guaranteed if it is in `next`, the conditions on the index field after those.
  */
 function coversAllConditions(
   all: readonly Condition[],

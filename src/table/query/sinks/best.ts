@@ -2,9 +2,9 @@ import type { Place } from '../../../formats/query/order.ts';
 
 /** Keeps the ids and places of the first `limit` matches in the query's order. Matches may arrive in any order. */
 export class Best {
-  /** The place of the page's last entry. It is undefined until a further match is known to follow. */
+  /** The sort position of the page's last entry; matches that sort after it can be ignored. It is undefined until more than `limit` matches were found. */
   bound: Place | undefined;
-  /** The place of some match that follows the page. */
+  /** The sort position of a match that did not fit on the page. It is set together with `bound`. */
   beyond: Place | undefined;
   readonly #limit: number;
   readonly #after: Place | undefined;
@@ -21,7 +21,7 @@ export class Best {
     return this.#places.size;
   }
 
-  /** Whether the place may be on the page. */
+  /** Whether a match at this sort position can still be on the page: it is after the query's cursor, and not after `bound`. */
   admits({ text }: Place): boolean {
     return (this.bound === undefined || text <= this.bound.text) && (!this.#after || text > this.#after.text);
   }
@@ -33,7 +33,7 @@ export class Best {
     if (this.#places.size > (this.bound === undefined ? 1 : 2) * this.#limit) this.sorted();
   }
 
-  /** Removes a match. `bound` does not change, so the page may end up with fewer entries than the limit. */
+  /** Removes a match. Matches that were dropped earlier do not come back, so the page may end up with fewer entries than the limit. */
   remove(id: number): void {
     if (this.#places.delete(id)) this.#sorted = undefined;
   }

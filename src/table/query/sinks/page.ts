@@ -13,7 +13,7 @@ import { pageBytesMax, type QueryFacts, type QueryResult } from '../result.ts';
 import { Best } from './best.ts';
 import type { Keyed, Sink } from './sink.ts';
 
-/** The objects of a place take about this many bytes, in addition to its text. */
+/** The approximate memory that one match's sort position (`Place`) takes, besides its text. */
 const placeBytes = 120;
 
 /** Gives the key, the value and the size of a match. */
@@ -56,7 +56,8 @@ export class PageSink implements Sink<QueryResult> {
     const first = field?.textOf(document) ?? '';
     const isBeyond = bound !== undefined && (field?.isDescending ? first < bound.first : first > bound.first);
     const place = isBeyond ? undefined : order.placeOf(document, row.keyText, first);
-    // A private view validates even the matches beyond the page. Otherwise `notJson` would reveal the walk's order, which may depend on other clients' rows.
+    // For a private view, check that the row is JSON even if it does not get onto the page. Otherwise the count `notJson` would reveal the order in which
+    // rows were read, which may depend on other clients' rows.
     if (place === undefined || !this.best.admits(place)) return !view.isPrivate || isJson(document);
     return isJson(document) && this.#add(id, place);
   }

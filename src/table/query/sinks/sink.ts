@@ -15,20 +15,21 @@ export interface Sink<Result> {
   readonly paths: readonly Path[];
   /** Estimates the memory that the sink holds. */
   readonly bytes: number;
-  /** The best matches so far, which let a walk end early. Only the sink for a page has them. */
+  /** The matches that are on the page so far. With them, a query can stop reading once no further row can get onto the page. Counts and groups have none. */
   readonly best?: Best;
   /** Returns false if the key alone rules the row out. */
   wants?(entry: EntryCursor): boolean;
   /** Takes a row that has passed the filter. Returns false if the row turns out not to be JSON. */
   add(id: number, document: Document, row: Keyed): boolean;
   /**
-   * Adds a row whose index entry proves a match. `first` is its first sort field's text. Returns false if the sink needs the document to verify
-   * that it is JSON.
+   * Adds a row without decoding it, because its index entry proves that it matches. `first` is the row's encoded value of the first sort field. Returns false
+   * if the row may not be valid JSON; the caller must then decode it.
    */
   addIndexed?(id: number, row: EntryCursor, first: string, indexes: FieldIndexes): boolean;
   /**
-   * Adds the block's rows, whose cells have passed the filter. Rows that it cannot add from cells go to the front of `block.offsets`, and it returns
-   * their number. The caller examines those one by one. `only` is the row being examined, if the block has just that row.
+   * Adds a block of matching rows from their values cached in columns, without decoding them. Rows for which those
+   * values are not enough are moved to the front of `block.offsets`. Returns their number; the caller must read these
+   * rows one by one. If the block is a single row that the caller has at hand, `only` is that row.
    */
   addCells(scan: ColumnScan, block: Block, only?: Keyed): number;
   /** Removes a row that has changed. If a sink has this method, its result reflects the table at the end of the query, and otherwise at the beginning. */
