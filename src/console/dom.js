@@ -202,7 +202,7 @@ export function bytes(value) {
   return `${power === 0 || scaled >= 100 ? Math.round(scaled) : scaled.toFixed(1)} ${units[power]}`;
 }
 
-/** Formats a time in the largest unit that fits, such as 350 ms or 5 min. @param {number} ms */
+/** Formats a duration in one unit, such as 350 ms or 5 min. It uses days only from 48 hours on. @param {number} ms */
 export function duration(ms) {
   if (ms < 1000) return `${Math.round(ms)} ms`;
   if (ms < 60_000) return `${Math.floor(ms / 1000)} s`;

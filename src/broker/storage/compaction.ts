@@ -28,8 +28,8 @@ export interface CompactionJob {
   readonly producers: ProducerStates;
   readonly isStopping: () => boolean;
   /**
-   * Calls `swap`, which renames the new segment files into place, and replaces the segments `old` with its result. It is synchronous, so no reader sees a
-   * mix.
+   * Replaces the log's `old` segments with the compacted segments that `swap` returns. `swap` must rename the new files into place.
+   * The replacement is synchronous, so no reader sees it half done.
    */
   readonly replace: (old: readonly Segment[], swap: () => Swapped) => void;
   /** Tells the log that everything before `offset` has been compacted. */

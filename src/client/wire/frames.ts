@@ -83,7 +83,10 @@ export class FrameReader {
     return this.#body?.length ?? 0;
   }
 
-  /** The next complete frame, or undefined when it needs more bytes. Throws a `FrameError`, and cannot be used after that. */
+  /**
+   * Returns the next complete frame, or undefined if more bytes are needed.
+   * Throws a `FrameError` if the input is malformed or a frame is too large. Do not use this object after it has thrown.
+   */
   next(): Frame | undefined {
     for (;;) {
       if (this.#state === 'content') {

@@ -28,7 +28,7 @@ import type { Layout, Type } from './type.ts';
 
 /** One step of the field reader: it says how to read one Avro value, and which field receives it. If `field` is undefined, the value is only validated. */
 class Step {
-  /** How the value is read. `whole` stores the complete JSON of an array or object in the field. `unknown` leaves the row to the general decoder. */
+  /** How the value is read. `whole` stores the complete JSON of an array or object in the field. `unknown` leaves the row to the plain decoder. */
   readonly kind: Layout['kind'] | 'whole' | 'unknown';
   readonly type: Type;
   readonly field: Field | undefined;
@@ -91,7 +91,7 @@ function innerOf(step: Step): readonly Step[] {
 }
 
 /**
- * How many more values and JSON characters the current row may have. A row that exceeds either limit is left to the slower, general decoder, which
+ * How many more values and JSON characters the current row may have. A row that exceeds either limit is left to the slower plain decoder, which
  * might refuse it.
  */
 const left = { values: 0, jsonLength: 0 };
@@ -203,7 +203,7 @@ function readOther(step: Step, bytes: Buffer, start: number, end: number, level:
   return at;
 }
 
-/** Reads the blocks of items that make up an array or a map. Returns the position after them, or -1 if the general decoder must read the row. */
+/** Reads the blocks of items that make up an array or a map. Returns the position after them, or -1 if the plain decoder must read the row. */
 function readBlocks(item: readonly Step[], bytes: Buffer, start: number, end: number, level: number): number {
   for (let at = start; ; ) {
     at = afterVarint(bytes, at, end, true);

@@ -14,7 +14,7 @@ const nullJson = Buffer.from('null');
 /** Returns a field reader for the row in a Debezium value. The row is the member `after` of a change event, or else the value itself. */
 export function rowReader(root: Field, readerOf: ReaderOf): FieldReader | undefined {
   const columns = root.children;
-  // Debezium writes an unavailable hstore as an object with a member named `placeholderText`. Only the general decoder handles a path to that member.
+  // Debezium writes an unavailable hstore as an object with a member named `placeholderText`. Only the plain decoder handles a path to that member.
   if (columns === undefined || columns.some((column) => column.child(placeholderText))) return undefined;
   let first = eventReader(root, readerOf);
   let second = unwrappedReader(root, readerOf);

@@ -22,7 +22,7 @@ export const unchanged = (): boolean => true;
 
 /**
  * Returns a function that converts the fields under `root` to the form that queries compare. Call it after a JSON reader has filled the fields. It
- * returns false if it cannot convert the row, which the slower, general decoder must then read.
+ * returns false if it cannot convert the row, which the slower plain decoder must then read.
  */
 export function conversionOf(root: Field, rootType: JsonType | undefined): () => boolean {
   const stepsOf = (field: Field, type: JsonType | undefined): { field: Field; type: JsonType }[] => {

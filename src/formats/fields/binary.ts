@@ -1,7 +1,7 @@
 import { Field } from './field.ts';
 import { afterCharacter, scratch } from './scratch.ts';
 
-// Helpers for the field readers of Avro and Protobuf. A function that returns a position returns -1 if the general decoder must read the row instead.
+// Helpers for the field readers of Avro and Protobuf. A function that returns a position returns -1 if the plain decoder must read the row instead.
 
 /** A special field for values inside an array or object. A value that is assigned to this field is appended to `scratch` as JSON. */
 export const written = new Field('');

@@ -10,7 +10,7 @@ export interface Framing {
   readonly read: FieldReader | undefined;
 }
 
-/** A reader caches up to this many framings. Once the cache is full, values with any other framing are left to the slower, general decoder. */
+/** A reader caches up to this many framings. Once the cache is full, values with any other framing are left to the slower plain decoder. */
 const framingsMax = 64;
 
 /** Returns a field reader for values whose framing or header names their schema. `framingOf` returns undefined if that schema has not been fetched. */

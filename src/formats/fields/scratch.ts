@@ -3,7 +3,7 @@ const escapes: readonly string[] = Array.from({ length: 0x5d }, (_, code) =>
   JSON.stringify(String.fromCharCode(code)).slice(1, -1),
 );
 
-/** A shared buffer in which field readers write the JSON of decoded values. If a row overflows it, `RowFields` leaves that row to the general decoder. */
+/** A shared buffer in which field readers write the JSON of decoded values. If a row overflows it, `RowFields` leaves that row to the plain decoder. */
 class Scratch {
   readonly bytes = Buffer.alloc(64 * 1024);
   end = 0;

@@ -18,7 +18,10 @@ export function addTime(form: 'date' | 'local' | 'zoned', seconds: number, nanos
 
 const timeBytes = Buffer.alloc(40);
 
-/** Parses the time text in `bytes[start, end)`, and sets the field to its form for queries. Returns false if the text is not in a common ISO 8601 form. */
+/**
+ * Parses the time in `bytes[start, end)`, and stores it in `field` in the format that queries compare.
+ * Returns false if the text is not in a common ISO 8601 form.
+ */
 export function putTimeText(field: Field, bytes: Buffer, start: number, end: number): boolean {
   const length = writeIsoTime(bytes, start, end, timeBytes);
   if (length === 0) return false;

@@ -7,7 +7,7 @@ import { isFailure, noteMark, queriedRow } from './row-note.ts';
 
 /**
  * Returns a field reader for rows stored with `keep: rows`. Such a row has a note: a list of edits that turn its JSON into the form that queries
- * compare (see row-note.ts). The reader applies only the edits to wanted values. It leaves the row to the general decoder if an edit lies inside a
+ * compare (see row-note.ts). The reader applies only the edits to wanted values. It leaves the row to the plain decoder if an edit lies inside a
  * wanted value, or does anything other than convert a string.
  */
 export function notedReader(root: Field): FieldReader {

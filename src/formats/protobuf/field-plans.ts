@@ -13,8 +13,8 @@ export interface PlanOptions {
 }
 
 /**
- * Says how the fast field reader handles a type of message. For `plain`, it validates the message, but the general decoder must make the JSON. For
- * `unknown`, it leaves the whole row to the general decoder.
+ * Says how the fast field reader handles a type of message. For `plain`, it validates the message, but the plain decoder must make the JSON. For
+ * `unknown`, it leaves the whole row to the plain decoder.
  */
 type Form = 'members' | 'wrapper' | 'time' | 'decimal' | 'plain' | 'unknown';
 
@@ -22,7 +22,7 @@ export const wires = { varint: 0, fixed64: 1, delimited: 2, fixed32: 5 } as cons
 
 /**
  * The lowest and highest values that the fast field reader accepts in some well-known fields, by full name. A row with another value is left to the
- * general decoder, which may refuse the value or turn it into a long text.
+ * plain decoder, which may refuse the value or turn it into a long text.
  */
 const ranges: readonly (readonly [name: RegExp, min: number, max: number])[] = [
   [/^\.google\.protobuf\.Timestamp\.seconds$/, -62_135_596_800, 253_402_300_799],
@@ -49,7 +49,7 @@ export class Step {
   isMap = false;
   /**
    * Detects a field that occurs twice in a message. It is the bit for this field, or for its `oneof`, in the mask of fields seen, or 0 if repeats are
-   * not checked. A repeat leaves the row to the general decoder, since the second value would replace or extend the first.
+   * not checked. A repeat leaves the row to the plain decoder, since the second value would replace or extend the first.
    */
   bit = 0;
   /**
@@ -185,7 +185,7 @@ function stepOf(declared: Protobuf.Field, field: Field | undefined, { form, type
   if (resolvedType instanceof protobuf().Enum) {
     const { symbols, longest, hasOwnJson } = getOrAdd(knownEnums, resolvedType, () => enumOf(resolvedType));
     const isNull = field !== undefined && resolvedType.fullName === '.google.protobuf.NullValue';
-    // If the enum's first symbol is not number 0, the library's default differs from the one that our general decoder gives. So that decoder must read it.
+    // If the enum's first symbol is not number 0, the library's default differs from the one that our plain decoder gives. So that decoder must read it.
     const hasOddDefault = !declared.hasPresence && !repeated && !map && declared.typeDefault !== 0;
     step.symbols = symbols;
     step.jsonLength += longest;

@@ -30,7 +30,7 @@ const unknownSteps = ['int64', 'sfixed64', 'bytes', '', '', 'sfixed32', '', ''].
 const rowBytesMax = 2 * valuesMax;
 /** One byte of Protobuf decodes to at most this many characters of JSON. Field names and enum symbols count apart, in `Step.jsonLength`. */
 const jsonPerByteMax = 24;
-/** How much more JSON the current row may produce. A row over the limit is left to the slower, general decoder, which might refuse it. */
+/** How much more JSON the current row may produce. A row over the limit is left to the slower plain decoder, which might refuse it. */
 const left = { jsonLength: 0 };
 
 /** Returns a field reader for messages of this type, or undefined if the type needs the plain decoder. The bytes must not begin with message indexes. */
@@ -55,7 +55,7 @@ function readMessage(plan: Plan, bytes: Buffer, start: number, end: number, leve
   const view = viewOf(bytes);
   let bits = 0;
   let jsonLength = 0;
-  // The general decoder refuses non-empty, unframed bytes without any field to show, so this reader must not accept them. `shownId` is 0 until such a
+  // The plain decoder refuses non-empty, unframed bytes without any field to show, so this reader must not accept them. `shownId` is 0 until such a
   // field is seen.
   let shownId = level === 0 && start < end ? 0 : -1;
   for (let at = start; at < end; ) {
@@ -116,7 +116,7 @@ function readItems(step: Step, parent: Plan, bytes: Buffer, start: number, end: 
   }
   const json = plainJson(parent, bytes, start, at);
   if (json === undefined) return -1;
-  // Count the whole JSON as work, not only the wanted field, because the general decoder has also written the defaults of all other fields.
+  // Count the whole JSON as work, not only the wanted field, because the plain decoder has also written the defaults of all other fields.
   scratch.plainBytes += json.length;
   putJson(field, new Map(membersOf(json)).get(field.name)!);
   return at;
@@ -179,7 +179,7 @@ function fixedAt({ kind, wire, isUnsigned }: Step, view: DataView, at: number): 
   return view.getInt32(at + 4, true) * 4_294_967_296 + view.getUint32(at, true);
 }
 
-/** Reads a nested message into `field`, or only validates it if there is no field. Returns false if the general decoder must read the row. */
+/** Reads a nested message into `field`, or only validates it if there is no field. Returns false if the plain decoder must read the row. */
 function readInner(
   plan: Plan,
   field: Field | undefined,

@@ -57,7 +57,7 @@ type Decoded = Document | 'lacking' | undefined;
 const ownName = /^\$record(\.|$)/;
 const noFields = Buffer.from('{}');
 const nullJson = Buffer.from('null');
-/** The members of `$record` that `recordReader` can read. A query on any other member needs the slower, general decoder. */
+/** The members of `$record` that `recordReader` can read. A query on any other member needs the slower plain decoder. */
 const readMembers: readonly string[] = ['time', 'partition', 'offset', 'key', 'headers', 'headerValues'];
 /** The depth of `$record.value` within a row. */
 const levelsAbove = 2;
@@ -266,7 +266,7 @@ function recordReader(root: Field, keys: TableFormat, values: TableFormat): Fiel
   if (hasOthers || members.some(({ name }) => ownName.test(name))) return undefined;
   const [time, partition, offset, key, headers, headerValues] = readMembers.map((name) => own?.child(name));
   const readValue = members.length === 0 ? undefined : valueReader(root, members, values);
-  // Read the key even if only headers are wanted. The general decoder (`#keyAndHeaders`) fails for both if the key's schema is missing, and this
+  // Read the key even if only headers are wanted. The plain decoder (`#keyAndHeaders`) fails for both if the key's schema is missing, and this
   // reader must fail for the same rows.
   const readKey = (key ?? headers ?? headerValues) && keyReader(key ?? root.alias([]), keys);
   return (bytes, start, end, contentType) => {
@@ -292,7 +292,7 @@ function recordReader(root: Field, keys: TableFormat, values: TableFormat): Fiel
 
 /**
  * Returns a fast reader for the wanted fields (`members`) of a record's value. If the value itself has a member `$record`, it could pose as another
- * record. The reader then returns false, which leaves the row to the general decoder.
+ * record. The reader then returns false, which leaves the row to the plain decoder.
  */
 function valueReader(root: Field, members: readonly Field[], values: TableFormat): FieldReader {
   const impostor = new Field('$record');

@@ -14,8 +14,8 @@ export interface FollowerOptions extends TopicFinderOptions {
   /** Whether to create the topic again if somebody deletes it. Set this for a topic whose records can be lost without harm. */
   readonly recreates?: boolean;
   /**
-   * Says whether Kafka may delete the topic's old records. If this is absent, the topic must be compacted or a journal. A compacted topic is then read
-   * again from its beginning whenever Kafka deletes its oldest records.
+   * Says whether the follower accepts a topic from which Kafka deletes old records. Without this option, it accepts only a compacted topic or a journal.
+   * If the option is absent and a compacted topic loses its oldest records anyway, the follower reads the topic again from its beginning.
    */
   readonly retention?: RetentionRule;
   /** Called if the topic is unusable from the start. Without this callback, the follower waits until somebody fixes the topic. */

@@ -125,8 +125,8 @@ export class Changeover {
         const coming = usesOf(table, relation, (name) => this.#wanted.get(name));
         const needs = coming.map((use) => ({ ...use, parent: table, relation }));
         if (before.get(relation) === after.get(relation)) {
-          // The relation is unchanged, so its tables need not switch at the same moment.
-          // But if one of them is swapped, its switch must wait until the index that the relation needs is built for the new topic.
+          // The relation's definition is unchanged, so the tables that it links need not change over together.
+          // But a table that is moving to a new topic must first build the relation's index for that topic.
           for (const need of needs) if (isSwapped(need.table)) add({ names: [need.table], needs: [need] });
           continue;
         }

@@ -134,7 +134,7 @@ export class ReaderThreads implements Service {
     await once(probe, 'close');
   }
 
-  /** Builds the list of tables to send to a reader thread. It shares a table's store only if the table is not in `known`, which the thread has already. */
+  /** Builds the list of tables to send to a reader thread. `known` lists the tables that the thread already has. They are sent without their stores. */
   #tablesFor(thread: number, known: readonly Table[]): { tables: ThreadTables; ports: TransferListItem[] } {
     const { all } = this.#options.tables;
     const ports: TransferListItem[] = [];

@@ -71,9 +71,9 @@ function reciprocalOf(divisor: Value): Value | undefined {
 }
 
 /**
- * Shortens a numeric of any length to a DECIMAL that gives the same results when it is compared with numbers of `scale` places, or rounded to fewer.
- * The DECIMAL keeps `scale` places, plus one more that is nonzero if any nonzero digit was cut off.
- * If a number does not fit the DECIMAL, `beyond` gets the SQL of its text, and returns the SQL to use instead.
+ * Shortens a numeric of any length to a DECIMAL with `scale` + 1 decimal places. The last digit is 1 if any nonzero digit was cut off, and otherwise 0.
+ * So the DECIMAL compares like the original with any number that has `scale` places. It also rounds like the original to fewer than `scale` places.
+ * `beyond` builds the fallback SQL for numbers that do not fit the DECIMAL. Its argument is an SQL expression for the number as text.
  */
 export function cut(value: Value, scale: number, beyond = (text: string): string => text): Value {
   const type = decimalType({ precision: 38, scale: scale + 1 });

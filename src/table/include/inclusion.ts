@@ -66,9 +66,11 @@ export class Inclusion {
   /** The positions of the included tables. They are taken before any row is read, so that the rows include every write up to them. */
   readonly #positions: readonly (readonly number[])[];
   readonly #mismatches = new Map<Planned, Mismatch>();
-  /** These three fields count and describe the included rows of the current entry. */
+  /** The number of rows included in the current entry so far. */
   #rows = 0;
+  /** The characters of JSON included in the current entry so far. */
   #length = 0;
+  /** The paths of the current entry's included lists that were cut off at their limit. */
   #cut: string[] = [];
 
   constructor(includes: Includes, given?: Deadline, onRead?: ReadListener) {

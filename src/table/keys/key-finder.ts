@@ -175,7 +175,8 @@ export class KeyFinder implements Lookup {
     } else {
       if (consistency.level !== 'local') await reads.reach(consistency);
       const isBytesWrite = purpose !== 'read' && keys.every((key) => Buffer.isBuffer(key));
-      // A deletion has to know all spellings. It waits for the node to catch up, because programs that name a key by its bytes do not expect a refusal.
+      // To delete or change a row, the node must know all spellings of its key, so it must have caught up.
+      // Clients that send keys as raw bytes do not expect a `not_caught_up` error, so wait for the node instead of failing at once.
       if (isBytesWrite && purpose === 'change' && !replica.hasCaughtUp)
         await withDeadline(replica.caughtUp, readTimeoutMs, clock);
       if (!replica.hasCaughtUp) return this.#findEarly(keys, search);

@@ -90,8 +90,8 @@ export class RowScan extends Scan {
       if (next === undefined) break;
       await nextTurn();
       if (prefix === undefined) continue;
-      // Two searches for the next row take turns: one through all rows in value order, and one through the keys with the prefix. Either set may be huge,
-      // and this way the faster search decides.
+      // There are two ways to find the next row whose key has the prefix, and either can be slow. The loop above goes through all rows, sorted by
+      // decoded key. `search` goes through all keys that have the prefix. Run them in turns, and use the result of the one that finishes first.
       search ??= this.#firstFrom(next, prefix);
       const { done, value: first } = await search.next();
       if (!done) continue;

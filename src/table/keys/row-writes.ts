@@ -243,8 +243,8 @@ export abstract class RowWrites extends Keys {
   }
 
   /**
-   * Writes a tombstone for each distinct spelling, and returns their results. If the tombstones are conditional, one is not written if its spelling has had a
-   * new record since the look-up. Its result is then undefined.
+   * Writes a tombstone for each distinct spelling, and returns the result of each write. The writes may be conditional, and always are with `ifUnchanged`.
+   * A conditional write skips a spelling that has changed since it was looked up. The result for a skipped spelling is undefined.
    */
   #buryAll(
     spellings: readonly Spelled[],

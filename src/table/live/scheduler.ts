@@ -219,8 +219,8 @@ export class Scheduler {
   }
 
   /**
-   * Advances the clock `#sharedMs` and returns it. Call it just before a job begins and just before it ends: the difference is the
-   * busy time to charge to that job.
+   * Divides the event loop's busy time since the last call equally among the running jobs. Adds one job's share to a running total, and returns the total.
+   * Call this just before a job begins and just before it ends. The difference between the two totals is that job's busy time.
    */
   #shareBusyTime(): number {
     const busyMs = this.#busyMs();

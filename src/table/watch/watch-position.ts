@@ -13,7 +13,10 @@ export interface WatchPosition {
    * earlier records. Undefined means 0 for all partitions.
    */
   readonly starts?: readonly number[] | undefined;
-  /** The progress of a walk, which sends the watcher all keys in order. While it is set, `seen` applies only to the keys up to `walk.after`. */
+  /**
+   * Set during a *walk*, in which the node goes through the keys in order and sends them to the watcher.
+   * Until the walk ends, the offsets in `seen` describe only the keys that it has passed, up to `walk.after`.
+   */
   readonly walk?: Walk | undefined;
 }
 

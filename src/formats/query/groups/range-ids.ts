@@ -16,7 +16,7 @@ const rangeBytes = 64;
 export class RangeIds {
   /** A look-up table from values to ranges. Each slot covers a short interval of values, and holds its range's id plus 1, or 0 if that is not known. */
   slots = new Int32Array(0);
-  /** The number or time at which the first slot begins. */
+  /** The lowest number or time that the look-up table `slots` covers. */
   base = 0;
   readonly slotsPerPoint: number;
   readonly #ranges: Ranges;
