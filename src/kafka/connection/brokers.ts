@@ -77,8 +77,9 @@ export class Brokers {
   /** Brokers that did not answer, by address, with the time until which they are asked last. */
   readonly #avoided = new Map<string, number>();
   readonly #stopRenewing: (() => void) | undefined;
-  /** The addresses at which the last login worked. */
-  readonly #loggedIn = new Set<string>();
+  /** For each address at which the login works, the number of the latest attempt that succeeded. */
+  readonly #loggedIn = new Map<string, number>();
+  #loginAttempts = 0;
   #isClosed = false;
 
   constructor({ connection, isReadOnly, clock, logger }: BrokersOptions) {
@@ -349,10 +350,11 @@ export class Brokers {
     }
     const opening = BrokerConnection.open(address, this.#connectionOptions);
     this.#connections.set(key, opening);
+    const [name, attempt] = [hostPort(address), ++this.#loginAttempts];
     try {
       const connection = await opening;
-      this.#loggedIn.add(hostPort(address));
-      this.#logger.debug(`connected to Kafka at ${hostPort(address)}`);
+      this.#loggedIn.set(name, Math.max(attempt, this.#loggedIn.get(name) ?? 0));
+      this.#logger.debug(`connected to Kafka at ${name}`);
       if (!this.#isClosed) return connection;
       connection.close();
       throw closed();
@@ -360,7 +362,9 @@ export class Brokers {
       if (this.#connections.get(key) === opening) this.#connections.delete(key);
       // Log a refused login here, because callers log only the first cause of an outage, which is often a closed connection.
       const isRefused = error instanceof WireClientError && error.kind === 'login-refused';
-      if (isRefused && this.#loggedIn.delete(hostPort(address))) {
+      // An attempt with an old password may be refused after a later attempt with the new one has worked. That is no fault.
+      if (isRefused && attempt > (this.#loggedIn.get(name) ?? attempt)) {
+        this.#loggedIn.delete(name);
         this.#logger.error(
           `the login to Kafka no longer works: ${error.message}; check the password and the certificates`,
         );
