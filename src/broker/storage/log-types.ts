@@ -24,7 +24,7 @@ export type FlushPolicy = 'none' | 'acks-all' | { readonly intervalMs: number };
 
 export interface AppendOptions {
   readonly leaderEpoch: number;
-  /** Who wrote the batch. A coordinator's batch has no sequence numbers and its records are not validated, but its size and CRC are checked. */
+  /** The writer of the batch. A coordinator's batch has no sequence numbers and its records are not validated, but its size and CRC are checked. */
   readonly origin: 'client' | 'coordinator';
 }
 

@@ -98,7 +98,7 @@ export async function findHeader(start: string, options: RowOptions): Promise<He
     const names = isDumpHeader(cells) ? cells.map((cell) => headingOf(cell).name) : cells;
     return keys.every((key) => indexOfColumn(names, key) >= 0);
   });
-  // Of the lines that name the key columns, prefer one with several cells. A line with only the key column's name may be a title above the header.
+  // If several lines name the key columns, prefer one with several cells. A line with only the key column's name may be a title above the header.
   const header = matches.find(({ cells }) => cells.length > 1 || isDumpHeader(cells)) ?? matches[0];
   if (header !== undefined) {
     // Reject this line as the header if the two lines above it have at least as many cells. It is then a row of data that contains the column's name by

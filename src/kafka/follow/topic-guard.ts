@@ -12,7 +12,7 @@ export interface Witness {
   readonly offset: number;
 }
 
-/** What the node knows about the topic that it has read into memory. */
+/** Describes the topic that the node has read into memory. */
 export interface KnownTopic {
   readonly topic: TopicDescription;
   readonly positions: readonly number[];
@@ -21,7 +21,7 @@ export interface KnownTopic {
   readonly witnesses: readonly (Witness | undefined)[];
 }
 
-/** What Kafka now reports about the topic of that name, which may have been recreated. */
+/** Describes the topic as Kafka reports it now. It may have been recreated since the node read it. */
 export interface FoundTopic {
   readonly description: TopicDescription | undefined;
   readonly ends: readonly PartitionEnds[];
@@ -36,7 +36,7 @@ export type Verdict =
   /** Only a person can fix the topic. */
   | { readonly kind: 'refuse'; readonly reason: string };
 
-/** What a reader requires of its topic. By default, the topic must be compacted, and Kafka must not delete its oldest records. */
+/** A reader's requirements for its topic. By default, the topic must be compacted, and Kafka must not delete its oldest records. */
 export interface TopicNeeds {
   /** Whether the topic must be a journal, which keeps all its records. */
   readonly isJournal?: boolean | undefined;

@@ -76,7 +76,7 @@ export const ownSettings: ReadonlyMap<string, OwnSetting> = new Map<string, OwnS
   ['transaction_isolation', isolation],
   ['default_transaction_isolation', isolation],
   // A client may turn these two settings off, because some drivers ask for READ WRITE although they only read.
-  // That does not enable writes: they are still refused, as if the client lacked the right.
+  // Turning them off does not enable writes. Writes are still refused, as if the client lacked the right.
   ['default_transaction_read_only', { initial: 'on', read: onOrOff }],
   ['transaction_read_only', { initial: 'on', read: onOrOff }],
 ]);

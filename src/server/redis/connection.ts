@@ -140,7 +140,7 @@ export class Connection implements Session {
     // If the client's login is no longer valid, it must get no more invalidations. Close the connection, which also makes the client drop its cache.
     if (this.tracking !== undefined && !this.#isEnding && access?.knows(this.#credentials) === false) this.drain();
     // Use the socket's own timeout for a client that stops reading, because it counts progress on a large reply as activity.
-    // That timeout slows every read and write, so it is enabled only while output is waiting.
+    // The socket's timeout slows every read and write, so it is enabled only while output is waiting.
     const timeoutMs = socket.writableLength > 0 ? messageTimeoutMs : 0;
     if ((socket.timeout ?? 0) !== timeoutMs) socket.setTimeout(timeoutMs);
     if (isOver(this.#endedMs, lingerMs) && socket.writableLength === 0) socket.destroy();

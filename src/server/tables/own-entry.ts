@@ -129,7 +129,7 @@ export class OwnEntry {
       from === undefined ? topics.has(topic) : maySwap && (topics.has(topic) || topics.has(from)),
     );
     // If a node of this cluster still serves another topic, this cluster has probably not finished a swap to the wanted topic.
-    // So a record that names the wanted topic with no swap under way is chosen only if no other record fits.
+    // For this reason, a record that names the wanted topic with no swap under way is chosen only if no other record fits.
     const likely = fitting.filter(({ topic, from }) => topics.size === 1 || from !== undefined || topic !== wanted);
     return likely.at(-1) ?? fitting.at(-1);
   }

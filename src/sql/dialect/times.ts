@@ -64,7 +64,7 @@ const truncate: Native = (call) => {
     if (call.type === 'timestamp') return start(time);
     if (zone === 'UTC' || /^(day|week|month|quarter|year)$/.test(unit)) return instantOf(zone, start(time));
     // For units up to an hour, subtract the time since the start of the unit from the instant, instead of converting the truncated local time back.
-    // That keeps the UTC offset, even in the hour that repeats when the clocks go back.
+    // The subtraction keeps the UTC offset, even in the hour that repeats when the clocks go back.
     const passed = bindSql(time, (sql) => `epoch_us(${sql}) - epoch_us(${start(sql)})`);
     return `make_timestamptz(epoch_us(${instant}) - ${passed})`;
   };

@@ -60,7 +60,7 @@ export class Translation {
     this.session = run.session;
     this.hasWholeRow = hasWholeRow(run.tree);
     // If a statement uses a whole row as a value, as in `select t from t`, we read the row's column names from PostgreSQL's query tree.
-    // That tree prints line breaks as spaces, so a column name with a line break would come out wrong.
+    // The query tree prints line breaks as spaces, so a column name with a line break would come out wrong.
     if (this.hasWholeRow && run.tables.some(({ columns }) => columns.some(({ name }) => name.includes('\n'))))
       throw unsupported('A whole row beside a column with a line break in its name', 'Name the columns of the row.');
     this.#remembered = run.remembered;

@@ -15,7 +15,7 @@ const exclusions = { 'exclude current row': 0x8000, 'exclude group': 0x10000, 'e
 export interface Window {
   /** The SQL of the window's PARTITION BY and ORDER BY clauses. */
   readonly rows: string;
-  /** The same PARTITION BY and ORDER BY as in `rows`, with extra sort keys so that ties keep their input order. */
+  /** The window's PARTITION BY and ORDER BY clauses, with extra sort keys so that ties keep their input order. */
   readonly stableRows: string;
   readonly frame: string;
 }

@@ -14,7 +14,7 @@ export interface Relation {
   readonly location: number;
 }
 
-/** What the parser alone can tell about a read-only statement, without the catalogue. It decides whether PGlite or DuckDB runs the statement. */
+/** The facts that the parser finds in a read-only statement, without the catalogue. They decide whether PGlite or DuckDB runs the statement. */
 export interface Route {
   /** The statement, with `shortName` in place of long table names. Padding keeps all positions unchanged. */
   readonly text: string;

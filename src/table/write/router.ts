@@ -232,7 +232,7 @@ export class Router {
       const withValues = !call.operation.isBlind?.(call.args);
       const asked = holders.elsewhere(call.keys, { withValues, positions: agreement.active?.markers });
       // The fetches from other nodes may end in any order, so each call also waits for the fetches of earlier calls.
-      // That keeps the writes of one key in order.
+      // This wait keeps the writes of one key in order.
       const inTurn = Promise.allSettled([this.#asking.get(partition), asked]).then(() => {});
       this.#asking.set(partition, inTurn);
       elsewhere = await inTurn.then(() => asked);
