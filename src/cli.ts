@@ -25,7 +25,7 @@ function interrupted(): AbortSignal {
 
 try {
   const words = withDefault(process.argv.slice(2));
-  // The other commands are imported only when needed, because loading their second Kafka client takes longer than getting a value.
+  // These commands do not use kafkajs. The others are imported only when needed, because loading kafkajs takes longer than a whole `bitacora get`.
   const lightCommands = [startCommand, brokerCommand, ...dataCommands];
   const isLightCommand = lightCommands.some(({ path }) => path[0] === words[0]);
   const code = await dispatch(isLightCommand ? lightCommands : (await import('./cli/commands.ts')).commands, words, {

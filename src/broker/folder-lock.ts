@@ -34,16 +34,17 @@ interface Owner {
 }
 
 /**
- * A lock file that prevents two brokers from using the same folder. Node.js has no system file locks, so the file names its owner, and a killed
- * owner is recognized by its process id and start time.
+ * A lock file that prevents two brokers from using the same folder. Node.js has no system file locks, so the file names its owner: a host, a process id, the
+ * process's start time, and a random token. The id and the start time show whether the owner has been killed.
  *
- * If several brokers start together on a folder that is free, or whose owner is dead, exactly one gets the lock. A broker writes the file under
- * another name and then hard-links it to `.lock`, which fails if a lock exists. To remove a dead owner's lock, a broker first links the lock to
- * a name that contains that owner's token. It then checks that the lock still names the dead owner. This way, no broker removes the lock of the
- * next owner.
+ * If several brokers start together on a folder that is free, or whose owner is dead, exactly one gets the lock. A broker writes the file under another name
+ * and then hard-links it to `.lock`, which fails if a lock exists.
  *
- * An owner in this process always counts as alive, because threads cannot be checked. A caller that has seen such an owner end can take over the
- * lock by passing the same token.
+ * To remove a dead owner's lock, a broker first links `.lock` to `.lock.TOKEN.dead`, with the dead owner's token. Only one broker at a time can create that
+ * link. That broker deletes `.lock` only if the file still names the dead owner, so it never deletes the lock of the next owner.
+ *
+ * An owner in this process always counts as alive, because threads cannot be checked. A caller that has seen such an owner end can take over the lock by
+ * passing the same token.
  */
 export class FolderLock {
   readonly #path: string;
@@ -93,8 +94,8 @@ export class FolderLock {
   }
 
   async #touch(clock: Clock): Promise<void> {
-    // Never set the file's time to before the lock was taken, even if the clock was set back. Other brokers would conclude that the lock is older than
-    // this process, and so that its owner is dead.
+    // Never set the file's time to before the lock was taken, even if the clock was set back. If the file looked older than this process, other brokers could
+    // conclude that the owner has died and that this process has only reused its process id.
     const now = new Date(Math.max(clock.nowMs(), this.#takenAtMs));
     if (await this.#isOurs()) await utimes(this.#path, now, now);
   }
@@ -162,14 +163,16 @@ async function isBeingCreated(path: string): Promise<boolean> {
 async function removeDeadLock(path: string, dead: Owner | undefined): Promise<boolean> {
   const claimPath = `${path}.${dead?.token ?? 'unreadable'}.dead`;
   if (!(await tryLink(path, claimPath))) {
-    // The file at `claimPath` shows that another broker is already removing the lock. If that file is old, the broker was killed, so delete the file.
+    // `claimPath` is a link to the lock, by which one broker claims the right to delete the lock. If it exists, another broker is already at work. If it is
+    // old, that broker was killed, so delete the claim.
     const { ctimeMs } = await stat(claimPath).catch(() => ({ ctimeMs: Number.POSITIVE_INFINITY }));
     if (Date.now() - ctimeMs > lockRemovalMaxMs) await rm(claimPath, { force: true });
     return false;
   }
   const namesDeadOwner = async (file: string) => (await ownerOf(file))?.token === dead?.token;
-  // Check that the lock is still the dead owner's before deleting it. Check the lock file itself too, because without hard links `claimPath` is only a
-  // copy, which may have been made while a new owner was still writing its lock.
+  // This broker has linked the lock to `claimPath`, so no other broker is deleting the lock. But a new owner may have replaced the dead one before that, so
+  // check whom the link names. On a file system without hard links, `claimPath` is only a copy, possibly of a lock that a new owner was still writing. So check
+  // the lock file itself too.
   const isSame = (await namesDeadOwner(claimPath)) && !(await isBeingCreated(path)) && (await namesDeadOwner(path));
   if (isSame) await rm(path, { force: true });
   await rm(claimPath, { force: true });

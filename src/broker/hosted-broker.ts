@@ -65,7 +65,10 @@ export function prepareThread(): void {
     });
 }
 
-/** Ends the spare thread. Call this if another program's broker has taken the port meanwhile. */
+/**
+ * Ends the thread that `prepareThread` started in advance for a broker. Call this if no broker will be started after all, because another program's broker has
+ * taken the port.
+ */
 export function discardThread(): void {
   void spare?.terminate();
   spare = undefined;
@@ -121,7 +124,7 @@ export class HostedBroker implements Service {
     this.#stopped.abort();
     const worker = this.#worker;
     if (worker === undefined) return;
-    // A broker that is still starting handles the stop message once its start has finished.
+    // Tell the thread to stop, and wait for its exit. This also works while the broker is starting: it handles the message once its start has finished.
     const ended = new Promise<void>((resolve) => worker.once('exit', () => resolve()));
     this.#send({ kind: 'stop' });
     const cancel = this.#options.clock.after(stopTimeoutMs, () => void worker.terminate());

@@ -16,7 +16,7 @@ export interface LocalBrokerOptions {
 }
 
 const dialTimeoutMs = 1_000;
-/** How long to wait for the broker of another node, which may have locked the folder and still be recovering. */
+/** How long to wait for another node's broker to open its port. That broker may have locked the folder and still be recovering its files. */
 const otherStartsWithinMs = 15_000;
 const lookAgainEveryMs = 200;
 
@@ -56,7 +56,7 @@ export class LocalBroker implements Service {
     logger.info(`this node uses the Kafka broker that already runs at localhost:${port}, with its topics; ${own}`);
   }
 
-  /** Stops waiting for another node's broker. */
+  /** Called when this node begins to shut down. If `run` is still waiting for another node's broker to open the shared port, it stops waiting. */
   retire(): void {
     this.#isRetired = true;
   }

@@ -117,8 +117,9 @@ function indexWarning({ name, indexes }: TableSettings, view: NamedView): string
 }
 
 /**
- * Returns warnings about the access file. If issuers are configured, a mistake in the file throws a `FatalError`. The file may be missing, because the
- * check may run on another machine than the node.
+ * Checks the access file and returns warnings about it. A mistake in the file throws a `FatalError` if JWT issuers are configured. Without issuers it is only a
+ * warning, because earlier releases accepted such a configuration. A missing file is a warning too, because this command may run on another machine than the
+ * node.
  */
 function accessWarnings({ accessFile: path, issuers = [], tables }: Config): string[] {
   if (path === undefined) return [];

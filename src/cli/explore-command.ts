@@ -126,8 +126,9 @@ export function readerSetUp(values: ValuesOf<typeof readerOptions>, { environmen
 }
 
 /**
- * Returns the command's options, including its positional argument `kafka`. That argument counts as --kafka-config-file if it names a file, and as
- * --broker-list otherwise. The other flags are read from `context.environment`, which has their values as variables.
+ * Returns the values of the `known` options, with the positional argument `kafka` applied. That argument counts as --kafka-config-file if it names a file, and
+ * as --broker-list otherwise. The command's flags are not parsed again: `dispatch` has already copied them into `context.environment`. `sources` says where
+ * each option was set, so that a flag that conflicts with `kafka` can be refused.
  */
 export function readWith<O extends Options>(
   known: O,

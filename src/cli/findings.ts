@@ -8,9 +8,12 @@ export interface NodeState {
   readonly address?: string;
   /** The health that the node reports, or the reason why there is no report, such as "does not respond". */
   readonly health: Health | string;
-  /** How long ago the node announced itself in Kafka, or undefined if it did not. */
+  /** The age of the node's latest heartbeat in Kafka, or undefined if none was found. */
   readonly heardMs: number | undefined;
-  /** The name of the node's cluster, which by default is the first topic of KAFKA_TOPIC. It is absent if the node did not announce itself. */
+  /**
+   * The name of the node's cluster, taken from the topic `NAME-members` that has the node's heartbeat. By default, a cluster is named after the first topic of
+   * KAFKA_TOPIC. It is absent if no heartbeat was found.
+   */
   readonly firstTopic?: string | undefined;
   /** The node's tables. They are absent if the node does not list them. */
   readonly served?: readonly NodeTable[];

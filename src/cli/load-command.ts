@@ -154,8 +154,8 @@ async function check(
 }
 
 /**
- * Writes the rows, and then deletes the `stale` keys. Last, it rewrites the rows whose keys are in `hidden`, because a deleted key may be another
- * spelling of such a key, and its tombstone would hide the row.
+ * Writes the rows, deletes the `stale` keys, and then writes the rows with the `hidden` keys again. `hidden` has the file's keys of which a stale key may be
+ * another spelling, such as `1` when `1.0` is deleted. Nodes may take that deletion for a deletion of the new row, so the row must be written after it.
  */
 async function write(
   file: RowFile,

@@ -36,7 +36,10 @@ export class Call {
   refusals = 0;
   /** How often the call was sent again because the session had to be restarted. */
   restarts = 0;
-  /** How many topic changes the session had seen when the call was last queued. If the call fails, positions that changed topic later are not reset. */
+  /**
+   * The value of `SessionPositions.topicChanges` when the call was last queued. If a node refuses the positions that the call carries, the session resets them.
+   * This count lets it keep the positions that have moved to another topic since the call was queued.
+   */
   topicChanges = 0;
   /** The connection on which the call was last sent, and its serial there. */
   sent: { readonly node: { forget(call: Call): void }; readonly serial: number } | undefined;

@@ -70,7 +70,7 @@ export class Failover {
     return names.join(', ');
   }
 
-  /** Whether every address leads to an HTTP server. Retrying cannot help then. */
+  /** Whether every address leads to an HTTP port by mistake. This client speaks Avro, so retrying cannot help. */
   get isMisconfigured(): boolean {
     return this.#httpPorts.size === this.#options.nodes.length;
   }

@@ -9,7 +9,7 @@ interface SeenPosition {
   position: number;
   /** The position's topic, or '' if the topic has the table's name. */
   topic: string;
-  /** When this position last switched to another topic, measured by the counter `SessionPositions.topicChanges`. It is 0 if it never did. */
+  /** The value that `SessionPositions.topicChanges` got when `topic` last changed, as it does after a swap. It is 0 if `topic` has never changed. */
   since: number;
 }
 
@@ -20,7 +20,7 @@ export class SessionPositions {
   #hasOverflowed = false;
   #topicChanges = 0;
 
-  /** Counts how often a position has moved to another topic. */
+  /** Counts how often the topic of a partition's position has changed, as it does after a swap. */
   get topicChanges(): number {
     return this.#topicChanges;
   }
@@ -49,10 +49,11 @@ export class SessionPositions {
   restart(ends: readonly PositionData[], topicChanges: number): void {
     for (const { partition, position, topic } of ends) {
       const known = this.#byPartition.get(partition);
-      // Keep a position that has switched to another topic since the refused call was sent. The node did not refuse that one, and it may be newer than
-      // `ends`.
+      // Reset only the positions that the node has refused. If a partition's topic has changed since the refused read was sent, its position comes from another
+      // response. That position may be newer than the end that the node reported, so keep it.
       if (known === undefined || known.since > topicChanges) continue;
-      // Reset the position to the partition's end. Resetting it to 0 would let later reads miss the client's own latest writes.
+      // `position` is the partition's end, as the node reports it. If the topic has changed, continue from that end. Otherwise, lower the known position to the
+      // end. A reset to 0 would let later reads miss the client's own latest writes.
       if (known.topic !== (topic ?? '')) this.#move(known, Math.max(0, position), topic);
       else known.position = Math.max(0, Math.min(known.position, position));
     }
@@ -113,15 +114,19 @@ export class WriteOrder {
     return this.#left.size > 0 && names.some((name) => this.#left.has(name));
   }
 
-  /** Records that the client has switched away from the node that got this write. Later writes of the same keys must now wait for it. */
+  /**
+   * Records that the client has switched to another node while this write is still unanswered. Later writes of the same keys must now wait until this write has
+   * ended, so that they cannot overtake it.
+   */
   leave(ticket: Ticket): void {
     ticket.isLeft = true;
     for (const name of ticket.names) this.#left.set(name, (this.#left.get(name) ?? 0) + 1);
   }
 
   /**
-   * Stops this write from blocking later writes of its keys. Call it when the write has finished, or the old node has refused it. Returns true if it was
-   * blocking its keys, so that the caller can send the writes that waited.
+   * Undoes `leave`. After a failover, a write that is unanswered at the previous node holds back later writes of its keys. Call this when the write has ended,
+   * or is queued again because that node has refused it. Returns true if the write was holding back its keys, so that the caller can send the writes that
+   * waited.
    */
   rejoin(ticket: Ticket): boolean {
     if (!ticket.isLeft) return false;

@@ -23,7 +23,10 @@ export interface ConnectOptions {
 export interface Version {
   readonly partition: number;
   readonly offset: number;
-  /** The topic that holds the record. It belongs to the version, like `partition` and `offset`. It is left out if the topic has the table's name. */
+  /**
+   * The topic that holds the record, or absent if the topic has the table's name. A table's topic can change, so `partition` and `offset` identify a version
+   * only together with the topic.
+   */
   readonly topic?: string;
   readonly timestampMs: number;
   readonly expiresAtMs: number | undefined;
@@ -131,7 +134,10 @@ export interface ManyWriteOptions extends Pick<WriteOptions, 'wait'> {
 export interface Written {
   readonly partition: number;
   readonly offset: number;
-  /** The topic that holds the record. It belongs to the version, like `partition` and `offset`. It is left out if the topic has the table's name. */
+  /**
+   * The topic that holds the record, or absent if the topic has the table's name. A table's topic can change, so `partition` and `offset` identify a version
+   * only together with the topic.
+   */
   readonly topic?: string;
   readonly timestampMs: number;
   /** Whether reads at the node see the write already. */

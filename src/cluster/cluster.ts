@@ -54,7 +54,10 @@ export interface Standing {
   readonly topic: string;
   /** The topic that the node is going to switch to. */
   readonly next: string | undefined;
-  /** Whether the node is reachable and accepts writes to the table. It is false for a node that is too old to stop its writes for a swap. */
+  /**
+   * Whether the node is reachable and accepts writes to the table. A swap waits until such nodes have stopped writing to the old topic. It is false for a node
+   * of an old release that knows no swaps, because a swap would wait for that node forever.
+   */
   readonly takesWrites: boolean;
 }
 
@@ -63,7 +66,7 @@ const askedMax = 8;
 
 const noticeMarginMs = 500;
 
-/** How long a node waits for the registry to list the others, before it goes on without them. */
+/** How long a starting node waits for the first list of members from the heartbeat topic or ZooKeeper, before it goes on without the other nodes. */
 const listedWithinMs = 3_000;
 const listedLookEveryMs = 10;
 
@@ -71,7 +74,7 @@ const clocksDifferMsMax = 60_000;
 
 const registries = { topic: 'a topic of heartbeats', zookeeper: 'ZooKeeper', list: 'the list in PEERS' } as const;
 
-/** Tracks the other nodes. A registry lists them, and this node checks their health itself over HTTP. */
+/** Tracks the other nodes. Their ids come from the heartbeat topic, ZooKeeper or PEERS, and this node checks their health itself over HTTP. */
 export class Cluster implements Service, Peers {
   readonly name = 'cluster';
   readonly timeoutMs: number;
@@ -93,8 +96,8 @@ export class Cluster implements Service, Peers {
   readonly #holders = new Map<string, readonly Peer[]>();
   #isRunning = false;
   /**
-   * Whether this node has already waited for the registry's list of members. It waits only once, so that an unavailable registry does not delay later
-   * writes.
+   * Whether `askAll` has already waited for the first list of members from the heartbeat topic or ZooKeeper. It waits only once, so that an outage of that
+   * service does not delay every later call, and the writes that depend on it.
    */
   #hasWaitedForList = false;
   #saidFull = false;
@@ -123,7 +126,7 @@ export class Cluster implements Service, Peers {
     await membership.join(self);
   }
 
-  /** Leaves the registry, so that peers stop asking this node before it stops responding. This node can still ask them. */
+  /** Removes this node from the list of members, so that peers stop asking this node before it stops responding. This node can still ask them. */
   async drain(): Promise<void> {
     await this.#options.membership.withdraw();
   }
@@ -264,7 +267,7 @@ export class Cluster implements Service, Peers {
     await Promise.all([...this.#peers.values()].map((peer) => peer.checkAnew()));
   }
 
-  /** Whether the registry refuses this node, so that others do not find it. */
+  /** Whether the membership service, such as the heartbeat topic, refuses this node, so that other nodes do not find it. */
   get isUnlisted(): boolean {
     return this.#options.membership.refusal !== undefined;
   }

@@ -170,7 +170,8 @@ export function parseOutcomes(raw: RawAnswer, request: OwnerCall): readonly Call
   const { partition, calls } = request;
   const { status, headers, body } = raw;
   if (status !== 200) {
-    // With these errors, the node has written nothing: it has another secret, does not serve the table, or is shutting down.
+    // A node's error response other than 500 and 504 means that it has written nothing: it has another secret, does not serve the table, or is shutting down.
+    // After any other failure, the outcome is unknown.
     const isRefusal = headers['content-type'] === 'application/problem+json' && status !== 500 && status !== 504;
     return isRefusal ? 'unsent' : noOutcomes(request);
   }

@@ -10,7 +10,10 @@ import {
   topicIn,
 } from '../table/peers.ts';
 
-/** The length limit of a row's note, which is the metadata of a table with `keep: rows`. The note is sent as a header, and must leave room for the others. */
+/**
+ * The length limit of a row's note, in which a table with `keep: rows` records how queries compare the row's fields. The note is sent as a header, and must
+ * leave room for the other headers.
+ */
 const noteLengthMax = 32 * 1024;
 
 /** Returns the HTTP header lines for the result of a read: its partition and position, and the value's version. */
@@ -35,8 +38,9 @@ export function answerFields(peeked: Peeked): string {
 }
 
 /**
- * Returns the header line with the metadata that a table with `keep: rows` stores for a row, or an empty string if there is none. Throws if the metadata
- * is too long, because the peer would compare the row wrongly if it were truncated.
+ * Returns the header line with a row's note, or an empty string if the row has none. A table with `keep: rows` stores such a note to record which fields
+ * queries compare as numbers or times, or why the record could not be decoded. Throws if the note is too long, because a truncated note would make the peer's
+ * queries compare the row wrongly.
  */
 function noteField(stored: string | undefined): string {
   if (!isNote(stored)) return '';

@@ -53,11 +53,17 @@ type Lane = 'health' | 'lookups' | 'batches' | 'writes' | 'scans' | 'queries';
 const lookupKeysMax = 8;
 export const healthEveryMs = 2_000;
 const healthTimeoutMsMin = 1_000;
-/** The shortest pause between one health check and an early one. It keeps many waiting requests from flooding the peer with checks. */
+/**
+ * The shortest pause after a health check before `checkEarly` starts another. Requests that wait for a peer call `checkEarly`, and many of them would otherwise
+ * flood the peer with checks.
+ */
 const healthPauseMsMin = 100;
 /** Extra time to receive an error that the peer sends at the deadline, such as `write_outcome_unknown` or `query_too_slow`. */
 const answerGraceMs = 1_000;
-/** The lowest size limit for the response to a look-up. Even if values must be smaller than this, the JSON error for a missing key has to fit. */
+/**
+ * The room for a JSON error, such as that for a missing key, in the response to a look-up. The response's size limit is the larger of this and the size limit
+ * of a value.
+ */
 const problemBytesMax = 16 * 1024;
 /** The room in a holder's response for the values and metadata of a thousand keys. The response's size limit is this plus the largest allowed value. */
 const heldBytesMax = 16 * 1024 * 1024;

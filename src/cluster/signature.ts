@@ -18,7 +18,10 @@ export function signatureOf({ to, path }: SignedRequest, secret: string, atMs: n
   return `${atMs}.${digestOf(`${atMs} ${to} ${path}`, secret)}`;
 }
 
-/** Signs an entry of a registry. The signed text begins with "entry", so the result can never pass as the signature of a request. */
+/**
+ * Signs the text by which a node lists itself as a member: a heartbeat, or a znode in ZooKeeper. The signed text begins with "entry", so the result can never
+ * pass as the signature of a request.
+ */
 export function entrySignature(entry: string, secret: string): string {
   return digestOf(`entry ${entry}`, secret);
 }

@@ -24,7 +24,10 @@ export function completeNote(since, zone) {
     : `Complete since ${time ? zone.text(time.ms, time.fraction) : since}. Older records are left out.`;
 }
 
-/** Says which records the table lacks: hidden ones, old ones or both. @param {import('./api.js').Table} table @param {string | undefined} since @param {import('./time.js').Zone} zone */
+/**
+ * Says if an open transaction hides records, or if the oldest are left out. @param {import('./api.js').Table} table @param {string | undefined} since @param
+ * {import('./time.js').Zone} zone
+ */
 export function coverageNote(table, since, zone) {
   const hidden = hiddenNote(table);
   if (hidden === undefined) return completeNote(since, zone);

@@ -73,7 +73,7 @@ export async function request(path, { headers = {}, ...options } = {}) {
       ...options,
       headers: { ...headers, ...authorization },
       cache: 'no-store',
-      // Without TLS, the node cannot tell that a script is asking, so its 401 would make the browser prompt for a password.
+      // Only over TLS do browsers tell the node that a script is asking. Otherwise its 401 opens a password prompt, unless credentials are omitted.
       credentials: isSecureContext ? 'same-origin' : 'omit',
     });
   };
@@ -110,7 +110,7 @@ export function versionOf({ partition, offset, topic }) {
  * @param {string} text
  */
 export function parseEntries(text) {
-  // A greedy pattern for strings overflows the stack on a large value.
+  // Finds non-string values. Strings are skipped lazily: a greedy match can overflow the stack.
   const opening = /"value":\s*(?=[^"\s])|".*?(?<!\\)(?:\\\\)*"/gs;
   const tokens = /".*?(?<!\\)(?:\\\\)*"|[[\]{},]/gs;
   let changed = '';

@@ -1,4 +1,4 @@
-// Shows the page that the address names, and polls the node's status.
+// Shows the page that the URL names, and polls the node's status.
 import { addressOf, changedAddress, readAddress } from './address.js';
 import { ApiError, json, keyText, login, nodeUrl, request, setLogin } from './api.js';
 import { ChangesPage, changesView } from './changes.js';
@@ -25,17 +25,17 @@ const withoutRights = 'You are logged in, but have no right to any table. Ask wh
 export class Session {
   /** `members` is empty for a JWT without the right `status`. @type {{ tables: import('./api.js').Table[], members: import('./api.js').Member[] } | undefined} */
   status;
-  /** The name of the page in the address. */
+  /** The name of the page in the URL. */
   name = '';
   /** The table that the Keys or Changes page shows. */
   shown = '';
   /** The state of the open Keys or Changes page. @type {KeysPage | ChangesPage | undefined} */
   page;
-  /** The address of the last Keys or Changes page. The navigation links lead to its table. */
+  /** The table and prefix of the last Keys or Changes page, for the navigation links. */
   last = { table: '', prefix: '' };
-  /** The last address of the Keys page, to which the user returns from other pages. */
+  /** The last URL of the Keys page, to return to from other pages. */
   lastKeys = { table: '', prefix: '', hash: '' };
-  /** The tables seen so far. When one closes, the page must not switch to another, which may have the same keys. @type {Set<string>} */
+  /** All tables seen so far. A URL that names one never falls back to another table, which may have the same keys. @type {Set<string>} */
   seen = new Set();
   queries = new Queries();
   /** @type {import('./sql.js').SqlPage | undefined} */
@@ -47,7 +47,6 @@ export class Host {
   isLive = true;
   /** The time zone of the page. A link without a zone does not change it. */
   zone = Zone.named(localStorage.getItem(zoneStorageName) ?? 'UTC') ?? utc;
-  /** The search text in the column chooser. */
   soughtField = '';
   /** The token that the user has asked to see. Others may look at the screen, so it is hidden at first. @type {string | undefined} */
   revealed;
@@ -77,7 +76,7 @@ const app = {
   pollSoon: () => {},
 };
 
-/** Returns the page and the place that the address names, with defaults filled in. */
+/** Returns the URL's page name and parameters, with defaults filled in. */
 function route() {
   const { status, seen } = app.session;
   const { page: name, place } = readAddress(location.hash);
@@ -111,7 +110,7 @@ function leaveClosedPage() {
   if (!isOpen && place.table !== '') history.replaceState(null, '', addressOf('keys', place));
 }
 
-/** Uses the address's time zone. If it names none, adds the current zone to it. */
+/** Adopts the time zone in the URL. If the URL has none, adds the current one. */
 function followZone() {
   const { host } = app;
   const { page, place } = readAddress(location.hash);
@@ -121,7 +120,7 @@ function followZone() {
     history.replaceState(null, '', changedAddress({ zone: encodeURIComponent(host.zone.name) }));
 }
 
-/** Returns a notice if the address names an unknown zone. */
+/** Returns a notice if the URL names an unknown time zone. */
 function zoneNotice() {
   const name = keyText(readAddress(location.hash).place.zone);
   if (name === '' || Zone.named(name)) return undefined;
@@ -138,7 +137,7 @@ function linkOf(name) {
   return addressOf(name, { table, prefix });
 }
 
-/** Removes the token of `bitacora explore` from the address, and returns it as a login. */
+/** Removes the token of `bitacora explore` from the URL, and returns it as a login. */
 function takeToken() {
   const [, token, view = '/'] = /^#token=([\w.~-]+)(?:&open=(\/.*))?$/.exec(location.hash) ?? [];
   if (token === undefined) return undefined;
@@ -169,7 +168,7 @@ function open() {
   leaveClosedPage();
   followZone();
   const named = route();
-  // This may add the settings of a topic to the address.
+  // Under `bitacora explore`, open the topic as a table. That may change the URL.
   const hasTable = app.explore?.visit(named.name, named.place.table) !== false;
   const { name, place } = route();
   if (name !== session.name) scrollTo(0, 0);
@@ -264,7 +263,7 @@ function tableNotice() {
   return `The table “${shown}” is switching to topic “${table.swap.topic}”. Writes are refused until all nodes have switched.`;
 }
 
-/** Returns undefined if the shown table is closed. @returns {import('./api.js').Table | undefined} */
+/** Returns the shown table, if the node still serves it. @returns {import('./api.js').Table | undefined} */
 function shownTable() {
   return app.host.tables().find((each) => each.table === app.session.shown);
 }
@@ -349,8 +348,7 @@ async function poll() {
     if (metrics !== undefined) await refreshQueries(session.queries, metrics, options);
   } catch (error) {
     const silence = new Error(app.explore?.silence ?? 'The node does not respond. Trying again every two seconds.');
-    // Find out whether the server is `bitacora explore`: only that redirects this path to the console.
-    // Omit credentials, or a browser without TLS would prompt for a password.
+    // After a 401, test for `bitacora explore`, which alone redirects /explore/enter to the console. Omit credentials to avoid a password prompt.
     if (error instanceof ApiError && error.status === 401)
       await fetch(nodeUrl('/explore/enter'), { ...options, credentials: 'omit' })
         .then(
@@ -373,7 +371,7 @@ async function poll() {
 }
 
 addEventListener('hashchange', () => {
-  // A dialog belongs to the view in which it was opened.
+  // Close any dialog when the URL changes.
   document.getElementById('dialog')?.remove();
   open();
 });

@@ -21,7 +21,10 @@ export function chosenFields({ columns }) {
   return columns === '' ? [] : [...new Set(splitFields(keyText(columns)))].slice(0, cardsMax);
 }
 
-/** Adds a field to the address's `columns`, or removes it. At the limit, the oldest card is dropped. @param {Place} place @param {string} field */
+/**
+ * Toggles a field in the URL parameter `columns`, which lists the fields that have a card. At the limit, the oldest is dropped. @param {Place} place @param
+ * {string} field
+ */
 export function toggledColumns(place, field) {
   const fields = chosenFields(place);
   const next = fields.includes(field) ? fields.filter((each) => each !== field) : [field, ...fields];
@@ -149,7 +152,9 @@ function valueList(field, { values: { top, isWhole }, histogram }, { filter, app
   return bars.length > 0 && h('div', histogram && h('h3', 'Other values'), h('ul.bars', bars));
 }
 
-/** Adds quotes to a text that looks like a number or a keyword. @param {string} json @param {boolean} isMixed other values are numbers or booleans */
+/**
+ * Labels a bar. A string is quoted if it could pass for another value. @param {string} json @param {boolean} isMixed whether the card has numbers or booleans
+ */
 export function valueLabel(json, isMixed) {
   const needsQuotes =
     json === '"null"' || /^"\s+"$/.test(json) || (isMixed && /^"(-?\d[\d.e+-]*|true|false)"$/i.test(json));

@@ -211,7 +211,7 @@ async function patchCell({ table, format }, { row, path, json }) {
     const stored = cellAt(based, path).json;
     // An earlier attempt may have written the value although it got no response.
     if (stored === (json === 'null' ? undefined : json)) return undefined;
-    // A changed topic is a conflict too: after a swap, the key names another row.
+    // Report a conflict if somebody has changed the cell, or if the table's topic was swapped.
     if (stored !== seen || based.topic !== topic) return based;
   }
 }

@@ -105,7 +105,7 @@ function remember(page, row) {
   }
 }
 
-/** Adds `difference`, which draws the changed fields, to the event. @param {ChangesPage} page @param {any} event */
+/** Compares the event with the key's last value. Sets `event.difference` to a function that draws the changes. @param {ChangesPage} page @param {any} event */
 function compare(page, event) {
   const { fields: before, partition, offset = 0 } = page.known.get(event.key) ?? {};
   // Skip the event if the page already has this version or a later one.

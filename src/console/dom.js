@@ -96,7 +96,7 @@ function morph(parent, wanted) {
 
 /** @param {Element} old @param {Element} next */
 function update(old, next) {
-  // Typed text is replaced only when the page changes the `value` attribute.
+  // A redraw keeps what the user has typed, unless the `value` attribute changes.
   const isOther = old instanceof HTMLInputElement && old.getAttribute('value') !== next.getAttribute('value');
   for (const { name } of [...old.attributes]) if (!next.hasAttribute(name)) old.removeAttribute(name);
   for (const { name, value } of next.attributes) if (old.getAttribute(name) !== value) setAttribute(old, name, value);

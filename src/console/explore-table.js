@@ -45,7 +45,7 @@ function choicesOf(topic) {
   return JSON.parse(sessionStorage.getItem(`bitacora-choices:${topic}`) ?? '{}');
 }
 
-/** Returns the settings that the address names. The node checks them. @returns {Settings} */
+/** Returns the settings in the URL. The node checks them. @returns {Settings} */
 function addressedSettings() {
   const { place } = readAddress(location.hash);
   const given = settingNames.filter((name) => place[name] !== '').map((name) => [name, keyText(place[name])]);
@@ -55,7 +55,7 @@ function addressedSettings() {
 }
 
 /**
- * Whether the open table has the settings that the address asks for. If the address has settings but no `since`, it asks for all records.
+ * Whether the open table has the `wanted` settings. Unless `wanted` is empty, a missing `since` means no time limit.
  * @param {Settings} wanted @param {Opening} opening
  */
 function fits(wanted, { settings }) {
@@ -65,7 +65,7 @@ function fits(wanted, { settings }) {
   return names.length === 0 || (names.every(isSame) && isSame('since'));
 }
 
-/** Writes the settings into the address. Guessed ones are included, because a later guess may differ. @param {Visit} at */
+/** Writes the topic's settings into the URL, even guessed ones, so that a link shows the same rows later. @param {Visit} at */
 function writeAddress(at) {
   if (at.opening === undefined) return;
   const settings = at.opening.guess.sampled === 0 ? choicesOf(at.topic) : { types: {}, ...at.opening.settings };
@@ -77,7 +77,7 @@ function writeAddress(at) {
   at.addressed = JSON.stringify(addressedSettings());
 }
 
-/** Reopens the table if the settings in the address have changed, as after the browser's Back button. @param {Visit} at */
+/** Reopens the table if the settings in the URL have changed, as after Back. @param {Visit} at */
 export function followAddress(at) {
   const wanted = addressedSettings();
   const isNew = at.addressed !== JSON.stringify(wanted) && Object.keys(wanted).length > 0;
@@ -121,7 +121,7 @@ async function ask(at, choices) {
     if (isUnknown && choices === undefined) return ask(at, { ...choicesOf(at.topic), ...addressedSettings() });
     at.problem = /** @type {Error} */ (error);
   }
-  // If the node refused new settings, keep showing the open table.
+  // `at.opening` survives a refusal of new settings, so an open table stays shown.
   [at.phase, at.sinceMs, at.pending] = [at.opening ? 'reading' : 'refused', performance.now(), undefined];
   writeAddress(at);
   at.host.pollSoon();
@@ -138,7 +138,7 @@ function reopen(at, choices) {
 function choose(at, change) {
   const choices = { ...(at.pending ?? choicesOf(at.topic)), ...change };
   if (choices.rows === 'keys' || !choices.since) delete choices.since;
-  // Clear the address's parameters, because keys and fields mean something else with other formats or rows.
+  // Any new setting but `since` or `types` changes what keys and fields mean, so clear the URL's parameters.
   if (!('since' in change || change.types)) history.replaceState(null, '', location.hash.split('?')[0]);
   // Drop the range of time if the type of its field changes.
   const field = keyText(readAddress(location.hash).place.time);
@@ -156,7 +156,7 @@ export function observeTopic(at, tables, askedAtMs) {
     JSON.stringify([rows, format, types]);
   // Another tab has opened the table anew, so the settings and the rows on this page are outdated.
   if (table && (before === 'closed' || sourceOf(table) !== sourceOf(at.table ?? table))) return reopen(at);
-  // Guess the formats again now that there are rows. At the first guess, the topic was empty or an open transaction hid its records.
+  // Guess the formats again, because the first guess found no readable records.
   if (at.opening.guess.sampled === 0 && table?.keys && !at.hasGuessedAgain) {
     at.hasGuessedAgain = true;
     return reopen(at, choicesOf(at.topic));

@@ -30,14 +30,12 @@ const byName = new Intl.Collator('en', { numeric: true });
 
 /** The state of the list. It outlives its page, so that the user returns from a topic to the same search. */
 export class TopicList {
-  // The user's choices.
   search = '';
   /** @type {{ column: Column, sign: number }} */
   order = { column: 'name', sign: 1 };
   showsInternal = false;
   shownMax = pageTopics;
 
-  // The node's answers.
   /** @type {{ kafka: string, topics: Topic[] } | undefined} */
   listed;
   /** @type {Error | undefined} */

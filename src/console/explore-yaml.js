@@ -1,4 +1,4 @@
-// The dialog with the configuration that serves the open tables.
+// A dialog with the YAML by which a node would serve the tables opened in `bitacora explore`.
 import { ApiError, request } from './api.js';
 import { button, copyButton, h, openDialog, saveFile } from './dom.js';
 

@@ -17,11 +17,11 @@ import { quoted } from './terminal.js';
  * @property {(user: { name: string, token: string }) => void} begin
  */
 
-/** The key of the token in `localStorage`, where a new tab finds it, because tabs do not share a login. The token is valid until `bitacora explore` exits. */
+/** A login is kept per tab, so new tabs get the token from `localStorage`, under this name. It is valid until `bitacora explore` exits. */
 const tokenName = 'bitacora-explore-token';
 const withoutKafka = 'Kafka does not respond, so the rows may be out of date.';
 
-/** The state that the pages of this mode share. */
+/** The state that the pages of `bitacora explore` share. */
 export class Explore {
   silence = '“bitacora explore” does not respond. If you have stopped it, start it again and open its new link.';
   page = '';
@@ -58,7 +58,7 @@ export class Explore {
     return true;
   }
 
-  /** Opens the page and topic that the address names. Returns whether the topic's table is ready to be shown. @param {string} name @param {string} table */
+  /** Opens the console page `name` for the topic `table`. Returns whether the table is ready to be shown. @param {string} name @param {string} table */
   visit(name, table) {
     const isNewLogin = this.token !== login()?.token;
     if (isNewLogin) {
@@ -68,7 +68,7 @@ export class Explore {
     if (isNewLogin || (name === 'topics' && this.page !== name)) void loadTopics(this.list, this.host.render);
     const isOfTopic = name !== 'topics' && name !== 'sql';
     if (isNewLogin || !isOfTopic || table !== this.topic) {
-      // The table stays open in the node.
+      // Abort the page's requests. The node keeps the table open.
       this.opened?.leave.abort();
       this.opened = undefined;
     }
@@ -87,7 +87,7 @@ export class Explore {
     observeTopic(this.opened, all, askedAtMs);
   }
 
-  /** Returns a function that renders, for an address, the `bitacora explore` command that opens the same view on another machine. */
+  /** Returns a function that takes a console URL and draws the `bitacora explore` command that opens that page elsewhere. */
   async commandView() {
     /** @type {{ words: string[], needsLogin: boolean } | undefined} */
     const command = await json('/explore/command').catch(() => undefined);

@@ -103,7 +103,7 @@ function accept(state, input, name) {
 const filterInput = () => /** @type {HTMLInputElement} */ (document.querySelector('#filter input'));
 const activeId = (/** @type {Completion} */ { offers, active }) => (active in offers ? `offer-${active}` : undefined);
 
-/** Redraws only the offers, because redrawing the rows on each keystroke is too slow. @param {Completion} state */
+/** Redraws only the suggested names, because redrawing the rows on each keystroke is too slow. @param {Completion} state */
 function draw(state) {
   const list = document.getElementById('offers');
   if (list === null) return;

@@ -67,7 +67,8 @@ async function restore(own, { bytes = '', contentType, schema, decodeError }, fo
   const isLive = current !== undefined && (current.expiresAt ?? Number.POSITIVE_INFINITY) > Date.now();
   /** @type {Record<string, string>} */
   const headers = isLive ? { 'If-Match': `"${versionOf({ ...page, ...current })}"` } : { 'If-None-Match': '*' };
-  // Send encoded values as octet-stream, or the node would encode them again. Keep the parameters, which may name the schema.
+  // Unless the bytes are text, send them as octet-stream, or the node would encode them again. Keep the old content type's parameters: they may name the
+  // schema.
   const isText = /^(auto|bytes|json)$/.test(format) && !schema && decodeError === undefined;
   const parameters = /;.*/.exec(contentType ?? '')?.[0] ?? '';
   const type = isText ? contentType : `application/octet-stream${parameters}`;

@@ -74,7 +74,7 @@ function valueDetail(panel, { entry, forms, headers }) {
     Size: isStored && bytes(forms.bytes.length),
     Schema: isStored && (schema ? `${schema.type} ${schema.id ?? ''}` : 'none'),
   });
-  // With the format `auto`, a value with a schema is not editable: the node might save it as plain JSON, if the schema is of another subject.
+  // The format `auto` saves plain JSON if the topic has no registry subject, so an edit could lose the value's schema.
   const canEdit = (forms.json ?? forms.text) !== undefined && !(schema && table?.format.value === 'auto');
   return [
     task === undefined
@@ -151,7 +151,7 @@ function editor(panel, current) {
     const written = hasCrlf ? given('value') : given('value').replaceAll('\r\n', '\n');
     const isJson = parses(written);
     const wasCompact = based?.forms.json !== undefined && !based.forms.json.includes('\n');
-    // A table with a format needs the JSON content type to encode the value.
+    // Guess the content type. A format such as Avro needs JSON to encode the value.
     const guess = isJson && format !== 'string' ? 'application/json' : isPlain ? '' : 'text/plain';
     const key = based === undefined ? encodeURIComponent(given('key')) : panel.key;
     const text = isJson && wasCompact ? compact(written) : written;

@@ -44,7 +44,7 @@ export class KeyPanel {
   /** Whether the value has changed since the user began to edit or delete it. */
   isOutdated = false;
   leave = new AbortController();
-  /** Aborts the requests for an older version's headers and relations. Browsers open only six connections to a node. */
+  /** Aborts the requests for headers and related rows when the key is reloaded. Browsers open only six connections to a node. */
   extras = new AbortController();
 
   /** @param {import('./keys.js').KeysPage} page @param {string} key empty if no key is open */
@@ -78,7 +78,7 @@ async function loadRepeatedly(panel) {
   for (await pause(viewRowEveryMs, signal); !signal.aborted; await pause(viewRowEveryMs, signal)) await load(panel);
 }
 
-/** Opens or closes the history, as the address says. @param {KeyPanel} panel */
+/** Opens or closes the history, as the URL says. @param {KeyPanel} panel */
 export function showTab(panel) {
   if (panel.page.place.tab !== 'history' || !hasHistory(panel)) panel.history = undefined;
   else if (panel.history === undefined) void openHistory(panel);
@@ -93,7 +93,7 @@ export function hasHistory(panel) {
 /** @param {KeyPanel} panel @param {import('./api.js').Entry | undefined} last the latest change */
 async function update(panel, last) {
   if (last === undefined) return;
-  // After a swap, another record may have the same partition and offset.
+  // Skip a change that is already shown. Compare timestamps too, because offsets repeat after a swap.
   const shown = panel.found?.entry;
   if (last.offset === shown?.offset && last.partition === shown.partition && last.timestamp === shown.timestamp) return;
   refreshHistory(panel);
@@ -150,7 +150,7 @@ async function readHeaders(path, { partition, offset }, signal) {
   }
 }
 
-/** Returns undefined if the key has no value. A view has only JSON. @param {string} path @returns {Promise<Found | undefined>} */
+/** Reads a key's entry and, except in a view, its bytes. Returns undefined if it has no value. @param {string} path @returns {Promise<Found | undefined>} */
 async function read(path, isView = false) {
   try {
     for (let attempt = 1; ; attempt += 1) {
@@ -159,7 +159,7 @@ async function read(path, isView = false) {
       if (isView) return { entry, etag: '', forms: formsOf(entry, new Uint8Array()) };
       const raw = await request(path, { headers: { Accept: 'application/octet-stream' } });
       const forms = formsOf(entry, new Uint8Array(await raw.arrayBuffer()));
-      // If the key keeps changing, the bytes may be newer than the entry. A write based on them then fails safely.
+      // Retry if the key changed between the two requests. If it keeps changing, the ETag is outdated, so a write fails safely.
       const isSame = raw.headers.get('bitacora-offset') === String(entry.offset);
       if (isSame || attempt === 5) return { entry, etag: response.headers.get('etag') ?? '', forms };
     }

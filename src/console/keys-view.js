@@ -1,4 +1,4 @@
-// Draws the page with keys: a page of keys or rows, and one of them in detail.
+// Draws the Keys page: a list of keys or rows, and one key in detail.
 import { aboutTable, completeNote, costNote, coverageNote, hiddenNote, keepNote } from './about.js';
 import { addressOf, unfiltered } from './address.js';
 import { keyParameter, keyText } from './api.js';
@@ -26,7 +26,7 @@ function applyFilter(page, text) {
   else location.assign(page.address({ filter, after: '' }));
 }
 
-/** Puts the search into the address. Back undoes the whole search, not each letter. @param {KeysPage} page @param {string} search */
+/** Puts the search into the URL. Back undoes the whole search, not each letter. @param {KeysPage} page @param {string} search */
 function applySearch(page, search) {
   const { place } = page;
   if (search !== place.search)

@@ -1,4 +1,4 @@
-// The page with keys: its state, which follows the address and the node's changes. keys-view.js draws it.
+// The state of the Keys page, which follows the URL and the table's changes. keys-view.js draws it.
 import { addressOf, unfiltered } from './address.js';
 import { ApiError, keyText, watch } from './api.js';
 import { loadCards } from './cards.js';
@@ -33,7 +33,6 @@ const pageKeys = 100;
 /** The page reloads this often if its range is relative, because rows leave the range as time passes. */
 const clockEveryMs = 5_000;
 
-/** The state of the page for one table. */
 export class KeysPage {
   /** Whether a click on a cell edits it. */
   isEditing = false;
@@ -58,7 +57,7 @@ export class KeysPage {
 
   /** The cells that the last update has changed, by key. @type {Map<string, string[]>} */
   changed = new Map();
-  /** Whether the rows on the screen belong to an earlier address. */
+  /** Whether the URL has changed and its rows are still loading. */
   isBusy = false;
   /** Whether the rows or their count wait for the node to build columns. */
   isBuilding = false;
@@ -98,7 +97,7 @@ export class KeysPage {
     return this.hasObjects || this.isView || isQuery(place) || place.columns !== '' || place.fields !== '';
   }
 
-  /** The fields whose columns come first. Only a table of records has them. @returns {import('./chooser.js').Lead} */
+  /** For a table of records, the histogram's fields, whose columns come first. @returns {import('./chooser.js').Lead} */
   get lead() {
     if (!this.isRecords) return undefined;
     return { time: timeFieldOf(this.place, this.host.table()) ?? recordTime, split: keyText(this.place.split) };
@@ -108,10 +107,10 @@ export class KeysPage {
     return shownColumns([...this.columns.keys()], this.place.fields, this.lead);
   }
 
-  /** Whether the address selects all rows. A sort drops non-JSON values, but a table of records has none. */
+  /** Whether the URL selects all rows, so that the node's status has their count. A sort drops non-JSON values, except in a table of records. */
   get isWholeTable() {
     const { place } = this;
-    // The node's status does not count the rows of a view.
+    // The status has no count for a view.
     if (this.isView) return false;
     if (!this.isRecords) return place.prefix === '' && !isQuery(place);
     return !isNarrowed(place) && prefixesOf(this.host.table(), 'read').includes('');
@@ -130,7 +129,7 @@ export class KeysPage {
     return addressOf('keys', next);
   }
 
-  /** Loads what the address names. @param {Place} next */
+  /** Loads the rows and the key for a new URL. @param {Place} next */
   visit(next) {
     const { place } = this;
     const keeps = (/** @type {(keyof Place)[]} */ ...names) =>
@@ -141,14 +140,14 @@ export class KeysPage {
     const left = this.address({ tab: '' });
     closeValueMenu();
     if (!keeps('search')) showSearch(this.searchBox, next.search);
-    // The browser's Back button changes the filter while its field may have the focus.
+    // Set the filter's input here, as after Back, because a redraw skips a focused input.
     const input = /** @type {HTMLInputElement | null} */ (document.querySelector('#filter input'));
     if (input !== null && next.filter !== place.filter) input.value = keyText(next.filter);
     this.place = next;
     if (!keeps('prefix')) this.columns = new Map();
     if (!isSameRows) {
       this.total = undefined;
-      // The bars are dimmed until they fit the new address.
+      // Dim the cards until they are reloaded.
       for (const card of this.cards.values()) card.isBusy = true;
     }
     if (!isSameList) {
@@ -184,7 +183,7 @@ export class KeysPage {
   /** Reloads the rows if the table's status shows a change that no watch reports. @param {import('./api.js').Table} before the last status */
   observe(before) {
     const table = this.host.table();
-    // The node finds the fields with times in a sample of the rows, so an empty table has none yet.
+    // Reload if the node has detected other time fields, as when an empty table gets rows.
     const timesOf = (/** @type {typeof before} */ { timeFields, dateFields }) => `${timeFields};${dateFields}`;
     if (table && timesOf(table) !== timesOf(before)) return void load(this, true);
     if (table === undefined || this.live !== undefined || !this.host.isLive) return;
@@ -230,7 +229,7 @@ export async function load(page, isUpdate = false) {
   }
   let startMs = performance.now();
   [page.isStale, page.isResting, page.isBuilding] = [false, true, false];
-  // Restart the timing while the node builds columns, so that this one-time work does not lengthen the pause between loads.
+  // The pause after a load grows with the time since `startMs`. Leave out the one-time building of columns.
   const waitForColumns = (/** @type {boolean} */ isForRows) => {
     if (signal.aborted) return;
     [startMs, page.isBuilding] = [performance.now(), isForRows];
@@ -301,7 +300,7 @@ export async function load(page, isUpdate = false) {
 /** Starts or stops the watch, as the page needs it. @param {KeysPage} page */
 export function follow(page) {
   const { host, problem } = page;
-  // Do not watch after the node has refused a request, because it would refuse again.
+  // Do not watch after a refusal, which would recur. A TypeError is only a network failure.
   const isRefused = problem !== undefined && !(problem instanceof TypeError);
   const isWanted = !page.isClosed && host.isLive && page.showsRows && noRightNote(host.table()) === undefined;
   const queryOf = () =>

@@ -96,7 +96,7 @@ export function renew(old) {
 export async function endLogin({ client, idToken, refreshToken }) {
   localStorage.setItem(loggedOutName, '');
   const { server, options } = await discover(client);
-  // Some providers do not let pages revoke tokens. The tab has forgotten this one in any case.
+  // Revoke the refresh token. Ignore a failure: some providers forbid this, and the tab has deleted the token anyway.
   if (refreshToken !== undefined && server.revocation_endpoint !== undefined)
     await oauth.revocationRequest(server, client, oauth.None(), refreshToken, options).catch(() => {});
   if (server.end_session_endpoint === undefined) return;

@@ -1,4 +1,4 @@
-// Asks the node for the entries that an address names.
+// Asks the node for the rows that the page's URL selects.
 import { ApiError, keyParameter, keyText, parseEntries, request } from './api.js';
 import { jsonOf } from './conditions.js';
 import { fieldsOf, itemsOf, membersOf } from './fields.js';
@@ -44,7 +44,7 @@ export function timeFieldOf({ time }, table) {
 }
 
 /**
- * Returns the default sort of records, newest first. It uses the address's time field, if any, so that older links keep their order.
+ * Returns the default sort of records, newest first. It sorts by the URL parameter `time`, if set, as older links expect.
  * @param {Search} search
  */
 export function newestFirst({ time }) {
@@ -106,7 +106,7 @@ export function watchParameters(search, context) {
   return `table=${search.table}&prefix=${search.prefix}${isFiltered ? `&where=${where}` : ''}`;
 }
 
-/** Returns the body of a live query for this page of a view. @param {Search} search @param {Page} page */
+/** Returns the body of a live query that repeats the query of a result page. @param {Search} search @param {Page} page */
 export function liveBody({ table, prefix }, { sent: { body = '' } }) {
   const source = JSON.stringify({ table, prefix: keyText(prefix) || undefined });
   return `{"queries":{"page":${source.slice(0, -1)},${body.slice(1)}}}`;
@@ -162,7 +162,7 @@ export function undecodedNote(hints) {
   return hints?.find(({ code }) => code === 'values_undecoded')?.message;
 }
 
-/** Returns the filters of an address, which must all hold. @param {Search} search @param {import('./time.js').Context} context */
+/** Returns the filters in the page's URL, which must all hold. @param {Search} search @param {import('./time.js').Context} context */
 export function filtersOf(search, context) {
   return [whereOf(search, context), ...rangeFilters(search, context), ...searchFilters(keyText(search.search))];
 }

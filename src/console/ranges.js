@@ -9,7 +9,10 @@ function decimalOf(json) {
   return { units: BigInt(whole + fraction), power: Number(exponent) - fraction.length };
 }
 
-/** Converts two numbers to integers with a common power of ten and two extra digits. @param {string} first @param {string} second */
+/**
+ * Scales two numbers to integers in units of 10 ^ `power`. The unit is 100 times finer than needed, to allow narrow ranges. @param {string} first @param
+ * {string} second
+ */
 function aligned(first, second) {
   const [a, b] = [decimalOf(first), decimalOf(second)];
   if (a === undefined || b === undefined) return undefined;

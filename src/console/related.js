@@ -81,7 +81,7 @@ async function whereOf(table, name, signal) {
 }
 
 /**
- * The parameters of the address that shows the related rows in their table.
+ * Returns the URL parameters that show a relation's rows on the Keys page.
  * @param {Related} related
  * @param {import('./api.js').Table[]} tables
  */

@@ -37,18 +37,18 @@ export function mayName(table, name) {
   return table?.fields?.some((field) => `${name}.`.startsWith(`${field}.`)) ?? true;
 }
 
-/** Whether the rows are records that can be sorted by time. A view may hide the fields for that. @param {import('./api.js').Table | undefined} table */
+/** Whether the rows are records with a time and an offset. A view may omit those. @param {import('./api.js').Table | undefined} table */
 export function showsRecords(table) {
   return table?.rows === 'records' && mayName(table, '$record.time') && mayName(table, '$record.offset');
 }
 
 /**
- * Returns the prefix to list and watch: the address's, narrowed to what the token may read.
+ * Returns the URL's key prefix, narrowed to what the token may read.
  * @param {import('./api.js').Table | undefined} table
  * @param {{ prefix: string, key: string }} place
  */
 export function readablePrefix(table, { prefix, key }) {
-  // The node itself filters records by the token's prefixes.
+  // Records need no prefix: the node filters them by the token's rights.
   if (table?.rows === 'records') return '';
   const own = prefixesOf(table, 'read');
   if (own.some((each) => beginsWith(prefix, each))) return prefix;
@@ -56,7 +56,7 @@ export function readablePrefix(table, { prefix, key }) {
   return within.find((each) => beginsWith(key, each)) ?? within[0] ?? prefix;
 }
 
-/** Compares the bytes of two percent-encoded texts. @param {string} text @param {string} prefix */
+/** Whether `text` begins with `prefix`, after percent-decoding. @param {string} text @param {string} prefix */
 export function beginsWith(text, prefix) {
   const bytesOf = (/** @type {string} */ each) =>
     each.replace(/%([0-9a-f]{2})/gi, (_, digits) => String.fromCharCode(Number.parseInt(digits, 16)));

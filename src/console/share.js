@@ -1,11 +1,11 @@
-// The buttons at the top of a table's pages: the zone of all times, and the link to the view.
+// The buttons that choose the time zone and share a link to the page.
 import { addressOf, changedAddress, readAddress } from './address.js';
 import { keyText, nodeUrl } from './api.js';
 import { button, copyButton, h, openDialog, show, verbatim } from './dom.js';
 import { isoText, Zone } from './time.js';
 import { withFixedTimes } from './where.js';
 
-/** The last chosen zone is stored under this key, for addresses that name none. */
+/** The storage key of the last chosen time zone, for URLs that name none. */
 export const zoneStorageName = 'bitacora-zone';
 
 /** @param {import('./app.js').Host} host @param {import('./explore.js').Explore | undefined} explore */

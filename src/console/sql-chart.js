@@ -65,7 +65,7 @@ function barsView(points) {
   const bars = shown.map(({ label, json, value }) => {
     const bar = { x: share(Math.min(0, value) - low), width: share(Math.abs(value)), height: '100%', rx: 4 };
     const shape = svg('svg', { 'aria-hidden': 'true' }, svg('rect', bar));
-    // The table below the chart has all digits.
+    // Rounding is fine: the table below has the exact values.
     const rounded = Math.abs(value) < 1 ? value.toPrecision(3) : value.toFixed(2);
     const number = h('span', { title: json }, fieldView(/\.\d{5}/.test(json) ? rounded : json));
     return h('li', shape, h('span.label', label), ' ', number);

@@ -1,4 +1,4 @@
-// "Open in SQL": turns the view of a table into statements. A note reports each part that differs in SQL or is left out.
+// "Open in SQL": translates the Keys page's query to SQL. Notes report what differs or is left out.
 import { keyText } from './api.js';
 import { chosenFields } from './cards.js';
 import { itemsOf, membersOf } from './fields.js';
@@ -26,12 +26,11 @@ const recordColumns = {
 };
 const ownColumns = ['_key', '_version', '_timestamp', '_rest', '_value'];
 
-/** SQL cannot express a part of the view. The message says why. */
+/** SQL cannot express a part of the query. The message says why. */
 class NotInSql extends Error {}
 
 /**
- * Returns a statement for the rows, and one for each grouping of the view. The one that the user has asked for comes first.
- * Throws if the syntax of the filter is wrong.
+ * Returns statements for the Keys page's rows, cards and histogram, the likeliest choice first. Throws if the filter's syntax is wrong.
  * @param {import('./address.js').Place} place @param {import('./sql-api.js').Column[]} columns @param {import('./time.js').Context} context
  */
 export function translations(place, columns, context) {
@@ -85,7 +84,7 @@ class Writer {
     const [first = '', ...rest] = field.split('.');
     const isOfRecord = this.isRecords && first === '$record';
     const [name, path] = isOfRecord ? [recordColumns[rest[0] ?? ''], rest.slice(1)] : [first, rest];
-    // SQL renames a field whose name collides with one of these columns.
+    // Never match a field to a column that the node adds in SQL, such as `_key`.
     const taken = isOfRecord ? [] : [...ownColumns, ...(this.isRecords ? Object.values(recordColumns) : [])];
     const find = (/** @type {string | undefined} */ sought) =>
       this.columns.find((column) => column.name === sought && !taken.includes(sought));
@@ -98,7 +97,7 @@ class Writer {
     return { ...outer, field, sql: sqlName(outer.name), path };
   }
 
-  /** Whether a schema or `types` gives the field a type in filters. SQL may see only JSON or text. @param {Source} source */
+  /** Whether filters type the field by a schema or `types`. Its SQL column can still be JSON or text. @param {Source} source */
   isTyped({ field }) {
     return isTimeField(this.context.table, field) || this.context.table?.types?.[field] !== undefined;
   }
@@ -137,7 +136,7 @@ class Writer {
     );
     const unread = ['_version', '_timestamp', ...(this.isRecords ? ['_key', '_partition', '_offset', '_type'] : [])];
     const names = this.columns.flatMap(({ name }) => (unread.includes(name) ? [] : sqlName(name)));
-    // An SQL function takes at most 100 arguments.
+    // `concat_ws` takes at most 100 arguments: a separator and 99 columns.
     const lists = names.flatMap((_, at) => (at % 99 === 0 ? names.slice(at, at + 99).join(', ') : []));
     const tests = lists.map((list) => `concat_ws(E'\\n', ${list}) ilike ${pattern('%', text)}`);
     return joined(tests, 'or');
@@ -244,7 +243,7 @@ class Writer {
     if (constants.includes('null') && path.length > 0)
       this.notes.add(`In SQL, “${field}” is null only if it has no value in any item of an array.`);
     const steps = path.map((part) => `.${/^[a-z_]\w*$/i.test(part) ? part : JSON.stringify(part)}`).join('');
-    // A path of the form `$ ? (@ == 1)` would also look into the arrays inside an array.
+    // Write `$ == 1`, since `$ ? (@ == 1)` would search nested arrays, unlike a filter.
     const matches = (/** @type {string[]} */ tests) =>
       `jsonb_path_match(${sql}::jsonb, ${literal(tests.map((test) => `$${steps} ${test}`).join(' || '))})`;
     const found = matches(constants.map((json) => `${sign} ${json}`));
@@ -349,7 +348,7 @@ function literal(text) {
   return sqlText(text);
 }
 
-/** Returns a pattern for LIKE that matches the text after `start`. @param {string} start @param {string} text */
+/** Returns a LIKE pattern: `start`, the escaped `text`, and %. @param {string} start @param {string} text */
 function pattern(start, text) {
   return literal(`${start}${text.replace(/[\\%_]/g, '\\$&')}%`);
 }

@@ -1,4 +1,4 @@
-// The SQL page. The console loads this file, and the others whose names begin with "sql", only when the page is opened.
+// The SQL page. The console loads the files sql*.js only when this page is opened.
 import { addressOf } from './address.js';
 import { ApiError, keyText } from './api.js';
 import { button, count, duration, h, part, rowCount, saveFile, verbatim } from './dom.js';
@@ -20,15 +20,14 @@ await new Promise((resolve) => {
   document.head.append(h('link', { rel: 'stylesheet', href: 'console/sql.css', onload: resolve, onerror: resolve }));
 });
 
-/** The state of the page. It lasts until the login changes, so the statement and its result are still there when the user returns. */
+/** The state of the page. The statement and its result stay until the login changes. */
 export class SqlPage {
-  // The user's choices.
+  // The SQL in the editor.
   text = '';
   sought = '';
-  /** The statements that "Open in SQL" has made of a view. @type {import('./sql-filter.js').Translation[]} */
+  /** The statements from "Open in SQL" that the user can choose. @type {import('./sql-filter.js').Translation[]} */
   offers = [];
 
-  // The node's answers.
   /** @type {string[] | Error | undefined} */
   tables;
   /** The columns of the tables that are unfolded. They are undefined while they load. @type {Map<string, Column[] | Error | undefined>} */
@@ -36,7 +35,6 @@ export class SqlPage {
   /** The last statement, and what became of it. @type {{ sql: string, zone: import('./time.js').Zone, result?: Result, problem?: Error, tookMs?: number } | undefined} */
   last;
 
-  // The state of the current request.
   /** The request that is under way. @type {{ stop: AbortController, startMs: number } | undefined} */
   running;
   note = '';
@@ -47,7 +45,7 @@ export class SqlPage {
   }
 
   /**
-   * Loads the address's statement, but does not run it: any web page can link here, and a statement may take much of the node's time and memory.
+   * Puts the URL's SQL into the editor, but does not run it: any web page can link here, and a statement may be costly.
    * @param {Place} place
    */
   visit(place) {
@@ -66,7 +64,7 @@ export class SqlPage {
     [this.last, this.offers, this.note] = [undefined, [], ''];
   }
 
-  /** Turns a view of a table into statements. @param {Place} place */
+  /** Offers SQL for the Keys page's rows and charts. @param {Place} place */
   async translate(place) {
     const { hash } = location;
     const name = keyText(place.table);
@@ -102,7 +100,7 @@ export class SqlPage {
     if (area && area.value !== text) area.value = text;
   }
 
-  /** Puts the statement into the address, where "Share" and a reload find it. */
+  /** Puts the statement into the URL, where "Share" and a reload find it. */
   remember() {
     if (!location.hash.startsWith('#/sql')) return;
     const [sql, zone] = [this.text.replace(/\p{Surrogate}/gu, '\ufffd'), this.host.zone.name].map(encodeURIComponent);
@@ -150,7 +148,7 @@ export class SqlPage {
     editor()?.setSelectionRange(place.start, place.end);
   }
 
-  /** Saves the result as CSV. If it was cut short, the statement runs again. @param {NonNullable<SqlPage['last']>} last */
+  /** Saves the result as CSV. A truncated result is fetched again with higher limits. @param {NonNullable<SqlPage['last']>} last */
   async download(last) {
     const result = last.result?.isWhole ? last.result : await this.ask(last, fileLimits);
     if (result === undefined) return;
@@ -158,7 +156,7 @@ export class SqlPage {
     else {
       const { columns, rows, isWhole } = result;
       const texts = [columns.map(({ name }) => guarded(name)), ...rows.map((row) => row.map(cell))];
-      // Readers of CSV skip an empty line, and without a BOM, Excel does not read the file as UTF-8.
+      // Write an empty line as "", or CSV readers would skip it. The BOM below makes Excel read UTF-8.
       const text = texts.map((cells) => line(cells).replace(/^\n/, '""\n')).join('');
       saveFile('result.csv', /[^\0-~]/.test(text) ? `\ufeff${text}` : text, 'text/csv');
       this.note = isWhole

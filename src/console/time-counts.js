@@ -27,7 +27,7 @@ export function stepFor({ from, to }, most) {
 }
 
 /**
- * Returns the step by which the node groups, such as 1h for bars of 6h. No group spans two bars in any zone, so the page can add them up.
+ * Returns the interval to query for bars of this width, such as 1h for 6h. No interval spans two bars in any time zone, so their counts add up to bars.
  * @param {Step} step
  */
 function countedStep({ amount, unit }) {
@@ -46,7 +46,7 @@ export function stepsWithin({ from, to }) {
 /** Returns the edges of the ranges that cover the span. They are round times in the zone. @param {Span} span @param {Step} step @param {Zone} zone */
 export function edgesOf({ from, to }, { amount, unit, ms }, zone) {
   const rest = (/** @type {number} */ value, size = ms) => ((value % size) + size) % size;
-  // Steps up to an hour count elapsed time, so a repeated hour has its own bars.
+  // Bars up to an hour wide follow elapsed time, so the hour that repeats after summer time has its own bars.
   const isShort = ms <= 3_600_000;
   const floor = (/** @type {number} */ at) => at - rest(zone.wall(at));
   const first = new Date(zone.wall(from));
@@ -65,7 +65,7 @@ export function edgesOf({ from, to }, { amount, unit, ms }, zone) {
 }
 
 /**
- * Counts the rows by time. `from` is NaN in the group of the rows without a time.
+ * Counts the rows by time. Each returned group has its start in `from`, which is NaN for rows without a time.
  * @param {Search} search
  * @param {{ field: string, every: string, zone: Zone, split?: string | undefined, also?: string | undefined, withEnds?: boolean }} question
  * @param {Options} options
@@ -81,7 +81,7 @@ async function readCounts(search, { field, every, zone, split, also, withEnds },
   return groups.map((group) => {
     const ms = (/** @type {string} */ name) => Number(timeOf(group.get(name) ?? '', options.table?.types?.[field])?.ms);
     const [from, min, max] = [ms(field), ms(`${mark}min`), ms(`${mark}max`)];
-    // If a row has a list of times, `min` and `max` are NaN, so assume a whole month.
+    // The group's earliest and latest times are NaN if a row has a list of times. Assume the longest group, a month.
     const span = min <= max ? { from: min, to: max + 1000 } : { from, to: from + 31 * dayMs };
     const hasDates = isDate(group.get(`${mark}min`) ?? '');
     return { from, span, hasDates, rows: Number(group.get(`${mark}rows`)), json: group.get(split ?? '') ?? 'null' };
@@ -111,13 +111,13 @@ export async function readExtent(search, field, options) {
   }
   const few = Math.max(1, outliers.share * sum(timed));
   const kept = [...clusters];
-  // Drop the outliers at each end, but only if some cluster is large. Rows that are all sparse have no outliers.
+  // Drop the earliest and latest bursts of rows if they are small, unless all bursts are small.
   if (clusters.some(({ rows }) => rows > few)) {
     for (let left = few - Number(kept[0]?.rows); left >= 0; left -= Number(kept[0]?.rows)) kept.shift();
     for (let left = few - Number(kept.at(-1)?.rows); left >= 0; left -= Number(kept.at(-1)?.rows)) kept.pop();
   }
   const span = kept[0] && { from: kept[0].from, to: Number(kept.at(-1)?.to) };
-  // The node groups a date without a time in UTC, whatever the zone.
+  // For date-only fields, the node always groups in UTC.
   const zone = timed.length > 0 && timed.every(({ hasDates }) => hasDates) ? utc : options.zone;
   return { span, zone, timeless: sum(months) - sum(timed), distant: sum(timed) - sum(kept) };
 }

@@ -1,4 +1,4 @@
-// Shows and reads times in the zone of the page. A shown time always has its offset, so it means the same wherever it is pasted.
+// Shows and parses times in the page's zone. A shown time has its UTC offset, so it means the same wherever it is pasted.
 import { h } from './dom.js';
 import { fieldView } from './value.js';
 import { relativeTime } from './where.js';
@@ -29,7 +29,7 @@ export class Zone {
     }
   }
 
-  /** Returns the zone's offset in whole minutes, as filters require. @param {number} ms */
+  /** Returns the UTC offset in ms. It is whole minutes, as filters require. @param {number} ms */
   offsetMs(ms) {
     return this.name === 'UTC' ? 0 : offsetOf(this.format.format(ms).split('GMT')[1]);
   }
@@ -107,7 +107,10 @@ export function isTimeField(table, field) {
   );
 }
 
-/** Whether a date alone means midnight in the zone of the page. A field that holds only dates has no zone. @param {import('./api.js').Table | undefined} table @param {string} field */
+/**
+ * Whether a date typed without a time means midnight in the page's zone. It is false for a field that stores only dates. @param {import('./api.js').Table |
+ * undefined} table @param {string} field
+ */
 export function hasZonedDates(table, field) {
   return isTimeField(table, field) && !table?.dateFields?.includes(field);
 }
@@ -139,7 +142,7 @@ export function cellTime(json, field, table) {
   return isShown ? timeOf(json, table?.types?.[field]) : undefined;
 }
 
-/** Returns the content of a list's cell, with a time in the page's zone. On a narrow screen, the line breaks after the date. @param {string | undefined} json @param {string} field @param {Context} context */
+/** Returns a cell's content, with a time in the page's zone. @param {string | undefined} json @param {string} field @param {Context} context */
 export function cellView(json, field, { table, zone }) {
   const found = cellTime(json, field, table);
   if (found === undefined) return fieldView(json);

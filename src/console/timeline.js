@@ -1,4 +1,4 @@
-// The state of the histogram above the rows. It loads by itself, so that the rows never wait for it. timeline-view.js draws it.
+// The state of the histogram, which timeline-view.js draws. It loads separately, so the rows never wait for it.
 import { ApiError, keyText } from './api.js';
 import { readGroups, timeFieldOf } from './query.js';
 import { readValues } from './summary.js';
@@ -31,10 +31,9 @@ export class Timeline {
   problem;
   /** @type {NonNullable<import('./query.js').Page['hints']>} */
   hints = [];
-  /** Maps colors to values while the chart is split by the same field. @type {{ split: string, owners: Map<string, string> }} */
+  /** Each value keeps its color across redraws, until the `split` field changes. @type {{ split: string, owners: Map<string, string> }} */
   colors = { split: '', owners: new Map() };
 
-  /** Whether the chart is loading for a new query. */
   isBusy = false;
   isResting = false;
   isStale = false;
@@ -61,7 +60,7 @@ function questionOf({ place, host }) {
   ]);
 }
 
-/** Whether the chart still shows an earlier query, as it loads after the rows. @param {import('./keys.js').KeysPage} page */
+/** Whether the chart has not yet loaded for the page's current query. @param {import('./keys.js').KeysPage} page */
 export function isOutdated(page) {
   return page.timeline.isBusy || page.timeline.question !== questionOf(page);
 }
@@ -136,9 +135,9 @@ async function readChart(place, { field, span, zone, owners }, options) {
 }
 
 /**
- * Picks the values to color. Errors come first even if they are rare, and are drawn next to the axis.
+ * Picks the values of a field that get a series in the stacked chart. Values such as "error" come first, even if rare.
  * @param {{ json: string, rows: number }[]} top
- * @param {Map<string, string>} owners maps colors to values. A color is reassigned only if none is free
+ * @param {Map<string, string>} owners maps colors to values. A color is reused only if none is free
  */
 export function seriesOf(top, owners) {
   const errors = top.filter(({ json }) => errorWords.test(json)).slice(0, errorColors.length);

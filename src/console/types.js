@@ -1,4 +1,4 @@
-// The type of a column, as far as the rows on the screen tell.
+// Infers a column's type from the shown rows.
 import { keyParameter, lines, request } from './api.js';
 import { cellsOf } from './cells.js';
 import { isMisfit } from './misfit-key.js';
@@ -32,8 +32,8 @@ function isQuotedNumber(json = '') {
 }
 
 /**
- * Finds out which columns of quoted digits are numbers: a decimal and a postal code look alike in JSON. Returns whether it has found one.
- * It asks the node whether one row's value compares as a number. It uses a watch of that key, because a query could examine the whole table.
+ * Learns which columns of quoted digits are numbers (decimals, not postal codes). Returns true if it finds a new such column.
+ * It watches one row with a filter that only numbers match, because a query could scan the whole table.
  * @param {import('./api.js').Table} about
  * @param {{ rows: Row[], names: string[], quotedNumbers: QuotedNumbers, signal: AbortSignal }} shown
  */
@@ -55,7 +55,7 @@ export async function learnTypes(about, { rows, names, quotedNumbers, signal }) 
         signal: AbortSignal.any([signal, done.signal]),
       });
       const { event, shard } = JSON.parse((await lines(response).next()).value?.[0] ?? '{}');
-      // With SHARD, another node may keep the key.
+      // `put`: the row matched, so the column has numbers. `synced`: no match, so it has text, unless the row is on another shard.
       if (event === 'put' || (event === 'synced' && !shard)) quotedNumbers.set(name, event === 'put');
       hasFound ||= event === 'put';
     } catch {

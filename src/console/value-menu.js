@@ -1,4 +1,4 @@
-// The menu that a click on a value opens. It is not a child of the row, because the rows may move meanwhile.
+// The menu of a clicked value. It is not a child of the row, because rows may move.
 import { keyText } from './api.js';
 import { narrowed, valueCondition } from './conditions.js';
 import { button, h } from './dom.js';
@@ -9,7 +9,7 @@ export function offerValue(page, { field, json, opener, href }) {
   const { host } = page;
   const table = host.table();
   const time = cellTime(json, field, table) ?? (hasZonedDates(table, field) && timeOf(json));
-  // A stored time may lack an offset, and the filter would then read it in the zone of the page.
+  // Write a time with its UTC offset. Without one, the filter would read a stored UTC time as local.
   const exact = time ? JSON.stringify(host.zone.text(time.ms, time.fraction)) : json;
   const text = exact.startsWith('"') ? JSON.parse(exact) : exact;
   const item = (/** @type {string} */ title, /** @type {string} */ sign, /** @type {() => unknown} */ act) => {

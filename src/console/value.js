@@ -1,11 +1,11 @@
-// How a value is shown as JSON, text and bytes.
+// Shows a value as JSON, text or bytes.
 import { fromBase64, hex } from './api.js';
 import { count, h } from './dom.js';
 import { parses } from './where.js';
 
 /** @typedef {'JSON' | 'Text' | 'Hex'} Form */
 
-/** Longer values are cut, because they would slow the browser down. */
+/** Longer values are cut, to keep the browser fast. */
 const charactersMax = 100_000;
 const hexBytesMax = 8_192;
 
@@ -14,7 +14,7 @@ const hexBytesMax = 8_192;
 /** @param {import('./api.js').Entry} entry @param {Uint8Array} bytes @returns {Forms} */
 export function formsOf({ value, valueJson, schema }, bytes) {
   const text = textOf(bytes);
-  // The format may decode the bytes to different JSON, such as the row of a change event.
+  // Show the stored text as the JSON, unless the node decoded it to other JSON, as for a change event.
   const isJson = text !== undefined && parses(text) && (valueJson ?? text).trim() === text.trim();
   return { bytes, text, json: isJson ? text : (valueJson ?? (schema ? JSON.stringify(value) : undefined)) };
 }
@@ -55,7 +55,7 @@ function cut(shown, length, maximum, unit) {
   ];
 }
 
-/** Splits JSON into tokens and adds indentation. It avoids `JSON.parse`, so that long numbers keep their digits. @param {string} json */
+/** Splits JSON into indented tokens. `JSON.parse` would round long numbers. @param {string} json */
 function tokensOf(json) {
   let depth = 0;
   let last = '';
@@ -105,14 +105,14 @@ function hexLines(bytes) {
   return h('span.hex', lines.join(''));
 }
 
-/** Returns a short form of a value for a list. @param {import('./api.js').Entry} entry */
+/** @param {import('./api.js').Entry} entry */
 export function preview({ value, valueJson, encoding, decodeError }, lengthMax = 200) {
   if (encoding === 'base64') return h('span.muted', hex(fromBase64(value.slice(0, 64))).join(' '));
   const text = valueJson === undefined ? value : compact(valueJson);
   return [decodeError !== undefined && h('span.bad', 'not decoded '), text.slice(0, lengthMax).replace(/\s+/g, ' ')];
 }
 
-/** Returns a short form of a field: text without quotes, anything else as JSON. @param {string | undefined} json */
+/** Shows a field briefly: text without quotes, anything else as JSON. @param {string | undefined} json */
 export function fieldView(json) {
   if (json === undefined) return undefined;
   if (json === 'null' || json === '""') return h('i.muted', json);

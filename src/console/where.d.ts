@@ -1,4 +1,4 @@
-// The types of where.js, for the commands.
+// Types for the CLI, which imports where.js.
 
 export function splitConditions(text: string): string[];
 export function splitFields(text: string): string[];

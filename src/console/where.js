@@ -1,4 +1,4 @@
-// The short syntax of filters, such as `price<500`. The commands import this file too, so it needs neither a browser nor Node.js.
+// The short filter syntax, such as `price<500`. The CLI imports this file too, so it uses no browser or Node.js API.
 
 /** @type {Record<string, string>} */
 const textOperators = { '^=': '$prefix', '~=': '$contains' };
@@ -6,7 +6,7 @@ const textOperators = { '^=': '$prefix', '~=': '$contains' };
 const operators = { '=': '$eq', '!=': '$ne', '<': '$lt', '<=': '$lte', '>': '$gt', '>=': '$gte', ...textOperators };
 /** @type {Record<string, string>} */
 const listOperators = { '=': '$in', '!=': '$nin' };
-/** These operators of other languages are refused, because their second character would become part of the value. @type {Record<string, string>} */
+/** Operators of other languages. They are refused, or their second character would join the value. @type {Record<string, string>} */
 const foreignOperators = { '==': '=', '<>': '!=', '=<': '<=', '=>': '>=' };
 /** Matches an operator. A field name cannot be empty, so `~=5` means that the field `~` equals 5. */
 const operator = '==|<>|=<|=>|(?<!^)~=|[!^<>]=|[=<>]';
@@ -19,9 +19,8 @@ const word = new RegExp(
   'g',
 );
 const listed = new RegExp(String.raw`(?:^|,)\s*(?:(-?)(${quoted})\s*(?=,|$)|([^,]*))`, 'g');
-/** A time such as `now` or `now-1h`. */
 export const relativeTime = /^now(?:([-+]\d+)(s|mo|m|h|d|w|y))?$/;
-/** Limits nested parentheses. Each pair may use two of the 16 levels that a node allows. */
+/** A node allows 16 levels in a JSON filter. Each pair of parentheses may add two; the top level and callers need four. */
 const depthMax = 6;
 const pastedTime = String.raw`\d{4}-\d\d-\d\d \d\d:\d\d[\d:.]*(?:Z|[-+][\d:]+)?`;
 const tokenValue = String.raw`${quoted}|\[(?:${quoted}|[^"])*?\]|${pastedTime}|(?:[^\s()]|\([^\s()]*\))*`;
@@ -35,7 +34,7 @@ const token = new RegExp(
  * @typedef {(field: string, json: string) => string} Adjust may change the constant of a comparison
  */
 
-/** Splits the filter of an earlier release's link at spaces and `and`. @param {string} text */
+/** Splits a filter from an older console's URL into conditions. @param {string} text */
 export function splitConditions(text) {
   if (text.trimStart().startsWith('{')) return [text];
   return (text.match(word) ?? []).filter((each) => each.toLowerCase() !== 'and');
@@ -150,7 +149,7 @@ export function withFixedTimes(text, fix) {
   return fixed;
 }
 
-/** Converts a filter from a link of an earlier release to the current syntax. @param {string} old */
+/** Converts a filter from an older console's URL to today's syntax. @param {string} old */
 export function translated(old) {
   const conditions = splitConditions(old);
   const attempt = (/** @type {(refusal: Refusal) => string} */ parse) => {
@@ -171,7 +170,7 @@ export function translated(old) {
 }
 
 /**
- * Translates one condition to JSON. `now` is a time only if `adjust` is given, which `expressionOf` always does.
+ * Translates one condition to JSON. `adjust` may rewrite its value. Without `adjust`, the word "now" is text, not the current time.
  * @param {string} condition @param {(why: string) => Error} refusal @param {Adjust} [adjust]
  */
 function conditionOf(condition, refusal, adjust) {

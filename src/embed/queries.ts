@@ -121,12 +121,12 @@ export function refuseIncludes(options: object): void {
   throw new BitacoraError('parameter_invalid', `Leave out include: ${standsAlone}.`);
 }
 
-/** Warns of the option `include`, for methods that have always ignored unknown options and so must not throw. */
+/** Warns that `method` does not support the option `include` and ignores it. It does not throw, because its callers have always accepted unknown options. */
 export function warnOfInclude(method: string, options: unknown): void {
   warnOfOption(method, options, 'include', standsAlone);
 }
 
-/** Warns of the settings that only the tables of nodes have. */
+/** Warns that the library ignores the options `relations`, `keep` and `keepFields`, which only nodes support. */
 export function warnOfNodeSettings(options: { readonly topic: string; readonly keep?: unknown }): void {
   const keepsWhole = 'a table of the library keeps each record whole. To keep only rows, use a node';
   warnOfOption('openTable', options, 'relations', standsAlone);

@@ -490,7 +490,10 @@ export class TopicTable<V, K = string> extends Openable {
     return found && this.#entryOf(bytes, found);
   }
 
-  /** Returns the bytes of the key. Returns undefined if the table finds keys by value and this key has no value. */
+  /**
+   * Returns the bytes under which the key is stored. If the table compares keys in decoded form, this needs a look-up, and returns undefined if the row does
+   * not exist.
+   */
   #bytesOf(key: K): Buffer | undefined {
     this.#checkOpen();
     if (this.#byValue !== undefined) return this.#api.reads.keyAtOnce(this.#byValue.textOf(key));

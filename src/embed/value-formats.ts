@@ -58,13 +58,13 @@ export async function givenValue<T>(format: Format<T>, value: T): Promise<Write[
 const queried = new WeakMap<object, StoredFormat>();
 
 /**
- * Returns the format that queries use to read the values. `buildsAtStart` says whether the table has `indexes` or `columns`. If it does, a user's own
- * format with `prepare` causes `parameter_invalid`.
+ * Returns the format with which queries read a table's values. `buildsAtStart` says that the table has `indexes` or `columns`. In that case, it throws
+ * `parameter_invalid` for a user's own format that has the method `prepare`. Indexes and columns could be built before that method has fetched what decoding
+ * needs, and would then miss values.
  */
 export function queriedAs<T>(format: Format<T>, buildsAtStart: boolean): StoredFormat {
   const known = queried.get(format);
   if (known !== undefined) return known;
-  // Indexes and columns are built at the start, possibly before `prepare` has fetched what decoding needs. They would then lack some values.
   if (buildsAtStart && format.prepare !== undefined) {
     throw new BitacoraError(
       'parameter_invalid',

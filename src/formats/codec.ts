@@ -35,13 +35,13 @@ export interface Codec {
   /** Returns which of `names` is the type of the value. Without this method, the type is the first name. Throws a `MalformedError`. */
   nameOf?(bytes: Buffer): string;
   /**
-   * Returns the full name of the value's type, or undefined if the type has no name. Without this method, use `nameOf` and `names`. Throws a
-   * `MalformedError`.
+   * Returns the full name of the value's type, or undefined for a type without a name, such as an array. It exists for Avro, where a schema may be a union of
+   * several types. If this method is absent, the name is the result of `nameOf`, or else `names[0]`. Throws a `MalformedError`.
    */
   typeOf?(bytes: Buffer): string | undefined;
   /** Returns the types of the value's fields. With `hasEvents`, it returns the fields of the row in a change event. Throws a `MalformedError`. */
   fieldsOf?(bytes: Buffer, hasEvents: boolean): DeclaredFields | undefined;
-  /** The name of the only field, if the first type in `names` has exactly one. */
+  /** If the schema's default record or message has exactly one field, this is that field's name. It lets a client write the key `{"id":42}` as `42`. */
   readonly onlyField?: string | undefined;
   /** Returns a codec that also applies the logical types of Kafka Connect and Debezium. Without this method, use this codec. */
   forConnect?(): Codec;
@@ -61,15 +61,19 @@ export type KeyManner = 'loose' | 'strict';
 
 /** Options for writing a value, which supply what its JSON does not say. */
 export interface WriteAs {
-  /** Set if the value is a key. */
+  /**
+   * Set when encoding a record's key instead of its value. It says whether the times in the key are normalized (`strict`), or may stay as the client wrote them
+   * (`loose`).
+   */
   readonly key?: KeyManner | undefined;
   /** The name of the record or message to encode. It must be one of `Codec.names`. */
   readonly name?: string | undefined;
   /** The key's current value. If the new JSON fits several branches of a union, the branch that this value has is chosen. */
   readonly like?: { readonly codec: Codec; readonly bytes: Buffer } | undefined;
   /**
-   * Whether the JSON is a changed copy of `like`, which has this schema. An edit must not lose data that the JSON does not show. A missing nullable
-   * field without a default becomes null, because a merge patch has no other way to say null.
+   * Whether the JSON is a patched copy of the stored value in the option `like`, which must have this codec's schema. Encoding then differs in two ways:
+   * - Protobuf throws if the stored value has fields that the schema lacks, because the patch would lose them.
+   * - Avro writes null for a missing nullable field without a default, because a merge patch removes a field that it sets to null.
    */
   readonly isEdit?: boolean | undefined;
 }

@@ -8,7 +8,10 @@ export function guarded(text: string): string {
   return /^(?:[=+\-@'\s]|$)/.test(text) ? `'${text}` : text;
 }
 
-/** Returns the cell for a text. Numeric text, such as a negative decimal, is no formula and needs no apostrophe. */
+/**
+ * Returns the CSV cell for a text. A text that begins with a character such as `=` or `-` gets a leading apostrophe, so that a spreadsheet does not run it as a
+ * formula. Numeric text, such as `-1.50`, is harmless and stays unchanged.
+ */
 export function textCell(text: string): string {
   return numeric.test(text) ? text : guarded(text);
 }

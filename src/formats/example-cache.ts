@@ -2,7 +2,10 @@
 const longBytes = 256;
 const examplesMax = 4;
 
-/** Caches the parsed form of the last few long example keys. Otherwise, spelling each new key would parse its whole example again. */
+/**
+ * Caches the parsed form of the last few long example keys. An example is a stored key whose layout, such as its order of fields, is copied when a new key is
+ * encoded. Without the cache, each new key would cause its example to be parsed again.
+ */
 export class ExampleCache<Parsed> {
   #known: { readonly example: Buffer; readonly parsed: Parsed }[] = [];
 

@@ -14,8 +14,8 @@ import type { Spellings } from './spelling.ts';
 import type { UsedSchemas } from './used-schemas.ts';
 
 /**
- * Says how to interpret the data of a request. `text` is for keys, and for values without a content type: it may be a bare string. `json` is for
- * other values.
+ * Says how to interpret a key or value in a request. With `json`, the data must be JSON, as for the content type `application/json`. With `text`, it may also
+ * be a string without quotes. Keys are always `text`.
  */
 export type Form = 'text' | 'json';
 
@@ -26,7 +26,10 @@ export interface Format {
    * character for each byte. `contentType` is that of the stored value.
    */
   members(latin1: string, contentType?: string): string;
-  /** Fetches the schema that `members` needs for these bytes. Returns undefined if there is nothing to wait for. Never rejects. */
+  /**
+   * Fetches the schema that is needed to decode a key or value. `latin1` has one character for each of its bytes. Returns undefined if there is nothing to wait
+   * for. Never rejects.
+   */
   prepare?(latin1: string, contentType?: string): Promise<unknown> | undefined;
   /** Returns the JSON of bytes whose schema has been fetched, or undefined if they cannot be decoded. */
   jsonOf?(latin1: string, contentType: string | undefined): string | undefined;
@@ -53,7 +56,10 @@ export interface Format {
    * `BitacoraError`. Without this method, the stored bytes are the JSON.
    */
   edit?(stored: Bytes, change: (json: string) => string): Buffer;
-  /** Returns the headers that a written record needs to name its key's schema. Returns undefined unless the table has keys without framing. */
+  /**
+   * Returns the record headers that name the schema of a key that is being written. Only tables with keys that have no schema id in their bytes need such
+   * headers. For other tables, it returns undefined.
+   */
   keyHeaders?(likeness: () => Promise<Likeness>): Promise<IdHeaders> | undefined;
   /** Whether `bytesOf` needs examples of stored values (a `Likeness`) to choose the type and framing of a new value. */
   readonly followsStored?: boolean;
@@ -75,7 +81,10 @@ export interface Format {
 
 /** A part of a row that a search reads: its key, its value or its headers. The part is stored in `bytes[start, end)`. */
 export interface ShownPart extends Omit<Document, 'isTyped'> {
-  /** Whether the stored bytes literally contain the text that reads show. If so, a search can rule the part out without decoding it. */
+  /**
+   * Whether the stored bytes of this key, value or header list literally contain the text that responses show. If so, a search can rule out a match without
+   * decoding the bytes.
+   */
   readonly isVerbatim: boolean;
   /** Returns the JSON that reads show, or undefined if the bytes cannot be decoded. */
   read(): Document | undefined;
@@ -121,7 +130,7 @@ export interface Likeness {
   readonly name?: string | undefined;
   /** The key's current value. */
   readonly stored: Bytes | undefined;
-  /** Some other values of the table. */
+  /** A sample of the table's stored values. A write can copy their record type and framing, for example if its key has no value yet. */
   readonly others: readonly Bytes[];
 }
 
@@ -138,21 +147,21 @@ export type RecordKind = 'row' | 'deletion' | 'other';
 export interface Deletions {
   readonly format: Format;
   /**
-   * Says whether a value is a row, a deletion or another record, such as a heartbeat. Both of the latter delete the key. If the value names a schema,
-   * call the format's `prepare` first.
+   * Says whether a value is a row, a delete event, or another record of Debezium, such as its heartbeat. The table treats every record that is not a row like a
+   * tombstone. If the value names a schema, call the format's `prepare` first.
    */
   kindOf(value: Buffer, contentType: string | undefined): RecordKind;
 }
 
 /** The data that a table with `keep: rows` stores for a record. */
 export interface KeptRow {
-  /** The JSON of the row, unless the note says that the record cannot be decoded. */
+  /** The JSON of the row. For a record that cannot be decoded, it is the record's bytes, or empty if the table has `keepFields`. */
   readonly value: string | Buffer;
   /** Says how queries must convert the row, or why the record cannot be decoded. It is stored in place of the content type. See kept/row-note.ts. */
   readonly note: string | undefined;
 }
 
-/** The setting `keep: rows`. */
+/** The options of a table with the setting `keep: rows`. Such a table stores each row as decoded JSON, instead of its record's bytes. */
 export interface Keep {
   /** The setting `keepFields`, or undefined if rows are kept whole. */
   readonly fields?: readonly string[] | undefined;
@@ -173,7 +182,9 @@ export interface TableFormat {
   readonly names: { readonly key: string; readonly value: string };
   readonly key: Format;
   readonly value: Format;
-  /** Set if the values are a database's change events, which only its connector may write. */
+  /**
+   * Recognizes the delete events among the values. It is set only if the values are a database's change events, which only the database's connector may write.
+   */
   readonly deletions?: Deletions | undefined;
   /** Set if the table has `keep: rows`. Such a table stores decoded rows instead of the records' bytes, and so refuses writes. */
   readonly keep?: Keeper | undefined;

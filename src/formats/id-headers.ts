@@ -66,7 +66,9 @@ export function withoutIdParameters(contentType: string): string {
   return contentType.replace(parameters, '');
 }
 
-/** Returns Apicurio's headers from a content type, or undefined if the record had none. */
+/**
+ * Returns a record's Apicurio headers, or undefined if it had none. The store keeps no headers, so `idParameters` has packed them into the stored content type.
+ */
 export function apicurioFields(contentType: string | undefined, part: Part): ApicurioFields | undefined {
   const fields = contentType === undefined ? undefined : patterns[part].exec(contentType)?.[1];
   return fields === undefined ? undefined : Object.fromEntries(fields.split(',').map((field) => field.split('=')));
@@ -76,7 +78,10 @@ export function apicurioName({ contentId, globalId }: ApicurioFields): { id: num
   return { id: Number(contentId ?? globalId), apicurio: contentId === undefined ? 'globalId' : 'contentId' };
 }
 
-/** Returns the header `__key_schema_id` from a content type, if the record had it. */
+/**
+ * Returns a record's header `__key_schema_id`, or undefined if it had none. The store keeps no headers, so `idParameters` has packed this header into the
+ * stored content type.
+ */
 export function keySchemaIdIn(contentType: string | undefined): Buffer | undefined {
   const text = /;key-schema-id=([\w-]+)/.exec(contentType ?? '')?.[1];
   return text === undefined ? undefined : Buffer.from(text, 'base64url');

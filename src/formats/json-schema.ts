@@ -13,7 +13,10 @@ format.url = format.uri!;
 
 /** Limits arrays for `uniqueItems`. The library compares all pairs of items, so a value of one megabyte would block the node for many minutes. */
 const uniqueItemsMax = 1_000;
-/** Matches a schema with a decimal scale of three or more digits. Such a schema gets no field reader, because the plain decoder may refuse its long JSON. */
+/**
+ * Matches a schema that has a decimal with a scale of three or more digits. Such decimals can make a row's JSON so long that the plain decoder refuses the row.
+ * A field reader must never accept such a row, so these schemas get no field reader.
+ */
 const unusualScale = /"scale"\s*:(?!\s*(\{|"?-?\d\d?["\s,}]))/;
 
 export interface Reference {
@@ -131,7 +134,8 @@ function withConnectTypes(
       const text = jsonText(Buffer.from(json)).trim();
       const stored = (isNumeric: boolean): string =>
         converter(text, (type, each, path) => type.store(each, path, { isNumeric, key }), '');
-      // Validate with decimals in base64, as older converters declare them, and then as numbers. Newer ones declare numbers even if they write base64.
+      // Validate the value with its decimals in base64, and if that fails, with its decimals as numbers. Older converters declare decimals as base64 in the
+      // schema. Newer converters declare them as numbers, even if their records have base64.
       const checked = attempt(() => codec.write(stored(false), { key })) ?? codec.write(stored(true), { key });
       return like !== undefined && attempt(() => hasBase64(like.bytes)) ? Buffer.from(stored(false)) : checked;
     },

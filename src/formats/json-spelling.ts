@@ -45,7 +45,8 @@ const examples = new ExampleCache<readonly [Example, Style]>();
 /** The spelling of keys that are JSON without a schema. */
 export const jsonSpelling: Spelling = {
   takesAnything: true,
-  // JSON this short cannot exceed the depth limit, so a look-up can use it as it is, without encoding and decoding it as a check.
+  // Says that this JSON is certain to come back unchanged from `write` and `read`, so that a look-up can skip both. Valid JSON fails there only if it is nested
+  // too deeply, and 200 characters are too few for that.
   keeps: (json) => json.length <= 200,
   read: (key) => {
     const text = key.toString('latin1');

@@ -25,17 +25,23 @@ interface Seen {
 type FieldKinds = 'strings' | 'others' | 'both';
 
 /**
- * The key values that a client's text may stand for, as sort texts, the closest match first. The order does not depend on the order in which the node
- * saw the schemas.
+ * The keys that a client may mean by the text that it sends as a key, the closest match first. Each key is given as its *sort text*: an encoding of the decoded
+ * key whose string order is the order of keys. The order of the matches does not depend on the order in which the node saw the schemas.
  */
 export interface Meanings {
-  /** The keys that the text may mean if it is a whole key. The text as written comes first, then the keys in which a schema has filled in missing fields. */
+  /**
+   * The keys that the client's text may mean when it is read as a complete key, such as `{"id":42}`. The key exactly as written comes first. After it come
+   * variants in which a schema has filled in omitted fields.
+   */
   readonly exact: readonly string[];
-  /** The matches for the text as the value of a key's only field. For example, `42` may stand for `{"id":42}`. */
+  /** The keys that the client's text may mean when it is read as the value of a key's only field. For example, `42` may mean `{"id":42}`. */
   readonly short: readonly string[];
 }
 
-/** One way to interpret a client's text as a key. `json` is the interpretation, and `values` has the key that it becomes in each known spelling. */
+/**
+ * One way to interpret a client's text as a key, such as `{"id":42}` for the text `42`. `json` is the interpreted key. `values` has that key in comparable
+ * form, once for each known spelling that can encode it. These may differ, because a schema may add defaults.
+ */
 interface Reading {
   readonly json: string;
   readonly isShort: boolean;
@@ -69,14 +75,17 @@ export class KeyValues {
   readonly #mayBeMongo: boolean;
   readonly #seen = new Map<Spelling, Seen>();
   /**
-   * Caches the parsed form of the stored keys that `spell` imitates. The cache stays valid when the order of fields changes, because `spell` uses it
-   * only for keys with one field.
+   * Caches the decoded form of the stored keys whose layout `spell` copies for new keys. Decoding depends on the order of fields in `orders`, which may change
+   * as keys arrive. The cache need not be cleared then, because only its entries for keys with one field are used.
    */
   readonly #examples = new ExampleCache<SortedValue | undefined>();
   #hasStrings = false;
   #hasOthers = false;
 
-  /** `mayBeMongo` says that Debezium writes the keys, so that they may be ids of MongoDB. */
+  /**
+   * Set `mayBeMongo` if Debezium writes the keys. Its MongoDB connector writes a document's `_id` as the key `{"id":TEXT}`, so look-ups then also try a
+   * client's text as such an id.
+   */
   constructor(format: KeyDisplay, spellings: Spellings, mayBeMongo = false) {
     this.#mayBeMongo = mayBeMongo;
     this.#format = format;
@@ -93,7 +102,10 @@ export class KeyValues {
     return this.#spellings.areUnique ?? false;
   }
 
-  /** The sets of field names that a key can have, or an empty list if any names are possible. It is set only if keys have fields and one spelling. */
+  /**
+   * The sets of field names that a key can have. An empty list allows any names. The result is undefined if keys have no fields, or if a key can have several
+   * spellings.
+   */
   get shapes(): Spellings['shapes'] {
     return this.#spellings.shapes;
   }
@@ -103,7 +115,10 @@ export class KeyValues {
     return this.#seen.size > 0;
   }
 
-  /** A number that changes whenever the sort texts that were computed earlier become invalid. */
+  /**
+   * A number that changes whenever keys may sort or compare differently, for example because another order of their fields was learned. Results of `valueOf`
+   * from before the change are then invalid.
+   */
   get version(): number {
     return 2 * this.orders.version + Number(this.#hasOthers && this.takesText);
   }
@@ -128,7 +143,10 @@ export class KeyValues {
     return this.#spellings.of(key) === 'unknown' ? this.#spellings.prepare!(key) : undefined;
   }
 
-  /** Returns the sort text of a stored key. Returns undefined if the key cannot be decoded, and null if `prepare` must fetch its schema first. */
+  /**
+   * Returns a stored key's *sort text*: an encoding of the decoded key whose string order is the order of keys. Returns undefined if the key cannot be decoded,
+   * and null if `prepare` must fetch its schema first.
+   */
   valueOf(key: Buffer, learns = true): string | undefined | null {
     const spelling = this.#spellings.of(key);
     if (spelling === undefined) return this.#plainValue(key, learns);
@@ -136,7 +154,8 @@ export class KeyValues {
     try {
       const { shapeCount } = this.orders;
       const value = sortedValue(spelling.read(key), this.orders, learns);
-      // This key is the first with its set of fields, so it defines their order. A client's text with these fields may now match more keys.
+      // No earlier key had this set of fields. That can change which keys a client's text matches, so increase `lessons`, which tells callers to repeat their
+      // look-ups.
       if (this.orders.shapeCount > shapeCount) this.lessons += 1;
       if (learns) this.#learn(spelling, key, value);
       return keySortText(value);
@@ -147,7 +166,8 @@ export class KeyValues {
 
   /** Returns the JSON members that show a key in a response. If the table also has keys that are not strings, a string such as `"42"` keeps its quotes. */
   members(latin1: string): string {
-    // A key that begins with byte 0 or 1 names a schema. Pass it to `of` even if the result is unused, so that a newly fetched schema is noticed.
+    // A key that begins with byte 0 or 1 names a schema. Such a key always goes to `#spellings.of` below, even if the result is unused, because that call
+    // registers a newly fetched schema.
     const key = latin1.charCodeAt(0) < 2 || this.isMixed ? Buffer.from(latin1, 'latin1') : undefined;
     const spelling = key && this.#spellings.of(key);
     if (key === undefined || !this.isMixed) return this.#shown(latin1);
@@ -156,7 +176,10 @@ export class KeyValues {
     return isAmbiguous ? `"key":${JSON.stringify(json)}` : this.#shown(latin1);
   }
 
-  /** Whether the key is JSON that has no sort text, such as `1e99999`. Such a key can be found only by its exact bytes. */
+  /**
+   * Whether the key is valid JSON that cannot be compared by value, such as `1e99999`, whose exponent is too large. Such a key can be found only by its exact
+   * bytes.
+   */
   isJsonWithoutValue(key: Buffer): boolean {
     if (!isUtf8(key) || !isJson(key.toString())) return false;
     return this.#spellings.of(key) === jsonSpelling && this.valueOf(key, false) === undefined;
@@ -183,8 +206,8 @@ export class KeyValues {
   }
 
   /**
-   * Converts a range's bound, as the client sent it, to a sort text. The bound may omit the last fields of a key. Returns undefined if no stored key
-   * has been decoded. Throws `parameter_invalid` if the text is not a valid bound.
+   * Converts the `from` or `to` key of a scan, as the client sent it, to a string that can be compared with the results of `valueOf`. The bound may omit the
+   * last fields of a key. Returns undefined if no stored key has been decoded. Throws `parameter_invalid` if the text is not a valid bound.
    */
   bound(text: Buffer): string | undefined {
     if (!this.hasAny) return undefined;
@@ -202,8 +225,8 @@ export class KeyValues {
   }
 
   /**
-   * Encodes a client's text as a key, with the same schema and style as the stored key `like`. Returns undefined if the text does not fit. With
-   * `isStrict`, all texts of the same value get the same bytes.
+   * Encodes a client's text as a key, with the schema, order of fields and spacing of the stored key `like`. Returns undefined if the text does not fit. With
+   * `isStrict`, equal values such as `1.0` and `1` get the same bytes. Without it, numbers and times may stay as the client wrote them.
    */
   spell(text: Buffer, like: Buffer, isStrict: boolean): Buffer | undefined {
     const spelling = this.#spellings.of(like);
@@ -260,12 +283,18 @@ export class KeyValues {
     [this.#hasStrings, this.#hasOthers] = [false, false];
   }
 
-  /** Says whether some keys are strings and others are not. `members` then shows some strings with their quotes. */
+  /**
+   * Whether some of the table's keys are strings and others are not. Responses then put quotes around a string key that looks like JSON, so that `"42"` differs
+   * from the number `42`.
+   */
   get isMixed(): boolean {
     return this.#hasStrings && this.#hasOthers && !this.#spellings.quotesStrings;
   }
 
-  /** Returns the JSON members that show a key. A JSON key without a sort text is shown exactly as stored, because only those bytes can find it again. */
+  /**
+   * Returns the JSON members that show a key in a response. A JSON key that cannot be compared by value, such as `1e99999`, is shown exactly as stored, because
+   * only those bytes can find it again.
+   */
   #shown(latin1: string): string {
     const members = this.#format.members(latin1);
     const key = signsOfNoValue.test(members) ? Buffer.from(latin1, 'latin1') : undefined;
@@ -288,7 +317,10 @@ export class KeyValues {
     if (hasRecords !== seen.hasRecords || hasOthers !== seen.hasOthers || isNewField) this.lessons += 1;
   }
 
-  /** Returns the sort text of a plain-text key in a table whose other keys have a schema. Returns undefined if the key is only bytes. */
+  /**
+   * Works like `valueOf` for a plain-text key in a table whose other keys have a schema. Returns undefined in other tables, and for a key that is not text.
+   * With `learns`, a key that is a JSON object also teaches `orders` its order of fields.
+   */
   #plainValue(key: Buffer, learns: boolean): string | undefined {
     if (!this.takesText || !this.hasAny || key[0]! < 2 || !isUtf8(key)) return undefined;
     const text = key.toString();
@@ -338,7 +370,8 @@ export class KeyValues {
       const kind = startsRecord(json) ? 'hasRecords' : 'hasOthers';
       for (const [spelling, seen] of this.#seen) if (seen[kind]) add(spelling, seen.example, json, false);
     }
-    // If the text is an object that fits as a whole key, do not also try `{"FIELD":TEXT}`. That attempt would throw, which costs more than the look-up.
+    // The code below also tries the text as the value of a key's only field, as in `{"id":TEXT}`. Skip that for an object that already fits as a whole key,
+    // unless it may be a MongoDB id. The schema would refuse the nested object, and that exception costs more than the whole look-up.
     const isRecord = readings.length > 0 && startsRecord(text);
     if (isRecord && !(this.#mayBeMongo && text.includes('"$'))) return readings;
     const exact = readings.splice(0);

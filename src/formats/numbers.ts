@@ -33,7 +33,8 @@ export function queriedFloat(json: string): string {
 export function shortFloat(value: number): number {
   if (value === 0) return value;
   const size = Math.abs(value);
-  // A float times a power of ten up to 10^12 is exact, so numbers of usual size can be rounded without converting them to text.
+  // Numbers of usual size are rounded by scaling them with `factor`, which is faster than `toPrecision`. That is safe, because a double holds the exact product
+  // of a 32-bit float and a power of ten up to 10^12. A `factor` of 0 selects `toPrecision`.
   let factor = size >= 1e-4 && size < 1e6 && Math.fround(size) === size ? 1 : 0;
   while (factor > 0 && size * factor < 1e5) factor *= 10;
   for (let digits = 6; digits < 9; digits += 1, factor *= 10) {

@@ -51,7 +51,10 @@ export interface RegistryFormatOptions {
    */
   readonly subject: string;
   readonly registry: SchemaRegistry;
-  /** Whether bytes without framing count as plain data, and the subject need not exist. */
+  /**
+   * True for the format `auto`, in which schemas are optional. Bytes that name no schema are then read as plain data, and the registry need not have the
+   * table's subject.
+   */
   readonly isAuto: boolean;
   /** Set if Kafka Connect has written the bytes. With `debezium`, they may be change events. */
   readonly dialect?: 'connect' | 'debezium' | undefined;
@@ -70,7 +73,7 @@ interface Candidate {
 interface Decoded {
   readonly json: string;
   readonly schema: Schema;
-  /** The codec that reads the candidate's data. */
+  /** The codec with which the bytes were decoded. */
   readonly codec: Codec;
   readonly candidate: Candidate;
 }
@@ -177,8 +180,8 @@ export class RegistryFormat implements Format {
   }
 
   /**
-   * Returns the framing bytes that begin a value, and a field reader for the data after them. It considers only the preferred schema from `#candidates`,
-   * because the others apply only while the registry lacks that schema.
+   * Prepares a field reader for values like this one. Returns the leading bytes that name the value's schema, and a reader for the data after them. Returns
+   * undefined if that schema is not available. The plain decoder then reads the value, and may fall back to the subject's latest schema.
    */
   #framingOf(root: Field, value: Buffer, contentType: string | undefined): Framing | undefined {
     const beginning = value.toString('latin1', 0, typeBytesMax);
@@ -298,7 +301,8 @@ export class RegistryFormat implements Format {
       const bytes = choices[0] === kept ? attempt(() => written(choices[0]!, text, form, 'value')) : undefined;
       return bytes ?? writtenAsOne(choices, text, form) ?? written(choices[0]!, text, form, 'value');
     }
-    // The registry may just have answered that the stored values' ids do not exist. Then they only look like Apicurio's, so encode in the usual way.
+    // Test again whether the stored values are Apicurio's, now that their schemas have been requested. If the registry has no such schema ids, the values only
+    // resemble Apicurio's framing by chance. Encode the new value in the usual way then.
     if (!this.#followsApicurio({ stored, others })) return this.bytesOf(text, form, { stored, others, name });
     const { latin1, contentType } = stored ?? newestFirst[0]!;
     const found = this.#decode(latin1, contentType);
@@ -323,13 +327,14 @@ export class RegistryFormat implements Format {
     const [own] = await this.#choices(stored === undefined ? [] : [stored], latest, true);
     const kept = own && attempt(() => written(own, text, form, 'value'));
     if (kept !== undefined) return kept;
-    // With the format `auto`, a key whose current value has no schema does not borrow a record type from other values.
+    // The next step tries the record types of other keys' values. With the format `auto`, skip that step if this key's current value has no schema.
     const isPlain = stored !== undefined && own === undefined && this.#options.isAuto;
     const hasOneType = 'codec' in latest && (latest.codec.names?.length ?? 1) === 1;
     const choices = isPlain || hasOneType ? [] : await this.#choices(others, latest, false);
     const bytes = writtenAsOne(choices, text, form);
     if (bytes !== undefined) return bytes;
-    // The value fits none of the stored types. Encode it with the most likely type anyway, so that the error tells the client what does not fit.
+    // The new value fits none of the record types that were found in the table's existing values. Encode it with the most likely type anyway, so that the error
+    // tells the client what does not fit.
     const expected = hasOneType
       ? undefined
       : (own ?? (this.#options.isAuto && !('codec' in latest) ? undefined : choices[0]));
@@ -364,7 +369,8 @@ export class RegistryFormat implements Format {
     const choices = new Map<string | undefined, Target[]>();
     for (const { latin1, contentType } of values) {
       const found = this.#isPlain(latin1, contentType) ? undefined : this.#decode(latin1, contentType);
-      // Refuse the write while the schema of the key's current value is unavailable. Otherwise, the new value might get a different record type.
+      // A write keeps the record type of the value that it replaces, if the new value fits that type. So refuse the write while the old value's schema is
+      // unavailable, because the key might otherwise change its type by accident.
       if (keepsUnions && typeof found === 'string' && this.lacksSchema(latin1, contentType))
         throw new BitacoraError('schema_unavailable', found);
       if (typeof found !== 'object') continue;
@@ -414,8 +420,8 @@ export class RegistryFormat implements Format {
         if (candidate !== given && given.data.length > 0 && (view === 'shown' ? json : codec.read(data)) === '{}')
           throw new Error('it has no framing, and none of its fields is in the first message');
         const lengthMax = jsonLengthMaxOf(data.length);
-        // Queries get longer JSON than responses, because it includes defaults. Limit the length of the response's JSON, so that
-        // queries see all that reads show.
+        // Limit the length of the decoded JSON. The JSON for queries is longer than that for responses, because it includes default values. Always measure the
+        // JSON for responses. Otherwise, queries could miss a row that a client can read by its key.
         if (json.length > lengthMax && (view === 'shown' || codec.read(data).length > lengthMax))
           throw new Error(`its JSON has ${json.length} bytes`);
         return { json: findsRow ? rowOf(json.trim(), view) : json, schema, codec, candidate };
@@ -427,7 +433,10 @@ export class RegistryFormat implements Format {
     return problem;
   }
 
-  /** Returns the codec for a candidate, and the candidate adapted to that codec. Protobuf data without framing gets the indexes of the first message. */
+  /**
+   * Returns the codec and the data with which to try one way of reading the bytes (`candidate`). The Protobuf codec expects data to begin with Confluent's
+   * message indexes, which select a message type of the schema. If a value lacks them, the indexes for the first message type are put in front.
+   */
   #readerOf(candidate: Candidate, schema: Schema): Pick<Decoded, 'codec' | 'candidate'> {
     const { path, data, apicurio } = candidate;
     const codec = this.#codecOf(schema);

@@ -26,7 +26,10 @@ export class RegistrySpellings implements Spellings {
   readonly takesText: boolean;
   readonly #options: RegistrySpellingsOptions;
   readonly #schemas: UsedSchemas;
-  /** Maps each framing to its spelling. The empty string stands for keys without a framing. */
+  /**
+   * Caches the key decoder (`Spelling`) of each schema. The map's key is the *framing*: the magic byte and schema id with which a key begins, as a Latin-1
+   * string. The empty string stands for keys without such a prefix.
+   */
   readonly #found = new Map<string, Spelling>();
   readonly #absent = new Set<string>();
 
@@ -41,7 +44,7 @@ export class RegistrySpellings implements Spellings {
     });
   }
 
-  /** Whether a key without framing was read with the subject's schema. */
+  /** Whether any key that does not begin with a schema id has been read with the subject's latest schema. */
   get hasUnframed(): boolean {
     return this.#found.has('');
   }

@@ -80,7 +80,10 @@ export class SchemaRegistry {
   readonly #known = new Map<string, Known>();
   readonly #used = new Set<string>();
   readonly #pending = new Map<string, Promise<Answer>>();
-  /** The paths that were answered without the registry while it was down. Once it is back, the next `find` of each waits for the registry's own answer. */
+  /**
+   * The URL paths of the schemas that were looked up while the registry was down, and so got a cached copy or an error. Once the registry is back, the next
+   * `find` of each waits for the registry's own answer.
+   */
   readonly #unconfirmed = new Set<string>();
   /** The subjects for which a 403 has already been logged. */
   readonly #forbidden = new Set<string>();
@@ -98,7 +101,10 @@ export class SchemaRegistry {
     this.#folder = folder === undefined ? undefined : new SchemaFolder(folder, urlsOf(connection), logger);
   }
 
-  /** Returns the schema at a path, or the reason why there is none. The result is a promise only if the registry must be asked. Never rejects. */
+  /**
+   * Returns the schema at a URL path of the registry, or the reason why there is none. The result is a promise only if the registry must be asked. Never
+   * rejects.
+   */
   find(path: string): Answer | Promise<Answer> {
     const known = this.#known.get(path);
     const isUp = this.#down === undefined;
@@ -111,12 +117,15 @@ export class SchemaRegistry {
     return isUp && isAbsent(known.answer) && subjectOfLatest(path) !== undefined ? pending : known.answer;
   }
 
-  /** Returns the cached answer for a path, without asking the registry. */
+  /** Returns the cached schema for a URL path of the registry, or the reason why there is none. It sends no request. */
   known(path: string): Answer {
     return this.#known.get(path)?.answer ?? unasked;
   }
 
-  /** Protects a path's cached answer from eviction. An index needs the schema later, to remove the entries that it has derived with that schema. */
+  /**
+   * Keeps the schema at this URL path from being evicted from the cache. When a row changes, a table's indexes must decode its old value again to remove its
+   * entries, and need the same schema for that.
+   */
   markUsed(path: string): void {
     this.#used.add(path);
   }
@@ -126,7 +135,10 @@ export class SchemaRegistry {
     if (this.#down === undefined && !this.#isStopped) await this.#loadOnce(path);
   }
 
-  /** Calls the listener whenever a path gets an answer, before any reader uses the answer. It stops when `signal` is aborted. */
+  /**
+   * Calls the listener whenever a schema, or the reason why there is none, is stored in the cache. The listener gets the schema's URL path, and runs before
+   * anything is decoded with that schema. The calls stop when `signal` is aborted.
+   */
   listen(listener: (path: string) => void, signal: AbortSignal): void {
     this.#listeners.add(listener);
     signal.addEventListener('abort', () => this.#listeners.delete(listener));
@@ -194,7 +206,7 @@ export class SchemaRegistry {
     return this.#remember(path, answer, latestMs);
   }
 
-  /** Returns the registry's last answer for a path, from memory or from disk. */
+  /** Returns the registry's last answer for a schema's URL path, from memory or from disk. */
   async #lastKnown(path: string, { byIdAlone = true } = {}): Promise<Answer | undefined> {
     const before = this.known(path);
     if ('codec' in before || (before.isFinal && subjectOfLatest(path) !== undefined)) return before;

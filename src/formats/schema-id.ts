@@ -49,7 +49,10 @@ export function schemaHeadersIn(contentType: string | undefined): IdHeaders {
   return own === undefined ? others : [...others, [schemaHeader, own]];
 }
 
-/** Returns the value of Confluent's or Apicurio's header with the id of the value's schema, if the content type has one. */
+/**
+ * Returns the content of the record header in which Confluent's or Apicurio's serializer has put the value's schema id, or undefined if there was none. The
+ * header is read from `contentType`, to which `withSchemaId` has appended it as a parameter.
+ */
 export function schemaIdIn(contentType: string | undefined): Buffer | undefined {
   const isApicurio = apicurioFields(contentType, 'value') !== undefined;
   return isApicurio ? idHeadersIn(contentType, 'value')[0]![1] : confluentHeaderIn(contentType);

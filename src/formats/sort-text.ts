@@ -19,7 +19,7 @@ export const tags = {
 const words: Readonly<Record<string, string>> = { null: tags.null, false: '\x08', true: '\x09' };
 const end = '\x00';
 const exponentMax = 0x7fff;
-/** The longest number that `writePlainNumber` accepts. Its sort text also fits in this many bytes. */
+/** The length of the longest number that `writePlainNumber` accepts. That function's output also fits in this many bytes. */
 export const plainNumberBytesMax = 64;
 const zeroByte = tags.zero.charCodeAt(0);
 const aboveByte = tags.above.charCodeAt(0);
@@ -29,11 +29,13 @@ const asciiWithoutEscapes = /^[ -[\]-~]*$/;
 /** The most field orders that `FieldOrders` remembers. The limit is needed because keys may be maps that each have different names. */
 const ordersMax = 64;
 
-/** A JSON value, with the sort texts of its parts. */
+/** A JSON value, encoded as strings that sort as the value does. */
 export interface SortedValue {
-  /** For an object, the sort text of each field, in the order of `shape.names`. For any other value, only the sort text of that value. */
+  /**
+   * For an object, the sortable encoding of each field, in the order of `shape.names`. For any other value, a single item: the sortable encoding of that value.
+   */
   readonly parts: readonly string[];
-  /** The object's shape, or undefined if the value is not an object. */
+  /** The object's field names, in the order in which the fields are compared. It is undefined if the value is not an object. */
   readonly shape: Shape | undefined;
 }
 
@@ -49,17 +51,20 @@ export interface Shape {
  * name, so that all nodes arrive at the same order.
  */
 export class FieldOrders {
-  /** Counts the changes that make earlier sort texts invalid. */
+  /** Counts the changes to the order of fields. After a change, keys that were encoded for sorting must be encoded again. */
   version = 0;
   /** Each order of fields that has been seen in a key. The map's key is made from the field names in that order. */
   readonly #learned = new Map<string, readonly string[]>();
-  /** The shapes, keyed by their sorted field names. */
+  /** For each set of field names seen in keys, the order in which those fields are compared. The map's key is made from the sorted names. */
   readonly #shapes = new Map<string, Shape>();
 
-  /** Caches the one-field shape that `shapeOfOne` found last. */
+  /** Caches the last result of `shapeOfOne`, because the keys of a table usually all have the same field. */
   #single: Shape | undefined;
 
-  /** All learned field orders. Another node can pass each to its `learn` to get the same orders. */
+  /**
+   * Every order in which fields have appeared in the table's keys. These orders decide how keys sort. Another node can pass each to its own `learn`, so that it
+   * sorts keys in the same way.
+   */
   get all(): readonly (readonly string[])[] {
     return [...this.#learned.values()];
   }
@@ -72,7 +77,10 @@ export class FieldOrders {
     return this.#shapes.size;
   }
 
-  /** Records the order of a stored key's fields. If the same fields were seen in another order, they compare in the order of their names from now on. */
+  /**
+   * Records the order in which a stored key lists its fields. Keys with these fields are then sorted field by field, in that order. If another key has listed
+   * the same fields in a different order, the fields are taken in alphabetical order from now on.
+   */
   learn(names: readonly string[]): void {
     if (this.#learned.size >= ordersMax || this.#learned.has(nameOf(names))) return;
     this.#learned.set(nameOf(names), names);
@@ -88,7 +96,10 @@ export class FieldOrders {
     return this.#shapes.get(nameOf(sorted)) ?? shapeOf(sorted);
   }
 
-  /** Does what `shapeOf` does, but faster, for the most common keys: those with one field. If `learns` is set, it also calls `learn` for that field. */
+  /**
+   * Returns the `Shape` (the field names and their hash) of a key whose only field is `name`. It is a fast path, because most keys have one field. Set `learns`
+   * for a stored key, to record that the table has keys with this field.
+   */
   shapeOfOne(name: string, learns: boolean): Shape {
     if (this.#single?.names[0] === name) return this.#single;
     if (learns) this.learn([name]);
@@ -104,7 +115,10 @@ export class FieldOrders {
   }
 }
 
-/** Returns the sort text of a whole key. `42` and `{"id":42}` get different texts that sort next to each other. No key's text is a prefix of another's. */
+/**
+ * Encodes a whole key as one string that sorts as the key does. `42` and `{"id":42}` get different strings that sort next to each other. No key's string is a
+ * prefix of another's.
+ */
 export function keySortText({ parts, shape }: SortedValue): string {
   return (
     (parts.length === 1 ? parts[0]! : parts.join('')) + (shape === undefined ? `${end}\x00` : `${end}\x01${shape.mark}`)
@@ -112,8 +126,10 @@ export function keySortText({ parts, shape }: SortedValue): string {
 }
 
 /**
- * Converts valid JSON to sort texts. Set `learns` for a stored key, so that `orders` records the order of its fields. Throws if a name occurs twice, a
- * string has half of a surrogate pair, a number has an exponent of more than four digits, or the value is nested too deep.
+ * Encodes valid JSON as strings that sort as the value does: one for each field of an object, or a single one for any other value. Objects sort field by field,
+ * in the order that `orders` has learned. Set `learns` only for a stored key, so that keys in requests cannot change that order.
+ *
+ * Throws if a name occurs twice, a string has half of a surrogate pair, a number has an exponent of more than four digits, or the value is nested too deep.
  */
 export function sortedValue(json: string, orders: FieldOrders, learns: boolean): SortedValue {
   const only = oneInteger.exec(json);
@@ -149,12 +165,12 @@ function anyValue(json: string, orders: FieldOrders, learns: boolean): SortedVal
   return reader.first === '{' ? fields(0) : { parts: [value(0)], shape: undefined };
 }
 
-/** Returns the sort text of a positive integer without leading zeros. */
+/** Encodes a positive integer as a string that sorts in numeric order. `digits` must have no leading zeros. */
 export function integerText(digits: string): string {
   return digitsText(digits, digits.length, 0);
 }
 
-/** The first character of the sort text of a key that cannot be decoded. It makes such keys sort after all decoded keys. */
+/** Keys are encoded as strings for sorting. The string of a key that cannot be decoded begins with this character, so that it sorts after all decoded keys. */
 export const bytesTag = '\xff';
 
 export function bytesSortText(bytes: Buffer): string {
@@ -175,8 +191,8 @@ export function closed(bytes: string): string {
 }
 
 /**
- * Returns the sort text of a number. An exponent beyond ±32,767 makes it throw. With `clamps`, such a number counts as 1e32000 or 1e-32000 instead, which
- * is beyond any number that a filter may have.
+ * Encodes a decimal number as a string that sorts in numeric order. Throws if the exponent is beyond ±32,767. With `clamps`, such a number counts as 1e32000 or
+ * 1e-32000 instead, which is beyond any number that a filter may have.
  */
 export function numberText(number: string, clamps = false): string {
   if (number === '0') return tags.zero;
@@ -188,8 +204,8 @@ export function numberText(number: string, clamps = false): string {
 }
 
 /**
- * Returns the sort text of the number in `bytes[start, end)`. Returns undefined if the number is too long, or has anything other than digits, a
- * sign and a point.
+ * Encodes the number in `bytes[start, end)` as a string that sorts in numeric order. Returns undefined if the number is too long, or has anything other than
+ * digits, a minus sign and a point.
  */
 export function plainNumberText(bytes: Buffer, start: number, end: number): string | undefined {
   const length = writePlainNumber(bytes, start, end, numberBytes, 0);
@@ -197,8 +213,8 @@ export function plainNumberText(bytes: Buffer, start: number, end: number): stri
 }
 
 /**
- * Writes the sort text of the number in `bytes[start, end)` into `to`, and returns the position after it. Returns -1 if the number is too long, or
- * has anything other than digits, a minus sign and a point.
+ * Encodes the number in `bytes[start, end)` as bytes that sort in numeric order. Writes them into `to`, and returns the position after them. Returns -1 if the
+ * number is too long, or has anything other than digits, a minus sign and a point.
  */
 export function writePlainNumber(bytes: Buffer, start: number, end: number, to: Buffer, toStart: number): number {
   if (end - start > plainNumberBytesMax) return -1;
@@ -239,8 +255,8 @@ export function shortText(bytes: Buffer, start: number, end: number): string {
 }
 
 /**
- * Returns the sort text of a non-zero number: its sign, its power of ten, and then one byte for each pair of digits, without trailing zeros. `mask` is
- * 0xff for a negative number. That inverts the bytes, so that larger magnitudes sort first.
+ * Encodes a non-zero number as a string that sorts in numeric order: its sign, its power of ten, and then one byte for each pair of digits, without trailing
+ * zeros. `mask` is 0xff for a negative number. That inverts the bytes, so that larger magnitudes sort first.
  */
 function digitsText(digits: string, exponent: number, mask: number): string {
   if (Math.abs(exponent) > exponentMax) throw new RangeError('a number is too large or too small');

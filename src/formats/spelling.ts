@@ -1,8 +1,8 @@
 /** Describes how a format encodes keys. The same key value may have several spellings, for example one for each version of a schema. */
 export interface Spellings {
   /**
-   * Returns the key's spelling, which all keys of one schema share. Returns undefined if the key is only bytes, and `unknown` if its schema is not
-   * fetched yet.
+   * Returns the object that decodes and encodes keys that are written like this one. All keys of one schema share that object. Returns undefined if the key can
+   * only be treated as raw bytes, and `unknown` if its schema has not been fetched yet.
    */
   of(key: Buffer): Spelling | 'unknown' | undefined;
   /** Fetches the key's schema, so that `of` can tell the key's spelling. Rejects with `schema_unavailable` if the registry gives no answer. */
@@ -19,8 +19,8 @@ export interface Spellings {
   /** Whether a key that is a string is shown with its quotes. */
   readonly quotesStrings?: boolean;
   /**
-   * Whether the table may mix plain-text keys with keys that have a schema. Once any key has a schema, the plain text `abc`
-   * and an encoded `abc` are one key.
+   * Whether the table may mix plain-text keys with keys that were encoded with a schema. If so, the plain text `abc` and the string `abc` encoded with a schema
+   * count as the same key. Plain-text keys are compared as raw bytes until the table has a key with a schema.
    */
   readonly takesText?: boolean;
 }

@@ -26,9 +26,9 @@ const askedAtOnceMax = 20;
  */
 export class UsedSchemas {
   readonly #registry: SchemaRegistry;
-  /** The used schemas, keyed by path. */
+  /** The schemas that were needed to decode the table's keys or values. The map's key is the schema's URL path in the registry. */
   readonly #uses = new Map<string, Use>();
-  /** The paths of schemas that were needed for decoding before the registry had answered for them. */
+  /** The URL paths of schemas that were needed for decoding before the registry had answered for them. */
   readonly #unanswered = new Set<string>();
   readonly #listeners = new Set<() => void>();
 
@@ -41,7 +41,7 @@ export class UsedSchemas {
     return [...this.#unanswered].some((path) => fingerprintOf(path, this.#registry.known(path)) === undefined);
   }
 
-  /** Returns the registry's cached answer for a path, without sending a request, and records the schema as used. */
+  /** Returns the cached answer for a URL path of the registry, without sending a request, and records that the table uses this schema. */
   known(path: string): Answer {
     const answer = this.#registry.known(path);
     if (!this.#uses.has(path)) this.#note(path, fingerprintOf(path, answer));
@@ -73,7 +73,8 @@ export class UsedSchemas {
         use.askedAtMs = clock.monotonicMs();
         use.waitMs = Math.min(2 * use.waitMs, waitMsMax(path));
         await registry.refresh(path);
-        // Compare here too, because the listener above is not called for answers that arrived before `follow` began.
+        // Check whether the schema differs from the one that the table has used. The listener that `follow` registers usually does this, but it misses changes
+        // that were cached before `follow` began.
         this.#compare(path);
       }
     }
@@ -128,12 +129,16 @@ interface Saved {
 /** Returns the fingerprint of the registry's answer, or undefined if there is no answer yet. Answers with the same fingerprint decode bytes alike. */
 function fingerprintOf(path: string, answer: Answer): string | undefined {
   if (!('codec' in answer)) return answer.isFinal ? none : undefined;
-  // The suffix invalidates the rows and indexes that earlier releases saved. Those releases could not read Protobuf without framing, and left such values out.
+  // Snapshots store these fingerprints, and data whose fingerprint differs is derived again. Earlier releases could not read Protobuf values that name no
+  // schema id, and left them out of rows and indexes. Appending " unframed" changes the fingerprint, so that data saved by those releases is not reused.
   const isForUnframed = answer.type === 'PROTOBUF' && subjectOfLatest(path) !== undefined;
   return isForUnframed ? `${answer.fingerprint} unframed` : answer.fingerprint;
 }
 
-/** Returns the longest wait between checks of a path. Ids are checked rarely: an id gets another schema only if the registry is set up again. */
+/**
+ * Returns the longest wait between two checks of a schema. A subject's latest schema is checked often. A schema id is checked rarely, because it gets another
+ * schema only if the registry is set up again.
+ */
 function waitMsMax(path: string): number {
   return subjectOfLatest(path) === undefined ? missingMs : latestMs;
 }

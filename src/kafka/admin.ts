@@ -175,7 +175,10 @@ export class TopicAdmin {
     return (await this.#freshEndsOf(partition, readUncommitted))[partition]!;
   }
 
-  /** Returns the partition's high watermark without having the other replicas confirm the leader, so that a write can proceed while they are down. */
+  /**
+   * Returns the partition's high watermark, as its leader alone reports it. `highWatermark` also asks the other replicas whether that broker is still the
+   * leader. This method skips that check, so that a write can proceed while those replicas are down.
+   */
   leaderHighWatermark(partition: number): Promise<number> {
     const { brokers, topic } = this.#options;
     let known = brokers.known(topic)?.partitions;
@@ -231,7 +234,8 @@ export class TopicAdmin {
     return this.#retry('find the offset of a time in', async () => {
       const asked = (await this.#partitions()).filter(({ partition }) => timesMs[partition] !== undefined);
       if (asked.at(-1)?.partition !== last) throw new BitacoraError('log_unavailable', `there is no partition ${last}`);
-      // Ask for the ends first. They are returned if no record matches the time, and a later end could make the caller skip a record that arrived meanwhile.
+      // A partition without a record at or after its timestamp gets its end as the result. Fetch the ends before searching by timestamp. In the opposite order,
+      // a record could arrive between the two requests, and the caller would skip it.
       const ends = await this.#offsets(asked, latest);
       const offsets = await this.#offsets(asked, (partition) => timesMs[partition]!);
       return Array.from(timesMs, (_, partition) => {

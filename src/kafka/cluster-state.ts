@@ -112,7 +112,8 @@ export async function controllerStates(brokers: Brokers): Promise<readonly Contr
   const quorum = topics[0]?.partitions[0];
   const leader = quorum?.currentVoters.find(({ replicaId }) => replicaId === quorum.leaderId);
   if (quorum === undefined || leader === undefined) throw kafkaErrorOf(errorCode || (quorum?.errorCode ?? -1), '');
-  // The fetch timestamps come from the leader's clock. The embedded broker has no such timestamps, and sends negative values.
+  // The leader reports its current time as its own `lastFetchTimestamp`. Use that time to measure the clock difference, and to find controllers that have not
+  // fetched lately. The embedded broker reports negative timestamps, and then neither is measured.
   const shownMs = leader.lastFetchTimestamp;
   const clockAheadMs = shownMs < 0 ? 0 : clockAhead([shownMs, shownMs], [askedAtMs, answeredAtMs]);
   const silentSince = leader.lastFetchTimestamp < 0 ? -1 : leader.lastFetchTimestamp - controllerSilentMs;

@@ -226,7 +226,10 @@ export interface TransactionHolder {
 
 /** Maps the name of each header to its last value. A header whose last value is null is left out. */
 export interface RecordHeaders extends ReadonlyMap<string, Buffer> {
-  /** All headers in their order. It is absent if the map has them all, because no name is repeated and no value is null. */
+  /**
+   * All headers of the record in their order, including repeated names and null values. It is set only if the record has a repeated name or a null value, which
+   * a `Map` of the headers would lose.
+   */
   readonly list?: HeaderList;
 }
 

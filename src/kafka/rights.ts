@@ -45,7 +45,7 @@ export function mayRead(operations: number): boolean {
  */
 async function mayCreate(brokers: Brokers, name: string): Promise<boolean> {
   const connection = await brokers.node((await brokers.metadata(name)).controller);
-  // Version 0 has no `validateOnly`, and would create the topic.
+  // Assume that the user has the right if it cannot be tested. Version 0 of CreateTopics has no `validateOnly`, so the test would create the topic.
   if ((connection.version(apis.createTopics) ?? 0) < 1) return true;
   const { topics } = await connection.request(apis.createTopics, {
     topics: [{ name, numPartitions: 1, replicationFactor: 1, configs: [{ name: 'cleanup.policy', value: 'compact' }] }],

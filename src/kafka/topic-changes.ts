@@ -61,7 +61,7 @@ export async function untilShown(brokers: Brokers, check: ChangeCheck): Promise<
   const allShow = async (): Promise<boolean> =>
     (await Promise.all((await brokers.nodeIds()).map(shows))).every(Boolean);
   while (leftMs() > 0) {
-    // The change has been made, so a failed check must not fail the command.
+    // If asking the brokers fails, try again in the next round. Kafka has already made the change, so such an error must not fail the command.
     const round = allShow().catch(() => false);
     if (await withDeadline(round, leftMs(), clock)) return true;
     // Use a real timer. The clock's timers do not keep the process alive, and there may be no connection that does.
@@ -71,8 +71,8 @@ export async function untilShown(brokers: Brokers, check: ChangeCheck): Promise<
 }
 
 /**
- * Whether the error means that a broker is unreachable or lacks the request. There is no need to wait for such a broker, because it cannot give the
- * next command an outdated answer.
+ * Whether the error means that a broker is unreachable or does not support the request. After changing a topic, a CLI command waits until all brokers show the
+ * change. It need not wait for such a broker, which cannot give anyone an outdated answer.
  */
 function cannotBeAsked(error: unknown): boolean {
   return error instanceof WireClientError && (error.kind === 'unreachable' || error.kind === 'unsupported');

@@ -23,14 +23,17 @@ export interface Grant {
   readonly claims?: readonly { readonly name: string; readonly after: string }[];
 }
 
-/** One line of the access file. Several lines may have the same name, so that a token can be replaced without an interruption. */
+/**
+ * A client's name and rights, normally from one line of the access file. Several lines may have the same name, so that a token can be replaced without an
+ * interruption.
+ */
 export interface Entry {
   readonly name: string;
   /** Identifies the client: the `hashOf` its token, or the `certificateKey` of its certificate. */
   readonly key: string;
   readonly grants: readonly Grant[];
   readonly limits?: Limits;
-  /** The client's verified JWT, if it logged in with one. The entry then combines the rights of all lines of the access file that match the JWT's claims. */
+  /** The client's verified JWT, if it logged in with one. Such a client has the combined rights of all lines of the access file that match the JWT's claims. */
   readonly login?: Login;
   /** A sentence that explains why a JWT has fewer rights than its user may expect. It is appended to the error when access is denied. */
   readonly lack?: string | undefined;
@@ -62,7 +65,7 @@ export const membersSuffix = '-members';
 export const grantForm =
   'RIGHT, RIGHT:TABLE or RIGHT:TABLE/PREFIX, where RIGHT is read, write, history or admin; or sql, sql:TABLE or status';
 
-/** The valid names of entries. They have no colon, because a colon ends the user name in HTTP's Basic authentication. */
+/** The valid names of clients in the access file. They have no colon, because a colon ends the user name in HTTP's Basic authentication. */
 const names = /^[\w.@-]{1,64}$/;
 
 /**
@@ -74,7 +77,7 @@ export function hashOf(token: string | Buffer): string {
   return `sha256:${hash('sha256', typeof token === 'string' ? Buffer.from(token) : token)}`;
 }
 
-/** Returns the key of the entry for a TLS certificate with this common name. */
+/** Returns the id under which the access list finds a client that logs in with a TLS certificate. `name` is the certificate's common name. */
 export function certificateKey(name: string): string {
   return `certificate:${name}`;
 }
@@ -91,7 +94,7 @@ export function entryLine(name: string, token: string, grants: readonly string[]
   return `${line}\n`;
 }
 
-/** Returns the entries by their keys. Throws a `FatalError` that names the first wrong line. */
+/** Parses the access file, and returns its lines by `Entry.key`, such as the hash of a token. Throws a `FatalError` that names the first wrong line. */
 export function parseAccessFile(text: string): ReadonlyMap<string, Entry> {
   const entries = new Map<string, Entry>();
   for (const [index, line] of text.split(/\r\n?|\n/).entries()) {
@@ -182,12 +185,12 @@ function bytesOf(text: string): string {
   return bytes.replace(/%(..)/g, (_, hex: string) => String.fromCharCode(Number.parseInt(hex, 16)));
 }
 
-/** Whether the entry has the right to all keys that begin with `keys`. */
+/** Whether the client has the right to all keys that begin with `keys`. */
 export function allows(entry: Pick<Entry, 'grants'>, right: Right, topic: string, keys: Buffer): boolean {
   return prefixesOf(entry, right, topic).some((prefix) => keys.toString('latin1', 0, prefix.length) === prefix);
 }
 
-/** Returns the prefixes of the table's keys to which the entry has the right. The list is empty if it has the right to no key. */
+/** Returns the prefixes of the table's keys to which the client has the right. The list is empty if it has the right to no key. */
 export function prefixesOf({ grants }: Pick<Entry, 'grants'>, right: Right, topic: string): readonly string[] {
   return grants
     .filter((grant) => includes(grant, right) && (grant.table === undefined || grant.table === topic))
@@ -212,12 +215,12 @@ export function knowsOf(entry: Entry | undefined, name: string): boolean {
   return seesStatus(entry) || entry!.grants.some(({ table = name }) => table === name);
 }
 
-/** Returns whether the entry may use the table in SQL. It sees the rows that it may read. */
+/** Returns whether a client may use the table in SQL. It needs the right `sql` for the table, and the right `read` for at least some of the table's keys. */
 export function maySql(entry: Entry, table: string): boolean {
   return prefixesOf(entry, 'sql', table).length > 0 && prefixesOf(entry, 'read', table).length > 0;
 }
 
-/** Returns a fingerprint of an entry's rights in SQL: entries with the same fingerprint see the same rows. It is empty if the entry has no right `sql`. */
+/** Returns a fingerprint of a client's rights in SQL: clients with the same fingerprint see the same rows. It is empty if the client has no right `sql`. */
 export function sqlRightsOf({ grants }: Entry): string {
   const [sql, read] = (['sql', 'read'] as const).map((right) => {
     const own = grants.filter((grant) => includes(grant, right)).map(({ table = '*', prefix }) => `${table}/${prefix}`);
@@ -233,7 +236,7 @@ export interface AccessListOptions {
   readonly logger: Logger;
 }
 
-/** The entries of an access file, which is read again when it changes. */
+/** Holds the clients and rights that the access file lists, and reads the file again when it changes. */
 export class AccessList implements Service {
   readonly name = 'access control';
   readonly #options: AccessListOptions;
@@ -264,8 +267,8 @@ export class AccessList implements Service {
   }
 
   /**
-   * Returns the entry with this key, provided that it has `name` if one is given. Rights can change, so call this for each request, even on an open
-   * connection.
+   * Looks up a client's line of the access file. `key` is the `hashOf` its token, or the `certificateKey` of its certificate. If `name` is given, the line must
+   * have that user name. Rights can change, so call this for each request, even on an open connection.
    */
   find(key: string, name?: string): Entry | undefined {
     const entry = this.#entries.get(key);

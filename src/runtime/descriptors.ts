@@ -33,9 +33,9 @@ export function brokerConnectionsMax(): number {
 }
 
 /**
- * Returns the size of each connection pool to a peer: from 6 to 32, depending on the process's limit on file descriptors. The pools use descriptors that are
- * reserved for files, so they must stay small if the limit is low. A peer has five busy pools, one for each kind of request, which then take only 30
- * connections together.
+ * Returns the size of each connection pool to a peer: from 6 to 32, depending on the process's limit on file descriptors. A low limit needs small pools,
+ * because these connections are not counted like those of clients, and so take descriptors that the process needs for its files. A peer has five busy pools,
+ * one for each kind of request. At the minimum size, they take 30 descriptors together.
  */
 export function peerConnectionsMax(): number {
   return Math.min(32, Math.max(6, Math.floor((descriptorLimit() ?? Number.POSITIVE_INFINITY) / 256)));

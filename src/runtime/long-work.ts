@@ -7,7 +7,10 @@ import { nextTurn } from './turns.ts';
 const busyMsMax = 40;
 /** The length of a rest (the pause in which other requests are served), as a fraction of the time that the scripts and transactions before it took. */
 const restPart = 0.1;
-/** The longest pause after scripts and transactions. Without a limit, a process that was frozen during such work would pause for very long afterwards. */
+/**
+ * The longest time for which Redis scripts and transactions are held back so that other requests can run. That pause is proportional to how long the preceding
+ * ones ran. Without a limit, a process that was frozen in the middle of a script would hold them back for very long afterwards.
+ */
 const restMsMax = 100;
 /**
  * A script that takes this long delays further read-only scripts, so that writes in progress can finish. The delay equals the script's duration, up to
@@ -20,13 +23,19 @@ const writesTurnMsMax = 1_000;
 let busyMs: number | undefined;
 let rest: Promise<void> | undefined;
 let lastInLine = Promise.resolve();
-/** Until this time, by `performance.now()`, a write may be under way. */
+/**
+ * The time at which the latest write to a table times out, by `performance.now()`. The ends of writes are not tracked, so any write is assumed to be in
+ * progress until then. Read-only scripts wait for writes only before this time.
+ */
 let writesEndMs = 0;
 let writesTurn: Promise<void> | undefined;
 /** Scripts have a queue of their own, so that writes do not wait behind them. */
 let lastScript = Promise.resolve();
 
-/** Records that a write begins and may take up to `timeoutMs`. During that time, read-only scripts pause after a slow one, so that the write can finish. */
+/**
+ * Records that a write to a table begins, and may take up to `timeoutMs`. During that time, each slow read-only Redis script is followed by a pause before the
+ * next one. Scripts block the event loop, so a series of slow ones would otherwise keep the write from finishing its round trips to Kafka.
+ */
 export function expectWrite(timeoutMs: number): void {
   writesEndMs = Math.max(writesEndMs, performance.now() + timeoutMs);
 }
@@ -41,7 +50,8 @@ export function isResting(): boolean {
  */
 export function afterRest(): Promise<void> | undefined {
   if (rest === undefined) return undefined;
-  // Wait one turn of the event loop first, so that the previous caller can do its work. If that work causes another pause, wait for that one too.
+  // Queue up behind the other callers of this function, so that they resume one at a time, one turn of the event loop apart. The work of the caller in front
+  // may start a new pause (`rest`). If so, wait for the end of that pause too.
   lastInLine = lastInLine.then(nextTurn).then(() => rest);
   return lastInLine;
 }
@@ -57,8 +67,9 @@ export function asLongWork<Result>(work: () => Result): Result {
 }
 
 /**
- * Runs a read-only script without starving other requests. It first waits for any pause that earlier long work has caused, including the longer pause that
- * lets writes finish. The script's own duration may cause the next pause.
+ * Runs a read-only Redis script without starving other requests. Scripts and transactions block the event loop, so two kinds of pause may delay the script:
+ * - a short one, after scripts and transactions have used more than `busyMsMax` in one turn of the event loop;
+ * - a longer one, after a read-only script has taken `slowScriptMs` or more, if a write may be in progress.
  */
 export function whenRested<Result>(script: () => Result): Result | Promise<Result> {
   if (rest === undefined && afterWrites() === undefined) return runScript(script);

@@ -35,7 +35,10 @@ export class Metrics {
   /** Returns the registry, which is created at the first scrape. */
   readonly #registry: () => Registry;
   readonly #unregistered: ((registry: Registry) => unknown)[];
-  /** The functions that read each metric, by its name. Several owners may register the same metric. */
+  /**
+   * For each metric's name, the functions that read its samples, each with the `Metrics` object through which it was registered. A metric can have several such
+   * functions with different labels, for example one for each table.
+   */
   readonly #reads: Map<string, Map<() => readonly Sample[], Metrics>>;
   readonly #labels: Readonly<Record<string, string>>;
   readonly #included: (() => Promise<string>)[] = [];
@@ -56,12 +59,12 @@ export class Metrics {
     );
   }
 
-  /** Returns a `Metrics` that shares this registry and adds `labels` to its samples, so that several owners can register the same metric. */
+  /** Returns a `Metrics` that shares this registry and adds `labels` to its samples. Several components, such as tables, can then register the same metric. */
   labelled(labels: Readonly<Record<string, string>>): Metrics {
     return new Metrics({ process: false }, this, labels);
   }
 
-  /** Removes the gauges and counters that were registered here, for an owner that has ended. */
+  /** Removes the gauges and counters that were registered through this object. Call it when their component, such as a table, has closed. */
   remove(): void {
     for (const reads of this.#reads.values()) for (const [read, owner] of reads) if (owner === this) reads.delete(read);
   }

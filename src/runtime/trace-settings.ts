@@ -113,7 +113,8 @@ function libraryVariables(given: Variables): TraceSettings['variables'] {
   return {
     [`${otlp}_ENDPOINT`]: undefined,
     [`${otlp}_TRACES_ENDPOINT`]: undefined,
-    // The library would send both sets of headers, and the general headers may have the token of another receiver.
+    // If OTEL_EXPORTER_OTLP_TRACES_HEADERS is set, unset OTEL_EXPORTER_OTLP_HEADERS. OpenTelemetry's library would send the headers of both variables, and the
+    // second may hold a token that is meant for another server.
     ...(given.text(`${otlp}_TRACES_HEADERS`) !== undefined && { [`${otlp}_HEADERS`]: undefined }),
     OTEL_TRACES_SAMPLER: sampler,
     OTEL_TRACES_SAMPLER_ARG: ratio?.toString(),

@@ -3,19 +3,19 @@ import type { IssuerSettings } from '../runtime/logins/settings.ts';
 import type { FileVariable } from '../runtime/options/read-options.ts';
 import type { TableSettings } from './table-settings.ts';
 
-/** An entry of `tables` in CONFIG_FILE. */
+/** One table, as the section `tables` of CONFIG_FILE defines it. */
 export interface FileTable {
   readonly name: string;
   readonly topic: string;
-  /** The entry's location in the file, such as `bitacora.yaml, line 3`. */
+  /** Where the table is defined in CONFIG_FILE, such as `bitacora.yaml, line 3`. */
   readonly place: string;
-  /** The settings that the entry itself sets, without defaults. */
+  /** The settings that CONFIG_FILE gives under this table's name, without defaults. */
   readonly own: Partial<TableSettings>;
-  /** The location in the file of each setting in `own`. */
+  /** The location in CONFIG_FILE of each setting that is given under this table's name. */
   readonly places: Partial<Record<keyof TableSettings, string>>;
 }
 
-/** An entry of `views` in CONFIG_FILE, with the name of its table and its location in the file. */
+/** One view, as the section `views` of CONFIG_FILE defines it, with the name of its table and its location in the file. */
 export interface FileView {
   readonly table: string;
   readonly place: string;

@@ -189,7 +189,8 @@ export function createNode(
       step('own address', { run: () => cluster.checkOwnAddress() }),
       ...(broker === undefined ? [] : [broker]),
       kafka,
-      // The node lists Kafka's topics before it starts the tables, so that the hint is logged before "ready". The start does not wait for the list.
+      // Begin to list Kafka's topics, for the log line that suggests `bitacora explore`. The start does not wait for the list. This step precedes the tables so
+      // that the line normally appears before "ready".
       step('hint', { run: async () => void mentionExplore() }),
       keeper,
       // The following services stop in reverse order. First other nodes stop sending requests here. Then the requests in progress finish, while the

@@ -26,7 +26,10 @@ export const foreignPosition = Number.MAX_SAFE_INTEGER;
 /** The version that is used in place of one that a client got from another topic. No key has it, so the write fails and reports the key's real version. */
 export const foreignVersion: Condition = { partition: 0, offset: Number.MAX_SAFE_INTEGER };
 
-/** Rewrites the error of a write that failed because of `foreignVersion`, so that it names the real reason. Returns other errors unchanged. */
+/**
+ * Rewrites a `condition_failed` error to say that the client's version belongs to another topic than the table's, as after a swap. Call it if the write was
+ * made with `foreignVersion`. Returns other errors unchanged.
+ */
 export function explainVersion<E>(error: E, { topic }: TableNames): E | BitacoraError {
   if (!(error instanceof BitacoraError) || error.code !== 'condition_failed') return error;
   const detail =
@@ -35,7 +38,10 @@ export function explainVersion<E>(error: E, { topic }: TableNames): E | Bitacora
   return new BitacoraError(error.code, detail, { current: error.current });
 }
 
-/** Rewrites the error of a read that failed because of `foreignPosition`, so that it names the real reason. Returns other errors unchanged. */
+/**
+ * Rewrites a `position_unknown` error to say that the client's position belongs to another topic than the table's, as after a swap. Call it if the read was
+ * made with `foreignPosition`. Returns other errors unchanged.
+ */
 export function explainPosition<E>(error: E, { topic }: TableNames): E | BitacoraError {
   if (!(error instanceof BitacoraError) || error.code !== 'position_unknown') return error;
   const detail =

@@ -52,8 +52,9 @@ export function jsonOf(value: YamlValue, hasConstants: boolean, depth: number): 
 }
 
 function memberOf(entry: YamlValue, hasConstants: boolean, depth: number): string {
-  // Numbers and booleans keep their type only inside the settings `where` and `limit`. Settings are at even depths: 2 in a relation, and 4 in a nested
-  // include. At an odd depth, these words are just the name of a relation or an include.
+  // Numbers and booleans become strings, except inside the settings `where` and `limit`. `hasConstants` is true if this member is already inside one.
+  // Names and settings alternate in the YAML. In `relations: { orders: { limit: 5, include: { items: { limit: 2 } } } }`, the two settings `limit` are at
+  // depths 2 and 4. At an odd depth, like that of `orders` or `items`, "where" and "limit" would only be names that the user has chosen.
   const isTyped = hasConstants || (depth % 2 === 0 && (entry.name === 'where' || entry.name === 'limit'));
   return `${JSON.stringify(entry.name)}:${jsonOf(entry, isTyped, depth)}`;
 }

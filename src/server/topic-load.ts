@@ -261,7 +261,10 @@ export class TopicLoad {
     return Buffer.from(textOfJson(json, this.#options.valueFormat));
   }
 
-  /** Writes an entry directly to Kafka. It is used when the topic was not read into memory, because its records cannot affect the write. */
+  /**
+   * Writes one row directly to Kafka, without a table in memory. The load uses this method when the topic's existing records cannot affect how the row is
+   * written, and it therefore has not read them.
+   */
   #append({ key: text, json }: Entry, nowMs: number): Promise<unknown> {
     const format = this.#format;
     const key = this.hasKeyFormat ? format.key.bytesOf(Buffer.from(text), 'text') : Buffer.from(text);
@@ -278,7 +281,7 @@ export class TopicLoad {
     return this.#log.append({ partition, key, value, timestampMs });
   }
 
-  /** Checks an entry when the topic was not read into memory. Returns the bytes of its key. */
+  /** Checks a row's key and value when the load has not read the topic into memory. Returns the bytes of the key. */
   async #checkWithoutTable({ key: text, json }: Entry): Promise<Buffer> {
     const key = await this.#format.key.bytesOf(Buffer.from(text), 'text');
     const value = await this.#format.value.bytesOf(this.#textOf(json!), 'text');

@@ -1,9 +1,9 @@
 import type { SqlFault } from './sql-error.ts';
 
-/** A part of a longer text. */
+/** A part of the SQL text that a client has sent, such as one of several statements. */
 export interface Excerpt {
   readonly text: string;
-  /** The number of code points before the excerpt. Add it to the position of an error. */
+  /** The number of code points before this part in the client's whole SQL text. Add it to an error's position to get the position in the whole text. */
   readonly offset: number;
 }
 

@@ -74,8 +74,8 @@ export type Health = 'well' | 'full' | 'broken';
 
 /**
  * The progress of a call, as the SQL process reports it to the node.
- * `working`: the call's tables are copied. The time spent copying does not count against its time limit.
- * `blocking`: PGlite is about to run the call, and the process can handle nothing else until that is done.
+ * - `working`: the process has finished copying the call's tables. The call's time limit, which is suspended during the copying, applies again.
+ * - `blocking`: PGlite is about to run the call, and the process can handle nothing else until that is done.
  */
 export type Phase = 'working' | 'blocking';
 

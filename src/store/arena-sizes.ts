@@ -4,7 +4,7 @@ export interface ArenaSizes {
   /** The number of slots at which a segment of the hash table is split. It is a power of two. */
   readonly segmentSlots: number;
   readonly leafIds: number;
-  /** `Compactor` does nothing while fewer bytes than this are dead. */
+  /** The store does not reclaim the memory of overwritten and dropped entries until they take this many bytes. */
   readonly deadBytesMin?: number;
 }
 
@@ -16,8 +16,9 @@ export const nodeSizes: ArenaSizes = {
 };
 
 /**
- * Returns the arena's sizes for a memory limit. A chunk is a small part of the memory, because compaction needs two extra chunks. The chunk size is
- * at least eight times the largest value, before it is rounded down to a power of two and capped at 64 MiB.
+ * Returns the sizes for a store, given the memory limit. A chunk of memory gets the largest of three sizes: 1/64 of the limit, eight times the largest value,
+ * and 8 MiB. That size is rounded down to a power of two, and capped at 64 MiB. Chunks must be small compared to the limit, because reclaiming the memory of
+ * overwritten entries needs two extra chunks.
  */
 export function sizesFor(memoryBytes: number, valueBytesMax: number): ArenaSizes {
   const bytes = Math.max(memoryBytes / 64, 8 * Math.max(valueBytesMax, 1024 * 1024));

@@ -262,7 +262,10 @@ export class ArenaStore implements Store {
     }
   }
 
-  /** Registers a reader in another thread. The store must have a `Share`, and a hash from `keyHash`. */
+  /**
+   * Registers a reader in another thread. The store must have been created with a `Share`. Its hash function must come from `keyHash`, because the reader
+   * rebuilds that function from its seed.
+   */
   attach(news: NewsPort): Omit<SharedStore, 'news'> {
     const share = this.#share!;
     share.add(news);

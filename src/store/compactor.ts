@@ -2,14 +2,14 @@ import type { Chunk, ChunkArena } from './chunk-arena.ts';
 import type { Entries } from './entries.ts';
 import { EntryCursor } from './entry-layout.ts';
 
-/** Compaction starts when this share of the used memory is dead, or sooner if memory is short. */
+/** The store starts to reclaim memory when dead (overwritten or dropped) entries take this share of the used memory, or sooner if memory is short. */
 const deadShareUsual = 0.2;
 /**
- * When memory is short, compaction starts at a lower share of dead memory, but never below this one.
- * At this share, it already moves about ten bytes for each byte that is written.
+ * When memory is short, the store starts to reclaim it at a lower share of dead entries, but never below this share. Even at this share, it moves about ten
+ * bytes for each byte that is written.
  */
 const deadShareMin = 0.05;
-/** Compaction aims to reclaim this many dead bytes for each byte written. With a factor of 1, dead memory would stop growing but never shrink. */
+/** The compactor aims to reclaim this many bytes of dead entries for each byte written. With a factor of 1, dead memory would stop growing but never shrink. */
 const reclaimedPerWritten = 1.6;
 /**
  * These three constants limit the work of one compaction step, so that it takes some tens of microseconds. After a record of one MiB, a step takes a
@@ -29,8 +29,9 @@ export interface Room {
 export type Relocate = (reference: number, entry: EntryCursor) => void;
 
 /**
- * Reclaims the memory of dead entries. It picks the chunk with the largest dead share, and moves its live entries to the current chunk. That frees
- * the old chunk. It works in small steps as entries are written, so no call takes long, and usually at most a fifth of the memory is dead.
+ * Reclaims the memory of dead entries, which are those that were overwritten or dropped. This is unrelated to Kafka's compaction. The compactor picks the chunk
+ * with the largest dead share, and moves its live entries to the current chunk. That frees the old chunk. It works in small steps as entries are written, so no
+ * call takes long, and usually at most a fifth of the memory is dead.
  */
 export class Compactor {
   readonly #arena: ChunkArena;
@@ -46,8 +47,8 @@ export class Compactor {
   #deadBytesAtNextLook = 0;
 
   /**
-   * Compaction does not start until `deadBytesMin` bytes are dead. Without that minimum, a small table that changes all the time would move four entries for
-   * each write.
+   * The compactor stays idle until overwritten and dropped entries take `deadBytesMin` bytes. Otherwise it would start whenever a fifth of the memory is dead,
+   * and move the four live fifths to reclaim it. A small table that changes all the time would pay that cost constantly, to save very little memory.
    */
   constructor({ arena, hasIds }: Entries, relocate: Relocate, deadBytesMin = 0, room: Room = { freeShare: 1 }) {
     this.#room = room;

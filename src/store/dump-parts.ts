@@ -4,27 +4,36 @@ import type { OrderedIndex } from './ordered-index.ts';
 export const idBytes = 4;
 const idsPerPiece = 65_536;
 
-/** Identifies an optional part of a dump, such as a saved index. When a dump is restored, a part with an unknown name or version is ignored. */
+/** Identifies an optional section of a snapshot, such as a saved index. When a snapshot is restored, a section with an unknown name or version is ignored. */
 export interface PartName {
   readonly name: string;
   readonly version: number;
 }
 
-/** A sort order that is stored after the entries of a dump and refers to them by id. It only saves time, since it can be rebuilt from the entries. */
+/**
+ * An optional section of a snapshot that holds a sort order: the order of the keys, or an index of fields. It follows the entries and refers to them by id. It
+ * only saves time, since the order can be rebuilt from the entries.
+ */
 export interface DumpPart extends PartName {
-  /** The part's bytes. Iteration begins after the dump has taken its last entry. The store may change between two pieces. */
+  /**
+   * The bytes of this section of the snapshot, in pieces. The snapshot writer iterates over them after it has copied all of the store's entries. The iterator
+   * must tolerate writes to the store between two pieces.
+   */
   readonly pieces: Iterable<Buffer>;
 }
 
 /** An owner of sort orders that live outside the store, such as indexes of fields. Through this interface, they are saved in snapshots and restored. */
 export interface PartKeeper {
-  /** Starts saving the sort orders. It is called before the dump takes its first entry. `end` is always called afterwards, even if the dump fails. */
+  /**
+   * Starts saving the indexes for a snapshot. It is called before the first entry is copied from the store. `end` is always called afterwards, even if the
+   * snapshot fails.
+   */
   beginDump(): { readonly parts: readonly DumpPart[]; end(): void };
-  /** The names of the sort orders that could be saved if a dump began now. */
+  /** The names of the indexes that are fully built, so that a snapshot begun now would include them. */
   readonly ready: readonly PartName[];
-  /** The names of the sort orders that should be restored if a snapshot has them. */
+  /** The names of the indexes that should be restored if a snapshot has them. */
   readonly wanted: readonly PartName[];
-  /** Receives a sort order that was read from a snapshot. It is called after the store's entries have been restored, and before the store changes. */
+  /** Receives an index that was read from a snapshot. It is called after the store's entries have been restored, and before the store changes. */
   restored(name: PartName, pieces: readonly Buffer[]): void;
 }
 

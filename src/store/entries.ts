@@ -64,7 +64,10 @@ export class Entries implements KeysByReference, KeysById {
   /** The reference of each id's entry, or 0 if no key has the id. */
   readonly #references = new PagedUint32();
   readonly #freeIds = new PagedUint32();
-  /** `touch` writes a value computed from its reads here. Nothing uses the value, but without it the compiler could optimize those reads away. */
+  /**
+   * The method `touch` reads memory only to load it into the processor's cache. It stores a dummy result in this array, so that the compiler cannot optimize
+   * those reads away.
+   */
   readonly #touched = new Int32Array(1);
   /** The most recently read entry. Every method that reads an entry overwrites it. */
   readonly cursor: EntryCursor;

@@ -2,7 +2,7 @@
 export const timeHeaders = {
   /** When the value expires. */
   expiresAt: 'bitacora-expires-at',
-  /** The timestamp that counts in place of the record's own, if the key also has records in other partitions. */
+  /** Replaces the record's own timestamp when nodes decide which copy of a split key wins. */
   asOf: 'bitacora-as-of',
 } as const;
 

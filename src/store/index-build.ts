@@ -13,7 +13,10 @@ const idsPerYield = 2_048;
 const placedIdsPerYield = 65_536;
 /** Adding one key to the index takes about as long as sorting this many. */
 const sortedPerAdded = 2;
-/** A saved order is verified by sampling: all of its first `samplesFirst` keys are compared, and after that one key in `idsPerSample`. */
+/**
+ * The key order that was saved in a snapshot is verified by checking that a sample of its keys ascends. The sample has the first `samplesFirst` keys, and after
+ * them one key in every `idsPerSample`.
+ */
 const samplesFirst = 1_024;
 const idsPerSample = 256;
 
@@ -70,8 +73,8 @@ function* appendSorted(
 }
 
 /**
- * Appends the ids of a saved order to the index, and returns them as a set. Returns undefined if the keys are not in that order. It compares only
- * samples and otherwise trusts the snapshot's checksums, because each comparison costs a cache miss.
+ * Appends ids to the index in the key order that a snapshot saved, and returns them as a set. Returns undefined if the keys turn out not to be in that order.
+ * It checks only a sample and otherwise trusts the snapshot's checksums, because each comparison costs a cache miss.
  */
 function* appendSaved(
   index: OrderedIndex,
@@ -92,7 +95,10 @@ function* appendSaved(
   return placed;
 }
 
-/** Moves the ids of a piece from the set `from` to the set `to`. Returns the ids that `from` had, in the piece's order. */
+/**
+ * Reads the ids in `piece`, which is a part of the key order saved in a snapshot. Each id that is in the set `from` moves to the set `to`, and the others are
+ * skipped. Returns the moved ids in their saved order.
+ */
 function take(piece: Buffer, from: IdSet, to: IdSet): Uint32Array {
   const view = new DataView(piece.buffer, piece.byteOffset, piece.length);
   const ids = new Uint32Array(Math.floor(piece.length / idBytes));

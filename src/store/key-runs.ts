@@ -4,7 +4,10 @@ import type { OrderedIndex } from './ordered-index.ts';
 import { PagedUint32 } from './paged-uint32.ts';
 import type { RecordView } from './record-types.ts';
 
-/** Tracking stops if the runs average fewer than `idsPerRun` ids. The first `spareRuns` runs do not count towards that average. */
+/**
+ * A run is a series of keys that arrived in ascending order. `KeyRuns` stops recording runs if they average fewer than `idsPerRun` keys, because short runs
+ * save little sorting. The first `spareRuns` runs do not count towards that average.
+ */
 const idsPerRun = 64;
 const spareRuns = 256;
 const idsPerRunMax = 8_192;
@@ -15,9 +18,12 @@ const idsPerRunMax = 8_192;
  */
 export class KeyRuns {
   readonly #entries: Entries;
-  /** The first id of each run. */
+  /** The first id of each run of ascending keys. */
   readonly #firsts: number[] = [];
-  /** The runs cover all ids below this. It is -1 once there are too many runs, or a key was dropped. */
+  /**
+   * Every id below this number belongs to a recorded run of ascending keys. It is -1 once recording has been given up, because there were too many runs or a
+   * key was dropped.
+   */
   #end = 0;
   #partition = -1;
 
@@ -25,7 +31,10 @@ export class KeyRuns {
     this.#entries = entries;
   }
 
-  /** Adds a new entry to the current run, or starts a new run. Call it for each new entry until building the index begins. */
+  /**
+   * Records a new entry in a run, which is a series of keys that arrived in ascending order and so need no sorting. The entry extends the last run or starts
+   * another. Call it for each new entry until the store begins to sort its keys.
+   */
   note(id: number, { buffer, keyStart, keyEnd, partition }: RecordView): void {
     const entries = this.#entries;
     const firsts = this.#firsts;

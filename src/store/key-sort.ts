@@ -12,11 +12,11 @@ const keysPerTouch = 128;
 /**
  * Sorts ids by key, in steps of less than a millisecond. Keys must not change meanwhile, but their entries may move.
  *
- * This is multikey quicksort (Bentley and Sedgewick) on words of the keys: ids are partitioned by the word at one
- * depth, and those with the same word go on at the next. It reads the arena once for each word of a key rather than
- * once for each comparison; every read is a cache miss.
+ * This is multikey quicksort (Bentley and Sedgewick) on *words*. A word is three bytes of a key, packed into a number. The ids are partitioned by the word at
+ * one position of their keys, and those with equal words are then sorted by the next word. So a key is read once for each word rather than once for each
+ * comparison, which matters because every read is a cache miss.
  *
- * Ids and words are in pages, because allocating tens of megabytes at once makes V8 collect garbage at once.
+ * Ids and words are kept in paged arrays, because allocating tens of megabytes at once makes V8 collect garbage immediately.
  */
 export function* sortByKey(ids: PagedUint32, keys: KeysById, secretSeed: number): Generator<void, void> {
   const words = new PagedUint32();
@@ -24,7 +24,8 @@ export function* sortByKey(ids: PagedUint32, keys: KeysById, secretSeed: number)
     words.push(0);
     if (i % workPerYield === 0) yield;
   }
-  // Ranges left to sort, four numbers each: start, end, depth, whether their words have been read.
+  // A stack of the ranges of `ids` that are left to sort. Each takes four numbers: its start, its end, the byte position at which its keys are compared, and 1
+  // if `words` already caches the key bytes at that position.
   const ranges: number[] = [0, ids.length, 0, 0];
   let work = 0;
   let random = secretSeed;
@@ -58,7 +59,7 @@ export function* sortByKey(ids: PagedUint32, keys: KeysById, secretSeed: number)
       }
       continue;
     }
-    // The pivot is the median of three random words, so that a client cannot choose keys that sort slowly.
+    // The pivot is the median of three random samples, so that a client cannot choose keys that sort slowly.
     const pivot = medianOf(randomWord(start, end), randomWord(start, end), randomWord(start, end));
     let lessEnd = start;
     let greaterStart = end;
@@ -83,13 +84,15 @@ export function* sortByKey(ids: PagedUint32, keys: KeysById, secretSeed: number)
       }
     }
     ranges.push(start, lessEnd, depth, 1, greaterStart, end, depth, 1);
-    // Sort the keys that equal the pivot by their next word. That is not needed if the pivot's key ends within this word,
-    // because no other key has that word then.
+    // The pivot packs up to three key bytes, and its lowest two bits say how many. If it has all three, sort the keys that equal it by their next three bytes.
+    // If it has fewer, the key ends here. Keys are distinct, so only that one key equals the pivot.
     if ((pivot & 3) === wordBytes) ranges.push(lessEnd, greaterStart, depth + wordBytes, 0);
   }
 }
 
-/** Sorts a short range by insertion. It reads keys only where their words are equal. */
+/**
+ * Sorts a short range of `ids` by insertion. `words` caches three bytes of each key as a number, so whole keys are compared only if these numbers are equal.
+ */
 function sortSmall(ids: PagedUint32, words: PagedUint32, start: number, end: number, keys: KeysById): void {
   for (let i = start + 1; i < end; i += 1) {
     for (let at = i; at > start; at -= 1) {

@@ -2,21 +2,27 @@ import type { KeysByReference } from './entries.ts';
 import type { NewsPort, Share } from './share.ts';
 
 const firstSlots = 64;
-/** The maximum load factor of a segment, in tenths. */
+/** The maximum load factor of each segment of the hash table, in tenths. */
 const usedTenthsMax = 8;
 const depthMax = 24;
-/** Limits the size of the directory, as a multiple of the number of segments. If splitting a full segment would exceed this, that segment grows instead. */
+/**
+ * The hash table consists of segments, and a directory array points to them (extendible hashing). Splitting a full segment may double the directory. The
+ * directory may have at most this many elements per segment. If a split would exceed that, the full segment is enlarged instead.
+ */
 const placesPerSegmentMax = 8;
 /** The highest average load factor that `presize` aims for, in tenths. */
 const presizedTenths = 7;
 const segmentsPerYield = 64;
 /**
- * The directory is sent to readers in messages of up to this many places. Node.js compares each shared buffer in a message with all the others, so
- * one large message would take quadratic time.
+ * Other threads that read the store are sent the hash table's shared buffers in messages of up to this many buffers. Node.js compares each shared buffer in a
+ * message with all the others, so one large message would take quadratic time.
  */
 const placesPerNews = 128;
 
-/** A small hash table. Slot i has a hash at 2i and a reference at 2i + 1; reference 0 marks an empty slot. */
+/**
+ * One segment of the hash table. Slot i has a key's hash at index 2i, and the address (reference) of the key's entry at 2i + 1. The address 0 marks an empty
+ * slot.
+ */
 class Segment {
   slots: Int32Array;
   used = 0;
@@ -34,16 +40,14 @@ class Segment {
 }
 
 /**
- * Finds references by the hash of their key.
+ * A hash table that maps a key to the *reference* of its entry, which is the entry's address in the store's memory.
  *
- * Extendible hashing: the leading bits of a hash select a segment through a directory, the other bits a slot in it,
- * followed by open addressing. A full segment is split in two by the next bit, so growing takes a fraction of a
- * millisecond whatever the size of the table. Slots contain whole hashes: splitting reads no keys, and a look-up almost
- * never reads a wrong one.
+ * It uses extendible hashing. The leading bits of a hash are an index into the directory, an array that points to segments. The other bits select a slot in the
+ * segment, and collisions are resolved by open addressing. A full segment is split in two by the next bit, so growing takes a fraction of a millisecond at any
+ * size. Slots contain whole hashes, so splitting reads no keys, and a look-up almost never reads a wrong key.
  *
- * If many keys have nearly the same hash, splitting does not separate them. Their segment then doubles in place instead
- * of the directory, and look-ups in it are slow. Clients cannot cause this, since they do not know the seed of the
- * hash.
+ * If many keys have nearly the same hash, splitting does not separate them. Their segment is then enlarged instead, and look-ups in it are slow. Clients cannot
+ * cause this, since they do not know the seed of the hash.
  */
 export class KeyTable {
   readonly #keys: KeysByReference;
@@ -54,10 +58,10 @@ export class KeyTable {
   #slotBytes = 0;
   /** Holds the old slots of a segment while it is split. The array never shrinks. */
   #scratch = new Int32Array(0);
-  /** Stores the result of `touch`, so that the compiler cannot remove its reads. */
+  /** The method `touch` reads memory only to prefetch it. It stores a dummy result here, so that the compiler cannot remove those reads. */
   readonly #touched = new Int32Array(1);
   readonly #share: Share | undefined;
-  /** Whether readers in other threads use this table. */
+  /** Whether `show` has published this hash table to other threads, which must then be told of each new segment. */
   #isShown = false;
 
   /** `segmentSlots`, a power of two, is the size at which a segment is split. */
@@ -83,7 +87,7 @@ export class KeyTable {
     this.#touched[0] = sum;
   }
 
-  /** Returns the reference of the key `bytes[start, end)`, or 0 if the table does not have the key. */
+  /** Returns the address of the entry for the key `bytes[start, end)`, or 0 if the hash table does not have the key. */
   find(hash: number, bytes: Buffer, start: number, end: number): number {
     const { slots } = this.#segmentOf(hash);
     const mask = slots.length - 1;
@@ -94,7 +98,10 @@ export class KeyTable {
     }
   }
 
-  /** Returns all references of the key under this hash. */
+  /**
+   * Returns the addresses of all entries for the key `bytes[start, end)` that are stored under `hash`. A split key can have several, because all its beaten
+   * copies share one hash.
+   */
   findAll(hash: number, bytes: Buffer, start: number, end: number): number[] {
     return this.withHash(hash).filter((reference) => this.#keys.hasKey(reference, bytes, start, end));
   }
@@ -109,7 +116,7 @@ export class KeyTable {
     return found;
   }
 
-  /** Adds a reference that the table does not have. */
+  /** Inserts `reference`, the address of an entry, under `hash`. The caller must make sure that the hash table does not contain that address yet. */
   add(hash: number, reference: number): void {
     let segment = this.#segmentOf(hash);
     while ((segment.used + 1) * 10 > segment.slotCount * usedTenthsMax) {
@@ -120,13 +127,13 @@ export class KeyTable {
     segment.used += 1;
   }
 
-  /** Replaces a reference that the table has. */
+  /** Replaces the address `from` with `to`. Throws if `from` is not stored under `hash`. */
   move(hash: number, from: number, to: number): void {
     const { slots } = this.#segmentOf(hash);
     slots[slotOf(slots, hash, from) + 1] = to;
   }
 
-  /** Removes a reference that the table has. */
+  /** Removes the address of an entry. Throws if it is not stored under `hash`. */
   remove(hash: number, reference: number): void {
     const segment = this.#segmentOf(hash);
     const { slots } = segment;
@@ -151,7 +158,7 @@ export class KeyTable {
     return { slots, end: (Math.floor(hash / span) + 1) * span };
   }
 
-  /** Makes an empty table large enough for `count` entries, in steps. */
+  /** Makes an empty hash table large enough for `count` entries, in steps. */
   *presize(count: number): Generator<void, void> {
     let depth = 0;
     while (depth < depthMax && count * 10 > 2 ** depth * this.#segmentSlots * presizedTenths) depth += 1;
@@ -167,7 +174,7 @@ export class KeyTable {
     this.#slotBytes = segments.length * segments[0]!.slots.byteLength;
   }
 
-  /** Publishes this table, and its later changes, to readers in other threads. With `only`, the present state goes to that new reader alone. */
+  /** Publishes this hash table, and its later changes, to readers in other threads. With `only`, the present state goes to that new reader alone. */
   show(only?: NewsPort): void {
     this.#isShown = true;
     this.#tellAll(only);
@@ -223,7 +230,7 @@ export class KeyTable {
 
   #split(segment: Segment, hash: number): void {
     if (segment.depth === this.#depth) {
-      // Double the directory: each place becomes two neighboring places.
+      // Double the directory, by repeating each of its pointers to a segment.
       const doubled = new Array<Segment>(this.#directory.length * 2);
       for (let i = 0; i < doubled.length; i += 1) doubled[i] = this.#directory[i >>> 1]!;
       this.#directory = doubled;
@@ -247,7 +254,7 @@ export class KeyTable {
       place(half.slots, old[at]!, old[at + 1]!);
       half.used += 1;
     }
-    // The segment has a range of places in the directory. The new segment gets the second half.
+    // A range of the directory's elements points to the old segment. Point the second half of that range to the new segment.
     const places = 2 ** (this.#depth - segment.depth);
     const row = (((hash >>> 1) >>> (31 - this.#depth)) & ~(2 * places - 1)) + places;
     this.#directory.fill(other, row, row + places);
@@ -255,7 +262,10 @@ export class KeyTable {
   }
 }
 
-/** Finds the slot of a reference that the table has. Slots are signed. */
+/**
+ * Returns the index of the slot that holds `reference`, the address of an entry. Throws if there is none. The address is converted to a signed number for the
+ * comparison, because `slots` is an Int32Array.
+ */
 function slotOf(slots: Int32Array, hash: number, reference: number): number {
   const mask = slots.length - 1;
   const signed = reference | 0;

@@ -16,7 +16,10 @@ export interface Listener {
 
   /** A new key has been added to the store. Its first record may be a tombstone. */
   keyAdded?(key: Buffer, hash: number, timestampMs: number): void;
-  /** A key with this hash has gained or lost a record, and still has at least one. */
+  /**
+   * A record of an existing key with this hash was stored, as in an ordinary overwrite or delete. It is also called when one copy of a split key is dropped and
+   * another remains.
+   */
   keyRewritten?(hash: number): void;
   keyRemoved?(key: Buffer, hash: number, id: number): void;
   /** The store has applied a batch of records, or done a step of dropping some. Readers may run after this call. */
@@ -29,12 +32,18 @@ export interface Listener {
    * second spelling for the first time in this table.
    */
   keysChanged?(): void;
-  /** A key has got a new spelling. It is called only if the key's sort text is among the `names` with which the listener was added. */
+  /**
+   * A row that the listener follows has got a new spelling. A listener follows a row by passing the row's sort text to `Listeners.add`. The sort text is a form
+   * of the decoded key that is the same for all spellings.
+   */
   spelled?(): void;
 
   /** The node has applied a record of the key `buffer[keyStart, keyEnd)`, or Kafka has deleted one. It is called even if the record changed nothing. */
   arrived?(buffer: Buffer, keyStart: number, keyEnd: number): void;
-  /** The key's value has changed or is gone. `record` is the key's current record, or undefined if the value has expired or vanished. */
+  /**
+   * The key's value has changed or is gone. `record` is the key's current record, which may be a tombstone. It is undefined if the value has expired, or if
+   * Kafka has removed its record, for example by retention.
+   */
   changed?(key: string, record: Pick<Copy, 'partition' | 'offset'> | undefined): void;
   /** The store is about to be cleared, or the table ends. */
   cleared?(): void;
@@ -42,7 +51,10 @@ export interface Listener {
   withdrawn?(): void;
   /** The table's named views were set again, so some may have changed. */
   viewsChanged?(): void;
-  /** Another table has replaced this one as the node's first table. `by` has the listeners of the new table. */
+  /**
+   * Another table has replaced this one as the node's default table, which serves requests that name no table. `by` holds the new table's listeners, and
+   * `isSameName` says whether both tables have the same name.
+   */
   replaced?(by: Listeners, isSameName: boolean): void;
   /** The listener has lost the right to read its keys, and gets no further events. */
   refused?(): void;
@@ -54,8 +66,8 @@ export interface Listener {
 }
 
 /**
- * The members of `Listener` that may be used for every record. Each has its own list of listeners, so that a write visits only those that have the
- * member.
+ * The members of `Listener` that are on the hot path, because the store may access them once per record. Each has its own list of listeners, so that a write
+ * visits only the listeners that implement it.
  */
 const frequent = [
   ...['rowChanging', 'rowChanged', 'expired', 'keyAdded', 'keyRewritten', 'keyRemoved', 'batchEnded'],
@@ -68,8 +80,8 @@ type ByMember = { [Member in (typeof frequent)[number]]: readonly Having<Member>
 /** Holds all listeners of a table. An event that no listener handles costs a write nothing. */
 export class Listeners {
   /**
-   * For each member of `Listener` in `frequent`, the listeners that implement it, except those added with `names`. The arrays are replaced and never
-   * modified, so a listener may be removed while a caller loops over one.
+   * For each frequently called callback, the listeners that implement it. Listeners that follow only certain keys are not included. The arrays are replaced and
+   * never modified, so a listener may be removed while a caller loops over an array.
    */
   readonly with = Object.fromEntries(frequent.map((member) => [member, []])) as unknown as ByMember;
   readonly all = new Set<Listener>();
@@ -84,8 +96,12 @@ export class Listeners {
   }
 
   /**
-   * Adds the listener, and returns a function that removes it. `names` subscribes the listener to certain keys only. It then gets `arrived` and
-   * `spelled` for those keys, and no other events about single keys. So thousands of such listeners can wait without slowing each write.
+   * Adds the listener, and returns a function that removes it.
+   *
+   * With `names`, the listener follows only certain keys, so that thousands of listeners can wait without slowing each write. It then gets just two events
+   * about single keys:
+   * - `arrived`, when a record of the key is applied. For this event, name the key by its bytes as latin1.
+   * - `spelled`, when the key gets a new spelling. For this event, name the key by its sort text, the decoded form that all its spellings share.
    */
   add(listener: Listener, names?: readonly string[]): () => void {
     const lists: Record<keyof ByMember, readonly Listener[]> = this.with;
@@ -116,7 +132,7 @@ export class Listeners {
     for (const listener of this.with.batchEnded) listener.batchEnded();
   }
 
-  /** Whether any listener may want `arrived` events. If not, the caller can skip calling `arrived`. */
+  /** Whether any listener may want to be told when a record from Kafka has been applied. If not, the caller need not call `arrived` for each record. */
   get awaitArrivals(): boolean {
     return this.#byName.size > 0 || this.with.arrived.length > 0;
   }

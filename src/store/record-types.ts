@@ -5,7 +5,9 @@ export interface StoredValue {
   readonly timestampMs: number;
   readonly expiresAtMs: number | undefined;
   readonly contentType: string | undefined;
-  /** If this is false, the record has no headers besides those for its times and its content type. Otherwise it may have some. */
+  /**
+   * If this is false, the record has only headers that nodes set themselves, such as those for expiry, content type and schema. Otherwise it may have others.
+   */
   readonly hasHeaders?: boolean;
   /** The value. Each access makes a new Buffer. */
   readonly value: Buffer;
@@ -26,11 +28,14 @@ export interface RecordView {
   partition: number;
   offset: number;
   timestampMs: number;
-  /** The time in the record's `bitacora-expires-at` header. In a tombstone, it means that the value has expired and was not deleted. */
+  /**
+   * The time in the record's `bitacora-expires-at` header. A tombstone has this header if it was written because the value expired, rather than because a
+   * client deleted the key.
+   */
   expiresAtMs: number | undefined;
   /** The value of the record's `content-type` header. */
   contentType: string | undefined;
-  /** Whether the record has headers besides those for its times and its content type. */
+  /** Whether the record has user headers. Headers that nodes set themselves, such as those for expiry, content type and schema, do not count. */
   hasHeaders?: boolean | undefined;
   /** The hash of the key, if the caller already has it from `hashOf`. */
   hash?: number | undefined;

@@ -32,14 +32,17 @@ export class Rows {
   }
 
   /**
-   * Returns the entry with the key's value, or undefined if the key has no value or the value is superseded. Use this method to answer reads. Indexes
-   * of fields, in contrast, also hold superseded values.
+   * Returns the entry with the key's value. Returns undefined if the key has no value, or is superseded by another spelling with a later record. Use this
+   * method to answer reads. Indexes of fields, in contrast, also hold superseded values.
    */
   currentOf(id: number): EntryCursor | undefined {
     return this.#superseded.has(id) ? undefined : this.valueOf(id);
   }
 
-  /** Marks a row as superseded or current, and returns whether that changed it. Only the index of keys calls this, and never inside a change of a row. */
+  /**
+   * Sets whether the key with this id is superseded, which means that another spelling of the key has a later record. Returns whether the mark changed. Only
+   * `KeyIndex` calls this. It notifies the listeners, so it must not be called between a `rowChanging` event and its `rowChanged`.
+   */
   setSuperseded(id: number, isSuperseded: boolean): boolean {
     if (this.#superseded.has(id) === isSuperseded) return false;
     this.changing(id);
@@ -49,7 +52,7 @@ export class Rows {
     return true;
   }
 
-  /** Makes all rows current. */
+  /** Clears all marks that say that a key is superseded by another spelling. No row is dropped. */
   forgetSuperseded(): void {
     if (this.bytes === 0) return;
     this.#superseded = new IdSet(Buffer.alloc(0));

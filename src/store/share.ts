@@ -6,22 +6,31 @@ import type { HashSeed } from './key-hash.ts';
  * during a change. If a reader finds the version odd, or changed after its read, it discards what it has read and retries.
  */
 
-/** Indexes into `Share.control`. They are spaced so that different threads write to different cache lines. */
+/**
+ * The next four constants are indexes into `Share.control`, an array that all threads share. They locate the store's change counter, the number of messages
+ * sent to readers, the flag that allows reads, and the number of sleeping readers. Readers write only the last, so it has its own cache line.
+ */
 export const versionAt = 0;
 export const newsAt = 1;
 export const openAt = 2;
 export const waitingAt = 32;
 const controlWords = 64;
 
-/** A message that tells readers which memory the store uses. A reader is sent each piece of memory once, and then sees its changes directly. */
+/**
+ * A message that tells the threads that read the store which memory the store uses. A thread is sent each piece of memory once, and then sees its changes
+ * directly.
+ */
 export type News =
   /** A chunk was added, or was freed if `memory` is undefined. */
   | { readonly chunk: number; readonly memory: ArrayBufferLike | undefined }
-  /** The hash table has a new directory with this many places. Their segments follow in later messages. */
+  /**
+   * Replaces the hash table's directory, which is the array that points to its segments. `places` is the new array's length. The segments follow in later
+   * messages.
+   */
   | { readonly places: number }
-  /** The directory has doubled: each place has become two neighboring places with the same segment. */
+  /** The hash table's directory, the array that points to its segments, has doubled: each element is now repeated. */
   | { readonly isDoubled: true }
-  /** These segments of the hash table fill the places of its directory, starting at `from`. */
+  /** Segments of the hash table. The reader stores them in its directory, the array of all segments, starting at the index `from`. */
   | { readonly from: number; readonly segments: readonly Int32Array[] }
   | { readonly seed: HashSeed };
 
@@ -41,7 +50,10 @@ export type NewsPort = MessagePort;
 /** Positions are shared for up to this many partitions. For a higher partition, a reader knows only the offset of the record that it has found. */
 const positionsMax = 4_096;
 
-/** The writing side of a shared store. It keeps the version, and sends `News` to the readers in other threads. */
+/**
+ * The writing side of a store that other threads read. It increments a shared counter before and after each change, so that readers can detect concurrent
+ * changes. It also sends them a message (`News`) whenever the store allocates or frees shared memory.
+ */
 export class Share {
   readonly control = new Int32Array(new SharedArrayBuffer(controlWords * 4));
   readonly positions = new Float64Array(new SharedArrayBuffer(positionsMax * 8));
@@ -52,7 +64,7 @@ export class Share {
   begin(): void {
     if (this.#changes === 0) {
       Atomics.add(this.control, versionAt, 1);
-      // Without this load, some ARM processors could make the following writes visible before the new version.
+      // This load is a memory barrier. Without it, some ARM processors could show other threads the following writes before the incremented counter.
       Atomics.load(this.control, versionAt);
     }
     this.#changes += 1;
@@ -75,7 +87,7 @@ export class Share {
     Atomics.store(this.control, openAt, 0);
   }
 
-  /** Sends news to all readers, or to the new reader `only`. */
+  /** Sends a message about the store's memory to all threads that read the store. With `only`, it goes to that newly attached thread alone. */
   tell(news: News, only?: NewsPort): void {
     if (this.#readers.size === 0) return;
     for (const reader of only === undefined ? this.#readers : [only]) reader.postMessage(news);

@@ -16,7 +16,7 @@ const nothing = new Chunk(new ArrayBuffer(0));
 
 /** Reads a shared store from another thread, without locks. */
 export class SharedReader {
-  /** The next offset to apply in the partition of the last value, at the time when the value was read. */
+  /** Set by each `read` that finds a value: the position that the store had reached in the value's partition at that moment. */
   position = 0;
   readonly #store: SharedStore;
   readonly #chunks: (Chunk | undefined)[] = [];
@@ -27,7 +27,10 @@ export class SharedReader {
   #hash: KeyHash = () => 0;
   /** The store's count of `News` messages when this reader last received them. */
   #receivedNewsCount = -1;
-  /** An atomic write to this word orders the thread's reads before the second check of the version. */
+  /**
+   * A dummy variable that serves as a memory barrier. An atomic write to it makes the thread finish reading the store before it checks whether the store has
+   * changed meanwhile.
+   */
   readonly #fence = new Int32Array(new SharedArrayBuffer(4));
 
   constructor(store: SharedStore) {
@@ -45,7 +48,8 @@ export class SharedReader {
    */
   read<T>(bytes: Buffer, start: number, end: number, nowMs: () => number, take: (entry: EntryCursor) => T) {
     const { control, positions } = this.#store;
-    // Give up at once while the store is being filled, because it changes nearly all the time.
+    // While the store is being filled, leave the read to the thread that owns the store. A read here has to retry after each concurrent change, so it would
+    // hardly ever succeed.
     if (Atomics.load(control, openAt) === 0) return undefined;
     for (let attempt = 0; attempt < attemptsMax; attempt += 1) {
       const version = this.#steadyVersion();
@@ -54,7 +58,7 @@ export class SharedReader {
       try {
         if (Atomics.load(control, newsAt) !== this.#receivedNewsCount) this.#receiveNews();
         const entry = this.#find(bytes, start, end);
-        // Check the version before `take` copies the value, because a concurrent change may have garbled its length.
+        // Check for a concurrent change before `take` copies the value, because such a change may have garbled the value's length.
         if (this.#hasChanged(version)) continue;
         if (entry === undefined || entry.isTombstone) return undefined;
         if (entry.droppableAtMs !== Number.POSITIVE_INFINITY && !entry.isLive(nowMs())) return undefined;
@@ -73,7 +77,10 @@ export class SharedReader {
     this.#store.news.close();
   }
 
-  /** Returns the version once no change is under way. If a change takes too long, it sleeps briefly and returns undefined. */
+  /**
+   * Waits until the writing thread is not changing the store, and returns the store's change counter. The counter is odd during a change. If it stays odd for
+   * too long, this method sleeps briefly and returns undefined, and the caller tries again.
+   */
   #steadyVersion(): number | undefined {
     const { control } = this.#store;
     let version = Atomics.load(control, versionAt);
@@ -87,7 +94,7 @@ export class SharedReader {
     return undefined;
   }
 
-  /** Returns whether the store has changed since `version`. If it has not, everything that was read before the call is valid. */
+  /** Returns whether the store's change counter has moved on from `version`. If it has not, everything that was read before the call is valid. */
   #hasChanged(version: number): boolean {
     Atomics.add(this.#fence, 0, 1);
     return Atomics.load(this.#store.control, versionAt) !== version;

@@ -8,9 +8,12 @@ export { copyText, TextList } from './texts/text-list.ts';
 export { TextSorter } from './texts/text-sorter.ts';
 
 const leafBytesMax = 1_024;
-/** The memory that a leaf takes besides its bytes: its object, its Buffer object and its fence. */
+/**
+ * The memory overhead of a leaf, which is one block of sorted texts. It covers the leaf's object, its Buffer object, and the lower bound by which searches find
+ * the leaf.
+ */
 const leafOverheadBytes = 230;
-/** The size of a piece in a snapshot. Writing or loading one takes a millisecond or two. */
+/** The set is saved to a snapshot in pieces of about this size. Writing or loading one takes a millisecond or two. */
 const pieceBytes = 256 * 1024;
 
 const unknown = 0;
@@ -27,8 +30,9 @@ interface Leaf {
 export type Visited = Readonly<Pick<LeafReader, 'text' | 'length' | 'id'>>;
 
 /**
- * A sorted set of byte strings, called texts, stored outside V8's heap. Methods that use JavaScript strings have one character for each byte. Each
- * text omits the prefix that it shares with the previous one, so a text such as a number takes only a few bytes. All leaves are in one array.
+ * A sorted set of byte strings, called texts, stored outside V8's heap. Methods that use JavaScript strings have one character for each byte. The texts are
+ * stored in one array of blocks, called leaves. Each text omits the prefix that it shares with the previous one, so a text such as a number takes only a few
+ * bytes.
  */
 export class SortedTexts {
   /** Set by `add`: the added text shares a prefix of at most this many bytes with any other text in the set. */
@@ -168,7 +172,8 @@ export class SortedTexts {
   *pieces(): Generator<Buffer, void> {
     for (let next: string | undefined = ''; next !== undefined && this.#leaves.length > 0; ) {
       this.#seekString(next);
-      // Start at `next` rather than at the start of its leaf, because that leaf may have been merged with one that the previous piece already had.
+      // Begin this piece exactly where the previous piece ended, which may be in the middle of a leaf. Leaves can merge between two pieces, so copying the
+      // whole leaf could repeat texts.
       const rest = this.#tailOf(this.#leaves[this.#leaf]!, this.#at);
       let [end, size] = [this.#leaf + 1, 4 + rest.length];
       for (; end < this.#leaves.length && size < pieceBytes; end += 1) size += 4 + this.#leaves[end]!.end;
@@ -226,8 +231,8 @@ export class SortedTexts {
 
   #without(stored: Buffer, ids: IdSet): Buffer {
     const reader = this.#reader;
-    // The result may be larger than the input, because a text must now store the prefix that it shared only with an omitted text. That adds at most
-    // the size of the omitted text and two long lengths.
+    // Removing texts can enlarge a prefix-compressed leaf. A remaining text takes over the bytes that it shared with a removed one, which adds nothing overall.
+    // But its two length fields may each grow from 1 to 5 bytes. So an entry of at least 2 bytes grows by at most 8, which gives the factor 5.
     const kept = Buffer.allocUnsafe(5 * stored.length);
     let end = 0;
     for (let at = 0, shared = 0; at < stored.length; at = reader.restEnd) {
@@ -250,7 +255,7 @@ export class SortedTexts {
     const size = entryBytes(this.#sharedBefore, end - start);
     this.sharedMax = end - start;
     if (at < leaf.end) {
-      // The next text may share more with the new text than with its old predecessor, so its entry is rewritten.
+      // The next text may share a longer prefix with the new text than with its old predecessor, so it is encoded again.
       const { shared, restStart, restEnd } = this.#reader;
       const kept = restStart + this.#sharedAt - shared;
       this.#resize(leaf, at, kept, size + headBytes(this.#sharedAt, restEnd - kept));
@@ -261,7 +266,8 @@ export class SortedTexts {
       if (at > 0 && number === this.#leaves.length - 1) this.sharedMax = this.#sharedBefore;
     }
     writeEntry(leaf.bytes, at, this.#sharedBefore, text, start, end);
-    // If texts arrive in order, as keys often do, split at the new text. Splitting in the middle would leave all leaves half empty.
+    // Detect texts that arrive in ascending order, as keys often do. If the leaf overflows, it is then split at the new text, because splitting in the middle
+    // would leave all leaves half empty.
     const isInOrder = number === this.#addedLeaf && at === this.#addedEnd;
     this.#added.push(copyText(this.#added.clear().reserve(end - start), 0, text, start, end));
     this.#addedLeaf = number;
@@ -277,7 +283,7 @@ export class SortedTexts {
     const { shared, restEnd } = reader;
     this.#addedLeaf = -1;
     if (restEnd < leaf.end) {
-      // The next text must now store the bytes that it shared only with the deleted text.
+      // Texts are prefix-compressed, so the next text must now store the bytes that it shared only with the deleted text.
       reader.readHead(leaf.bytes, restEnd);
       const left = Math.min(shared, reader.shared);
       const taken = reader.shared - left;

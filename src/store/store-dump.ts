@@ -6,7 +6,7 @@ import { EntryCursor, writeId } from './entry-layout.ts';
 import type { KeyTable } from './key-table.ts';
 import type { OrderedIndex } from './ordered-index.ts';
 
-/** The largest size of a block. Only a block with a single entry may be larger. */
+/** The largest size of a block of entries in a snapshot. Only a block with a single entry may be larger. */
 export const blockBytesMax = 1024 * 1024;
 export const blockEntriesMax = 16_384;
 /** A step with this many entries takes less than a millisecond. Each entry costs a cache miss and a copy. */
@@ -39,12 +39,15 @@ export class EntryBlock {
     this.#chunk = new Chunk(new ArrayBuffer(bytesMax));
   }
 
-  /** The bytes of the slots. They are valid until `StoreDump.reuse` takes the block back. */
+  /**
+   * The part of this snapshot block that lists each entry's key hash and start, in 8 bytes per entry. The buffer is valid until the block is passed to
+   * `StoreDump.reuse`.
+   */
   get slots(): Buffer {
     return this.#slots.subarray(0, this.count * slotBytes);
   }
 
-  /** The bytes of the entries. They are valid until `StoreDump.reuse` takes the block back. */
+  /** The part of this snapshot block that holds the entries themselves. The buffer is valid until the block is passed to `StoreDump.reuse`. */
   get entries(): Buffer {
     return this.#chunk.bytes.subarray(0, this.#chunk.end);
   }
@@ -105,7 +108,7 @@ export class StoreDump {
   #order = new Float64Array(0);
   #nextHash = 0;
   #taken = 0;
-  /** Stores the result of `#touch`, so that the compiler cannot remove its reads. */
+  /** The method `#touch` reads memory only to prefetch it. It stores a dummy result here, so that the compiler cannot remove those reads. */
   readonly #touched = new Uint32Array(1);
 
   constructor(entries: Entries, table: KeyTable, index: OrderedIndex | undefined) {
@@ -128,7 +131,10 @@ export class StoreDump {
     return this.#index === undefined ? undefined : this.#entries.idEnd;
   }
 
-  /** The sort orders to write after the last block. */
+  /**
+   * The sections to write into the snapshot after all entries. The only such section here is the sorted order of the keys, and it is left out if the dump
+   * renumbers the ids.
+   */
   get parts(): readonly DumpPart[] {
     return this.#index === undefined ? [] : [{ ...keyOrderName, pieces: keyOrderPieces(this.#index, this.#entries) }];
   }

@@ -12,7 +12,7 @@ import { slotBytes } from './store-dump.ts';
 const keysOfHashMax = 1_024;
 const idsPerStep = 131_072;
 
-/** The sums of all blocks in a dump. */
+/** The total counts and sizes of the entries in a snapshot that is being restored. */
 export interface DumpTotals {
   readonly entries: number;
   readonly tombstones: number;
@@ -21,11 +21,14 @@ export interface DumpTotals {
   readonly splitKeys: number;
   readonly keyBytes: number;
   readonly valueBytes: number;
-  /** All ids are below this. It is undefined if the entries are numbered from 0, or have no ids. */
+  /**
+   * All ids in the snapshot are below this. It is undefined if the entries have no ids. It is also undefined if they were renumbered 0, 1, 2 and so on, because
+   * their order then gives their ids.
+   */
   readonly idEnd?: number | undefined;
 }
 
-/** The memory that is reserved for the entries of a block. */
+/** The memory in the store that is reserved for the entries of one block of a snapshot. */
 export interface BlockPlace {
   readonly reference: number;
   readonly bytes: Buffer;
@@ -66,7 +69,10 @@ export class StoreRestore {
     return false;
   }
 
-  /** Reserves memory for the entries of the next block. Returns undefined if such a block does not fit into this store. */
+  /**
+   * Reserves memory in the store for one block of the snapshot, which has `count` entries in `entryBytes` bytes. Returns undefined if that size is misaligned,
+   * or if the block has several entries and is larger than one of the store's chunks.
+   */
   reserve(count: number, entryBytes: number): BlockPlace | undefined {
     const { arena } = this.#entries;
     if (entryBytes % granuleBytes !== 0 || (count > 1 && entryBytes > arena.chunkBytes)) return undefined;
@@ -75,7 +81,10 @@ export class StoreRestore {
     return { reference, bytes: arena.chunkOf(reference).bytes.subarray(position, position + entryBytes) };
   }
 
-  /** Adds a block's entries to the hash table. The entries must already be in their reserved memory. Returns false if the slots do not match the entries. */
+  /**
+   * Adds the entries of one snapshot block to the hash table. The caller must already have read them into the memory that `reserve` returned. `slots` is the
+   * block's saved list of each entry's key hash and start. Returns false if that list or an entry's id is invalid.
+   */
   add({ reference, bytes }: BlockPlace, slots: Buffer): boolean {
     const isNumbered = this.#entries.hasIds && this.#idEnd === undefined;
     const granules = bytes.length / granuleBytes;

@@ -50,7 +50,10 @@ export interface Store {
 
   readonly listeners: Listeners;
 
-  /** Set if the store has only some partitions. `sweep` then drops only what the guard allows. */
+  /**
+   * Set if the store has only some partitions (`SHARD`). A tombstone or an expired value here may then hide an older value at another node, which would
+   * reappear if it were dropped. So `sweep` drops such an entry only after the guard has allowed it.
+   */
   guard?: DropGuard | undefined;
 
   /** Gives queries access to the values by id. It is absent if the store keeps no order. */
@@ -148,7 +151,7 @@ export type Dropped = (key: Buffer, record: StoredValue, isIdle: boolean) => voi
 export interface HashedKey {
   readonly key: Buffer;
   readonly copy: KeyCopy;
-  /** The key's id. It has a meaning only in a store with `rows`. */
+  /** The number by which `Store.rows` finds this key. It is meaningless if the store does not keep its keys in order. */
   readonly id: number;
 }
 
@@ -162,9 +165,11 @@ export interface DeadCopy extends Copy {
  * not revive a value in the others.
  */
 export interface DropGuard {
-  /** Asks whether the copy may be dropped. If it may, `take` returns it later. The entry is only valid during the call. */
+  /** Proposes a tombstone or an expired value for dropping. If the guard finds that safe, a later `take` returns it. `entry` is only valid during the call. */
   offer(entry: Copy & { copyKey(): Buffer }): void;
-  /** Removes and returns up to `count` of the offered copies that may now be dropped. */
+  /**
+   * Returns up to `count` tombstones and expired values that the store proposed through `offer`, and that are now safe to drop. The guard then forgets them.
+   */
   take(count: number): readonly DeadCopy[];
   cleared(): void;
 }
@@ -172,7 +177,10 @@ export interface DropGuard {
 /** Receives the expired values that sweeps find. Each sweep reports a value again until a tombstone has replaced it. */
 export interface ExpiredValues {
   readonly nowMs: number;
-  /** The sweep drops values that expired before this time. It stops waiting for their tombstones, because no node has been able to write them. */
+  /**
+   * An expired value normally stays in the store until a node has written a tombstone for it. A value that expired before this time has waited too long, so the
+   * sweep drops it without a tombstone.
+   */
   readonly givenUpMs: number;
   /** Called for each value that will expire later. */
   pending?(expiresAtMs: number): void;
@@ -225,11 +233,11 @@ export interface KeyState {
 
 /** Memory use in bytes. The sum is what the store has allocated. */
 export interface StoreMemory {
-  /** The hash table. */
+  /** The bytes of the hash table. */
   readonly tableBytes: number;
-  /** Entries with values and tombstones. */
+  /** The bytes that stored values and tombstones take, including their keys. */
   readonly liveBytes: number;
-  /** Overwritten and dropped entries that are not yet compacted. */
+  /** The bytes of overwritten and dropped entries whose memory has not been reclaimed yet. */
   readonly deadBytes: number;
   /** Memory that is allocated for new entries, but not used yet. */
   readonly unusedBytes: number;

@@ -64,10 +64,11 @@ export class Sweeper {
   }
 
   /**
-   * Returns whether a tombstone or an expired value must be kept. It is kept if a listener needs it, or if dropping it would revive an older copy of
-   * the key in another partition. It is also kept while its timestamp is in the future, because a new record could still lose to it. Kafka keeps
-   * expired values and may keep tombstones for long, so a node that reads the whole topic would make that comparison, and this node must get the same
-   * result.
+   * Returns whether a tombstone or an expired value must be kept. That is so in three cases:
+   * - A listener needs it.
+   * - Dropping it would revive an older copy of the key in another partition.
+   * - Its timestamp is in the future, so it would still beat a new record of the key in another partition. A freshly started node may read this entry from
+   * Kafka and let it win. This node must keep the entry to reach the same result.
    */
   #isNeeded({ chunk, keyStart, keyEnd, timestampMs, isTombstone, isBeaten }: EntryCursor, nowMs: number): boolean {
     if (rankMs(timestampMs) > nowMs) return true;

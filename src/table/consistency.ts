@@ -38,7 +38,7 @@ export function waitMsOf(deadline: Deadline | undefined, readTimeoutMs: number):
  * - `session`: the read is at least as new as the positions that the client has seen.
  * - `linearizable`: the read includes everything that was in the topic when the request came.
  *
- * Every wait of the read ends at `deadline`. `timed` passes `signal` on to the deadline that it makes.
+ * Every wait of the read ends at `deadline`. `signal` stops a running query when the client has left. If `deadline` is given, its own signal is used instead.
  */
 export type Consistency = (
   | { readonly level: 'local' }

@@ -84,13 +84,17 @@ export class Homes {
    */
   areKept(partitions: number): boolean {
     const { agreed } = this;
-    // Only a rehome sets `markers`. After one, keys may still be in their former homes, and this node may not have read all records there yet.
+    // After a rehome, a key may be outside its home: it may still be in its former home, where this node may not have read all records yet. The agreement has
+    // `markers` only if a rehome made it.
     if (this.agreedInSide()?.markers !== undefined) return false;
     const isOther = agreed !== undefined && (agreed.partitioner !== this.#chosen || agreed.partitions !== partitions);
     return this.#chosen !== undefined && !isOther && (this.#keptPartitionCount ?? partitions) === partitions;
   }
 
-  /** Call this before applying records, with the topic's partition count. Returns whether `applied` must be called for each record. */
+  /**
+   * Returns whether the node is still checking that every record lies in its key's home. If so, the caller must report each record's key and partition to
+   * `applied`. Call this before applying records, with the topic's partition count.
+   */
   watches(partitions: number): boolean {
     if (this.#chosen === undefined || this.#keptPartitionCount === 0) return false;
     this.#keptPartitionCount ??= partitions;
@@ -108,18 +112,27 @@ export class Homes {
     return this.#chosen !== undefined && this.areKept(partitions) ? this.#chosen : 'auto';
   }
 
-  /** Call this after loading a snapshot, with the result of `keptBy` that the snapshot has saved. */
+  /**
+   * Restores from a snapshot whether all records so far lie in their keys' homes. `keptBy` is the partitioner that all of the snapshot's records followed, or
+   * `auto` if none is known.
+   */
   resumed(keptBy: string, partitions: number): void {
     this.#keptPartitionCount = keptBy === this.#chosen ? partitions : 0;
   }
 
-  /** Call this when memory has been cleared. */
+  /**
+   * Forgets what was learned from the topic's records: the agreement in old records, and whether all keys lie in their homes. Call this when the table's memory
+   * has been cleared.
+   */
   clear(): void {
     this.records.clear();
     this.#keptPartitionCount = undefined;
   }
 
-  /** Returns the partitioner that this node writes with, and how well each one fits the keys. Returns undefined for fewer than two partitions. */
+  /**
+   * Returns the partitioner that this node writes with, and how well each known partitioner fits the stored keys. Returns undefined for fewer than two
+   * partitions.
+   */
   partitioning(partitions: number): Partitioning | undefined {
     if (partitions < 2) return undefined;
     this.#fitting(partitions);

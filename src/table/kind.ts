@@ -5,7 +5,10 @@ import { mayHavePlaceholder, unavailableColumns } from '../formats/query/placeho
 import { BitacoraError } from '../runtime/errors.ts';
 import { View } from './view.ts';
 
-/** Decodes each record as the table applies it. The table's content then depends on the schemas that `format` used, so a schema change may invalidate it. */
+/**
+ * Decodes each record as the table applies it, to decide what to store. The stored rows then depend on the schemas that were used. If the registry changes one
+ * of those schemas, the table must be rebuilt.
+ */
 export interface Decoding {
   readonly format: Format;
   /** Describes the records that a schema change may affect. The text completes the log line "the registry has another schema for some ...". */
@@ -25,7 +28,10 @@ export interface Decoding {
 export interface TableKind {
   /** Tells users why the table takes no writes. It is undefined if the table takes writes. */
   readonly whyReadOnly?: string;
-  /** If set, a request with several writes fails as a whole with `read_only`. Otherwise each write gets its own error. */
+  /**
+   * For a read-only table: whether a request with several writes is refused as a whole, with `read_only`. Otherwise each of its writes gets that error
+   * separately.
+   */
   readonly refusesRequests?: true;
   readonly decoding?: Decoding;
   /**
@@ -38,8 +44,8 @@ export interface TableKind {
   /** Whether this is a table of records: each record is a row that never changes, and its key is its place in the topic. */
   readonly hasRecords?: true;
   /**
-   * Returns the view of a client that has a right to the prefixes in `granted`. `known` has further prefixes that the client may see, such as
-   * read-only ones.
+   * Returns the rows that exist for a client under one right, such as `read` or `write`. `granted` has the key prefixes for which the client has that right.
+   * Rows under the prefixes in `known` exist for it too, but without the right: for example, rows that a writer may only read.
    */
   viewOf(granted: readonly Buffer[], known?: readonly Buffer[]): View;
   /** Throws `parameter_invalid` if the query names a field that the table does not keep. Such a field would seem to be missing from every row. */
@@ -84,7 +90,8 @@ function ofChangeEvents(deletions: Deletions): TableKind {
       isTruncation: (value, contentType) => deletions.kindOf(value, contentType) === 'other',
       unavailableIn(value, contentType, row) {
         if (row !== 'row') return isFailure(row.note) ? [] : unavailableColumns(row.value.toString());
-        // In a JSON record, the embedded schema makes up most of the bytes. So the search for placeholders starts at the payload, which follows it.
+        // Debezium sends `__debezium_unavailable_value` for a column whose value it lacks. In a Connect JSON envelope, the schema comes first and takes most of
+        // the bytes, so the search for that placeholder starts at the payload.
         const start = value.toString('latin1', 0, 10) === '{"schema":' ? Math.max(0, value.indexOf(payloadName)) : 0;
         if (!mayHavePlaceholder(value.toString('latin1', start))) return [];
         return unavailableColumns(deletions.format.documents?.shown(value.toString('latin1'), contentType) ?? '');
@@ -95,8 +102,9 @@ function ofChangeEvents(deletions: Deletions): TableKind {
 
 /** Wraps `kind` so that it stores only the decoded rows (`keep: rows`). */
 function keepingRows(keep: Keeper, kind: TableKind, valueFormat: string): TableKind {
-  // The marker "columns 2" makes the node reject older snapshots. Those store Debezium's placeholders as values, and some of Connect's Avro decimals as
-  // base64. The marker is not compared between peers.
+  // For these formats, "(columns 2)" is appended to the settings that a snapshot must match, so that older snapshots are rejected. Those store Debezium's
+  // placeholders for unavailable columns as values, and some of Connect's Avro decimals as base64. The suffix is left out of `kept`, the settings that peers
+  // compare.
   const hasColumns = valueFormat === 'debezium' || (valueFormat === 'connect' && keep.source.schemas !== undefined);
   return {
     whyReadOnly: `This table keeps only rows (keep: rows), and so takes no writes. ${producersOnly}`,

@@ -41,13 +41,13 @@ export interface Holder {
   readonly areHomesKept: boolean;
   /** Whether requests skip this holder because it does not respond. */
   readonly isLeftAlone: boolean;
-  /** Asks the holder. Resolves with undefined if it did not respond. */
+  /** Sends the holder a read or a query for partitions that it keeps. Resolves with undefined if the holder did not respond. */
   hold(question: SentQuestion): Promise<HolderAnswer | BitacoraError | undefined>;
 }
 
 /** A request to a holder for keys or values from partitions that the holder keeps. */
 export interface HolderQuestion {
-  /** The topic, as `Replica.memoryName` names it. */
+  /** Identifies the topic by its Kafka cluster id and its name. If the table has `keep` settings, a hash of them comes first (see `Replica.memoryName`). */
   readonly topic: string;
   readonly partitions: readonly number[];
   readonly consistency: Consistency;
@@ -60,18 +60,18 @@ export interface HolderQuestion {
   /** Asks for the keys whose values match this query. Only the values in `partitions` are tested. */
   readonly query?: HolderQuery | undefined;
   /**
-   * Says what a request with `meant` does if some of the holder's keys still cannot be decoded at the timeout, because their schema is missing. If this is
-   * set, the request fails. Otherwise the holder ignores those keys. Writes and local look-ups do not set it.
+   * Applies to a request for the stored spellings of keys (`meant`). At the timeout, the holder may still lack the schema to decode some of its keys. If this
+   * flag is set, the request then fails. Otherwise the holder ignores those keys. Writes and local reads do not set the flag.
    */
   readonly needsAllKeys?: boolean | undefined;
   /**
-   * For a range in the order of decoded keys: the lists of field names that the sender has seen in keys. The holder needs them
-   * to sort keys as the sender does.
+   * Sent with a key scan that is sorted by decoded keys. Keys that are objects are compared field by field, and each list here is an order of field names that
+   * the sender has seen in keys. The holder needs these lists to sort keys as the sender does.
    */
   readonly orders?: FieldNames | undefined;
   /**
-   * For a range in the order of decoded keys: any key that has a schema. It tells the holder that the table has such keys. A holder that keeps none of them
-   * would otherwise treat its own keys as plain bytes.
+   * An example of a key that is encoded with a schema. It is sent with a key scan that is sorted by decoded keys. A node decodes keys for sorting only after it
+   * has seen such a key. Without the example, a holder that has none in its partitions would sort by plain bytes.
    */
   readonly example?: Buffer | undefined;
   /** How much longer the sender waits for the answer. It is undefined if the sender runs a release before 0.3.0. */
@@ -83,7 +83,9 @@ export type SentQuestion = HolderQuestion & { readonly timeoutMs: number };
 /** A query for a holder. It has the form that `parseQuery` takes, but with several prefixes. */
 export interface HolderQuery extends Pick<QueryTexts, 'sort' | 'limit' | 'after' | 'count'> {
   readonly where: string;
-  /** The grouping. `count` is sent with it, because a node that does not know groups returns only the count. */
+  /**
+   * The query's grouping, as JSON. The sender also sets `count`, so that a node of an older release, which ignores `group`, returns only a count and no rows.
+   */
   readonly group?: string | undefined;
   /**
    * Replaces `group` if the grouping uses `every`. An older node ignores this member and returns no groups, so the sender can tell that the node is too
@@ -93,7 +95,7 @@ export interface HolderQuery extends Pick<QueryTexts, 'sort' | 'limit' | 'after'
   /** The current time, against which relative times in `where` are resolved. It is set only if `where` has any. */
   readonly nowMs?: number | undefined;
   readonly prefixes: readonly Buffer[];
-  /** The configured types of the fields that the query names, as `typesText` formats them. The holder refuses the query if its own types differ. */
+  /** The sender's `types` setting for the fields that occur in the query, formatted by `typesText`. The holder refuses the query if its own setting differs. */
   readonly types?: string | undefined;
 }
 
@@ -124,18 +126,20 @@ type FieldNames = readonly (readonly string[])[];
 export interface HolderAnswer {
   /** How many partitions the topic has. */
   readonly partitions: number;
-  /** The applied positions, in the order of the question's partitions. */
+  /** The holder's applied position in each requested partition, in the order of the request. */
   readonly positions: readonly number[];
-  /** The `host:port` of the owner of each of the question's partitions. An item is undefined if there is no owner, or none is known. */
+  /** The `host:port` of the owner of each requested partition, in the order of the request. An item is undefined if there is no owner, or none is known. */
   readonly owners: readonly (string | undefined)[];
   /**
-   * For each key of the question, its copies in the asked partitions. If the answer would be too large, the list covers only the first keys, but at least
-   * one.
+   * For each requested key, its copies in the requested partitions. If the answer would be too large, the list covers only the first keys, but at least one.
    */
   readonly copies: readonly (readonly KeyCopy[])[];
-  /** The keys that the question asked for: those of `range` in order, those of `meant`, or the matches of `query`. */
+  /**
+   * The keys that the holder has found. Depending on the request, they are the keys of a scan in order (`range`), the stored spellings of the given keys
+   * (`meant`), or the matches of a query (`query`).
+   */
   readonly keys: readonly Buffer[];
-  /** The result of the question's query. If a query was asked and this is missing, the node is too old to run it. */
+  /** The result of the requested query. If the request had a query and this is missing, the node is too old to run it. */
   readonly matches?: HeldMatches | undefined;
   readonly orders?: FieldNames | undefined;
   /** The key after which the range continues, or undefined if the range is complete. */
@@ -147,7 +151,10 @@ export interface Peer {
   readonly id: string;
   /** Asks what the peer has in memory under a key. Resolves with undefined if the peer does not know, or sends no valid answer in time. */
   ask(question: PeerQuestion): Promise<PeerAnswer | undefined>;
-  /** Whether the peer runs release 0.1.0, which knows no headers and no operations other than writes. */
+  /**
+   * Whether the peer runs release 0.1.0. As an owner, such a peer accepts only writes and deletions, with or without a condition. It cannot set or keep record
+   * headers, or run other operations such as `INCR`.
+   */
   readonly isOld?: boolean;
   /** Forwards calls to the peer as the owner of the partition. Returns an outcome for each call, or `unsent` if the peer wrote nothing. */
   write(request: OwnerCall): Promise<readonly CallOutcome[] | 'unsent'>;
@@ -157,7 +164,7 @@ export type CallOutcome = Outcome | BitacoraError;
 
 /** Operations that a node forwards to the owner of a partition. */
 export interface OwnerCall {
-  /** The topic, as `topicName` names it. */
+  /** Identifies the topic by its Kafka cluster id and its name (see `topicName`). */
   readonly topic: string;
   readonly partition: number;
   readonly calls: readonly NamedCall[];
@@ -172,7 +179,10 @@ export interface OwnerCall {
 
 export interface PeerQuestion {
   readonly key: Buffer;
-  /** The topic, as `Replica.memoryName` names it. An answer about another topic is ignored. */
+  /**
+   * Identifies the topic by its Kafka cluster id, its name and a hash of any `keep` settings (see `Replica.memoryName`). An answer about another topic is
+   * ignored.
+   */
   readonly topic: string;
 }
 
@@ -199,7 +209,7 @@ export interface Reading {
 
 /** A reading from a node's memory, with the positions by which a peer judges how current it is. */
 export interface Peeked extends Reading, Omit<PeerAnswer, 'value'> {
-  /** The topic, as `Replica.memoryName` names it. */
+  /** Identifies the topic by its Kafka cluster id and its name. If the table has `keep` settings, a hash of them comes first (see `Replica.memoryName`). */
   readonly topic: string;
 }
 
@@ -209,14 +219,14 @@ export function topicName({ clusterId, topic }: Pick<TopicDescription, 'clusterI
 }
 
 /**
- * Returns the prefix of a `Replica.memoryName`, which is a hash of the `keep` settings, or empty without them. Nodes with different settings thus have
- * different names, and take no values from each other.
+ * Returns a prefix that identifies a table's `keep` settings by their hash, or "" if the table has none. Nodes put it before the topic's name in the reads that
+ * they send each other. The names must match, so a node takes no values from a peer with other settings.
  */
 export function memoryPrefix(kept: string | undefined): string {
   return kept === undefined ? '' : `keep=${createHash('sha256').update(kept).digest('hex').slice(0, 12)};`;
 }
 
-/** Removes the `keep` prefix from a `Replica.memoryName`, which leaves the `topicName`. */
+/** Removes the hash of the `keep` settings from a topic's name as nodes exchange it. For example, `keep=1a2b;CLUSTER/orders` becomes `CLUSTER/orders`. */
 export function topicIn(name: string): string {
   return name.replace(/^keep=\w+;/, '');
 }

@@ -35,8 +35,8 @@ export interface QueryPage extends Omit<QueryResult, 'entries' | 'after' | 'hori
   /** Describes the included tables, if the query has `include`. */
   readonly included?: IncludedTables | undefined;
   /**
-   * How many rows the query really examined, for metrics and the log. For a named view, the client sees only the number
-   * of matches in `examined`, so the two can differ.
+   * How many rows the query has examined, for metrics and the log. The response's `examined` usually has the same number, but for a named view it reports only
+   * the number of matches.
    */
   readonly walked: number;
 }
@@ -172,7 +172,7 @@ export function* hintsOf(
   }
   if (result.undecodedField !== undefined && query.view.named === undefined)
     hints.push(undecodedHint(result.undecodedField));
-  // These hints report counts over the whole table, so a client with a private view must not get them.
+  // These hints report counts over the whole table, so a client that may see only some rows must not get them.
   if (query.after === undefined && !query.view.isPrivate)
     for (const hint of table.replica.unavailable.hints(query)) hints.push(hint);
   return hints;

@@ -73,8 +73,8 @@ export class Rights {
   }
 
   /**
-   * Returns the view of the rows that the client can see with this right. Throws for a named view, so only requests that use `readable` support named
-   * views.
+   * Returns the rows of the table that exist for the client when it uses this right. Throws `parameter_invalid` if the request addresses a named view instead
+   * of the table. Requests that support named views use the getter `readable` instead.
    */
   view(right: Right): View {
     this.checkIsTable();
@@ -88,12 +88,18 @@ export class Rights {
     throw new BitacoraError('parameter_invalid', detail);
   }
 
-  /** Returns the rows that the client may read. The caller must apply `View.named`. Throws `access_denied` if it may not read the named view. */
+  /**
+   * Returns the rows that the client may read. Throws `access_denied` if the request addresses a named view that the client may not read.
+   *
+   * For a named view, the result's checks of keys ignore the view's filter and its choice of fields. The caller must apply these itself, from the result's
+   * member `named`.
+   */
   get readable(): View {
     if (this.named === undefined) return this.view('read');
     const view = boundViewOf(this.table, this.named, this.#entry);
     if (view instanceof View) return view;
-    // Call `refusal` even if `view` holds the error to throw (the client's claims do not fit the view), because the call also writes the audit log.
+    // Access is denied. `view` is undefined if the client has no right to the named view, and an error if the client's JWT claims do not fit the view's filter.
+    // Call `refusal` in both cases, because it also writes the audit log.
     const refusal = this.client && this.refusal('read', view?.detail);
     throw view ?? refusal;
   }
@@ -141,8 +147,9 @@ export class Rights {
   }
 
   /**
-   * Returns the rows about which the status pages may tell this client. These are the rows that it may read or write, or all rows for a monitoring client. A
-   * monitoring client has the right `status`, or has neither any right nor a JWT.
+   * Returns the rows about which the status pages may tell this client: those that it may read or write, or all rows for a monitoring client. A client is for
+   * monitoring if it has the right `status`. So is a token that the access file lists without any right, because such a token has no other use. A JWT without
+   * rights does not count.
    */
   get shown(): View {
     const { grants = [], login } = this.#entry ?? {};
@@ -202,7 +209,10 @@ function boundViewOf(table: Table, named: NamedView, entry: Entry | undefined): 
   return byEntry.get(entry ?? everyKey);
 }
 
-/** Returns the client's view for a right. The view for `write` also has the rows that the client may only read. */
+/**
+ * Returns the rows that exist for the client when it uses a right, and caches the result. For `write`, these include the rows that the client may only read,
+ * because a write uses the view to find the row that its key names. Whether the client may write that row is checked separately, by `View.grants`.
+ */
 function viewOf(table: Table, entry: Entry | undefined, right: Right): View {
   if (entry === undefined) return View.all;
   const byEntry = views.get(table) ?? views.set(table, new WeakMap()).get(table)!;

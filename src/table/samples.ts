@@ -37,7 +37,10 @@ export class Samples {
     return format.hasRecords ? undefined : betterFormats(format, this.#take());
   }
 
-  /** Logs a warning if other format settings would show the table's records as rows. */
+  /**
+   * Logs a warning if the table has records of Kafka Connect or Debezium, but its format does not unwrap them into rows. The warning names the format settings
+   * to use.
+   */
   async advise(topic: string, logger: Logger): Promise<void> {
     const [first] = this.#take();
     if (first !== undefined) await this.#options.format.value.prepare?.(first.latin1, first.contentType);

@@ -6,7 +6,10 @@ import { nextTurn, paced } from '../runtime/turns.ts';
  * sizes are unknown, which takes a few milliseconds for small items.
  */
 const sliceItems = 128;
-/** The size limit of a slice. In the worst case, a format takes tens of milliseconds for this much JSON. */
+/**
+ * The most bytes in one slice, which is the part of a long list that is processed in one turn of the event loop. Encoding this much JSON takes tens of
+ * milliseconds in the worst case.
+ */
 const sliceBytes = 64 * 1024;
 
 type SizeOf<In> = (item: In) => number;

@@ -23,7 +23,9 @@ export class SplitKeys {
     this.#store = store;
   }
 
-  /** Returns the split keys that have been found so far. The list is always empty for a table that keeps no order. */
+  /**
+   * Returns the split keys that have been found so far. With ORDERED_INDEX=off, the list is always empty, because the search needs the row ids of that index.
+   */
   get examples(): SplitKey[] {
     const store = this.#store;
     return this.#ids.flatMap((id) => {

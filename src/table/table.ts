@@ -100,7 +100,7 @@ export class Table implements Service {
   readonly writes: Writes;
   readonly samples: Samples;
   readonly clock: Clock;
-  /** The indexes, or undefined if the table keeps no order and so has no queries. */
+  /** The indexes. With ORDERED_INDEX=off, they are undefined, and the table serves no queries. */
   readonly indexes: FieldIndexes | undefined;
   /** The columns. They exist only if `indexes` does. */
   readonly columns: Columns | undefined;
@@ -168,7 +168,8 @@ export class Table implements Service {
       keys?.begin();
       this.indexes?.begin();
       this.columns?.begin();
-      // Only a node gives this advice, because only a node has these settings and a log that people read.
+      // Log a warning if other format settings would suit the topic better. Skip it in the library and in `bitacora load` (where `isOwner` is false), because
+      // the warning names settings of a node.
       if (parts.isOwner !== false) void this.samples.advise(this.topic, parts.logger);
     };
     metrics.counter(
@@ -464,8 +465,8 @@ export class Table implements Service {
   }
 
   /**
-   * Returns the key's home if a linearizable read needs to wait for that partition alone. Otherwise it returns undefined, and the read waits for all
-   * partitions, or for all that its session names.
+   * Returns the key's home if the read is linearizable and the key can be in no other partition, so that the read needs to wait for the home alone. Returns
+   * undefined for all other reads.
    */
   #scopeOf(key: Buffer, { level }: Consistency): number | undefined {
     const { replica, homes } = this.#parts;

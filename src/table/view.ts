@@ -9,8 +9,8 @@ import type { StoredValue } from '../store/store.ts';
 export interface ViewedQuery extends Query {
   readonly view: View;
   /**
-   * The query's field paths that reach inside a field that a named view shows, such as `a.b` if the view shows `a`. Indexes and columns must not serve these
-   * paths, because they are built from whole rows, including hidden fields.
+   * The query's field paths that reach inside a field that a named view shows, such as `a.b` if the view shows `a`. Such a path would also find a hidden
+   * top-level field whose name is "a.b". Indexes and columns are built from whole rows, so they must not serve these paths.
    */
   readonly inner: readonly Path[];
 }
@@ -20,10 +20,16 @@ type Prefixes = readonly Buffer[];
 const everyKey = [Buffer.alloc(0)];
 const noPaths: readonly Path[] = [];
 
-/** The rows of a table that exist for a client, in reads, scans, queries, watches, history, includes and writes. */
+/**
+ * The rows of a table that one client can see. For that client, no other rows exist, whether it reads, scans, queries, watches, writes, or asks for history or
+ * included rows.
+ */
 export class View {
   static readonly all = new View(everyKey);
-  /** A row exists if the current spelling of its key begins with one of these prefixes. They are sorted, and none begins with another. */
+  /**
+   * The client sees a row if its key begins with one of these prefixes. For a key with several spellings, the spelling of its latest record counts. The
+   * prefixes are sorted, and none begins with another.
+   */
   readonly prefixes: Prefixes;
   /** The prefixes to which the client has the right, in the order of the access file. It is undefined if the client has the right to all keys. */
   readonly granted: Prefixes | undefined;
@@ -40,8 +46,8 @@ export class View {
   #hasRow: ((key: Buffer) => boolean) | undefined;
 
   /**
-   * Returns the view of a table of keys for a client that has a right to the prefixes `granted`. Rows with the prefixes `known` exist for the client too, but
-   * it lacks that right to them: for example, rows that a writer may only read.
+   * Returns the view of a table of keys for one right, such as `write`. The client has this right to the keys with the prefixes `granted`. The view also has
+   * the rows with the prefixes `known`, which the client can see but not use this right on, such as rows that it may only read.
    */
   static ofKeys(granted: Prefixes, known: Prefixes = []): View {
     return granted.some(({ length }) => length === 0)

@@ -34,7 +34,10 @@ export type Fetch = (url: string, options: FetchOptions) => Promise<Response>;
 /** A cached token. All requests share it until the node refuses it. */
 interface Login {
   readonly token: string | undefined;
-  /** Until this time, a refusal may only mean that the node does not know the new token yet. */
+  /**
+   * Until this time, a 401 is retried with this token, because it has just replaced a refused one. The node may still have to reload its access file, or to
+   * fetch the issuer's new key, before it accepts the token.
+   */
   newUntilMs: number;
 }
 
@@ -88,9 +91,10 @@ export class Connection {
           cause,
         );
       }
-      // The body is sent as bytes, because `fetch` then adds no Content-Type, and a table of any format accepts it.
+      // Send the body as bytes. For a string, `fetch` would add `Content-Type: text/plain`, which the node would store with the value.
       const bytes = body === undefined ? null : new TextEncoder().encode(body);
-      // Use `no-store` only for a GET whose response might be cached, because that mode makes Chromium repeat the CORS preflight.
+      // Bypass the browser's cache for a GET, unless the node's responses already forbid caching. Avoid `no-store` where it is not needed, because it makes
+      // Chromium repeat the CORS preflight.
       const cache = method === 'GET' && !this.#isCachingForbidden ? 'no-store' : 'default';
       const init = { method, headers, body: bytes, signal, cache, redirect: 'error' } as const;
       let error: DatabaseError;

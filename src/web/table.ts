@@ -168,7 +168,8 @@ export class Table<T, R = AnyRelated> {
     // Writes to one key wait for each other. Otherwise a retry, or another connection, could overtake a later one.
     const earlier = this.#writes.get(text);
     const writing = withTimeout(this.#parts.timeoutMs, signal, async (limited) => {
-      // If this wait times out, `#call` sends nothing and throws `unavailable`.
+      // Wait for the earlier writes to this key. A timeout can be ignored here: the request below gets the same aborted signal, so it sends nothing and throws
+      // `unavailable`.
       if (earlier !== undefined) await unlessAborted(earlier, limited).catch(() => {});
       const written = (await this.#call(() => request, limited)) as Written;
       this.#advance(`${written.partition}:${written.offset + 1}${topicSuffix(written)}`);
@@ -258,7 +259,10 @@ async function bodyOf(response: Response): Promise<unknown> {
   return body;
 }
 
-/** Parses an entry's value into an object. The formats `auto`, `string` and `bytes` return a row's JSON as text or in base64. */
+/**
+ * Returns the entry of a response, with its value as an object. With the formats `auto`, `string` and `bytes`, the node sends a row's JSON as text or in
+ * base64, so the value is decoded and parsed here. Throws `value_not_json` if it is no JSON object.
+ */
 function entryOf(body: unknown): unknown {
   const { encoding, decodeError, ...entry } = body as { value: unknown; encoding?: string; decodeError?: string };
   let { value } = entry;

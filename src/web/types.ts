@@ -59,7 +59,7 @@ export type Patch<T> = unknown extends T
     ? Writable<T>
     : { readonly [K in keyof T]?: Patch<T[K]> | (undefined extends T[K] ? null : never) | undefined };
 
-/** The names of all fields of `T`, such as `address.city`. Below five levels any name is accepted, so that recursive types compile. */
+/** The names of all fields of `T`, such as `address.city`. Deeper than five levels, any name is accepted, so that recursive types compile. */
 export type Field<T, Above extends unknown[] = []> = unknown extends T
   ? string
   : T extends Scalar
@@ -149,8 +149,8 @@ interface Grouping<T> {
 type Sort<Name> = Name | `-${Name & string}`;
 
 /**
- * Allows includes of any name. It is the default for the type parameter that declares included rows, such as `{ customer: Customer; lines: Line[] }`.
- * Such a row type may declare its own includes in `$included`.
+ * The default for the type parameter `R` of a table, which maps the name of each include to the type of its rows, as in `{ customer: Customer; lines: Line[]
+ * }`. This default allows includes of any name. For nested includes, a type such as `Line` declares its own map in a member `$included`.
  */
 export type AnyRelated = Record<string, unknown>;
 
@@ -209,7 +209,10 @@ export type Include<T, R = AnyRelated> =
 /** The body of a query. docs/QUERIES.md describes its members. */
 export interface Query<T, R = AnyRelated> {
   readonly where?: Where<T> | undefined;
-  /** The fields to sort by, or with `group` the members of the groups. `Checked` validates them; this type only helps editors to suggest names. */
+  /**
+   * The fields to sort by. With `group`, they name fields of the result instead: those in `group.by` or `group.values`. This type only helps editors to suggest
+   * names; the type `Checked` validates them.
+   */
   readonly sort?: readonly (Sort<Field<T>> | (string & {}))[] | undefined;
   readonly fields?: readonly Field<T>[] | undefined;
   readonly include?: Include<T, R> | undefined;
@@ -307,7 +310,10 @@ type IncludedRow<Declared, J> = J extends { readonly include: infer I extends ob
   ? Selected<RowOf<Declared>, J> & { readonly $included: Included<RelatedOf<Declared>, I> }
   : Selected<RowOf<Declared>, J>;
 
-/** The result of one include: a row or null if it has `key`, and a list if it has `on`. For a named relation, the declared type decides. */
+/**
+ * The result type of one include `J`. An include with `key` gives one row or null, and an include with `on` gives a list. For a named relation, the type that
+ * the user has declared decides.
+ */
 type Found<Declared, J, Row = IncludedRow<Declared, J>> = J extends undefined
   ? undefined
   : J extends { readonly key: string | object }

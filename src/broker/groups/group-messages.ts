@@ -80,7 +80,7 @@ export interface MemberIdentity {
   readonly groupInstanceId: string | null;
 }
 
-/** The state of a group in the log. */
+/** The state of a group as the broker stores it in `__consumer_offsets`, to restore the group after a restart. */
 export interface GroupSnapshot {
   readonly protocolType: string | undefined;
   readonly generationId: number;
@@ -89,7 +89,7 @@ export interface GroupSnapshot {
   readonly members: readonly MemberSnapshot[];
 }
 
-/** Writes a group's state to the log, and then calls `written` with the result. The callback is never called synchronously. */
+/** Writes a group's state to `__consumer_offsets`, and then calls `written` with the result. The callback is never called synchronously. */
 export type LogState = (snapshot: GroupSnapshot, written: (error: KafkaErrorName, nowMs: number) => void) => void;
 
 export const noAssignment: Buffer = Buffer.alloc(0);

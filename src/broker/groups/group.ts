@@ -48,11 +48,11 @@ interface JoinTimer {
 }
 
 /**
- * The state machine of one group in Kafka's classic protocol. It does no I/O and has no clock: callers pass the monotonic time as `nowMs`. Call
- * `tick` at `nextDeadlineMs`, which may change with every request and tick.
+ * The state machine of one group in Kafka's classic protocol. It does no I/O and has no clock: callers pass the monotonic time as `nowMs`. Call `tick` at
+ * `nextDeadlineMs`, which may change with every request and tick.
  *
- * A group without members is Empty. In PreparingRebalance, it waits for all members to join. In CompletingRebalance, it waits for the leader's
- * assignment. It becomes Stable once the assignment is in the log.
+ * A group without members is Empty. In PreparingRebalance, it waits for all members to join. In CompletingRebalance, it waits for the leader's assignment. It
+ * becomes Stable once the assignment is stored in `__consumer_offsets`.
  */
 export class Group {
   readonly #times: GroupTimes;
@@ -77,7 +77,7 @@ export class Group {
     this.#log = log;
   }
 
-  /** Restores the state from the log. The members stay if they send a request within their session timeout. */
+  /** Restores the state that was stored in `__consumer_offsets`. The members stay if they send a request within their session timeout. */
   restore(snapshot: GroupSnapshot, nowMs: number): void {
     this.#generationId = snapshot.generationId;
     this.#protocolType = snapshot.protocolType;
@@ -119,7 +119,7 @@ export class Group {
     return this.#members.leaderId;
   }
 
-  /** Whether the group has no members, none about to join, and no state in the log. */
+  /** Whether the group has no members, none about to join, and no state stored in `__consumer_offsets`. */
   get isVoid(): boolean {
     return this.#state === 'Empty' && this.#generationId === 0 && this.#pendingMembers.size === 0;
   }
@@ -203,7 +203,7 @@ export class Group {
     );
     const { generationId } = this;
     this.#log(this.#snapshot(assignments), (outcome, nowMs) => {
-      // Discard the assignment if a member joined or left while it was being written to the log, because it no longer fits the group.
+      // Discard the assignment if a member joined or left while the assignment was being written to `__consumer_offsets`, because it no longer fits the group.
       if (this.#state !== 'CompletingRebalance' || generationId !== this.#generationId) return;
       this.#assign(assignments, outcome, nowMs);
     });
@@ -419,7 +419,8 @@ export class Group {
       this.#protocolName = undefined;
       this.#enter('Empty');
       this.#topics = this.#subscribedTopics();
-      // Log that the group is empty. A failed write does no harm: a restart would restore the old members, and remove them when their sessions expire.
+      // Store the empty group in `__consumer_offsets`. A failed write does no harm: a restarted broker would restore the old members, and remove them when
+      // their sessions expire.
       this.#log(this.#snapshot(), () => {});
       return;
     }
@@ -485,7 +486,7 @@ export class Group {
     }
     const reply = this.#generationFor(next);
     const isLeader = this.#members.leaderId === next.id;
-    // Restart the member's session timeout, because it may have run out while the group's state was being written to the log.
+    // Restart the member's session timeout, because it may have run out while the group's state was being written to `__consumer_offsets`.
     this.#extendSession(next, nowMs);
     // Keep a restarted leader from assigning the partitions again. A newer client is told to skip that step. An older client has no such flag, so the
     // reply names its old id as the leader, which makes it act as an ordinary member.

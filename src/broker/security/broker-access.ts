@@ -20,7 +20,7 @@ export interface BrokerAccessOptions extends Omit<LoginsOptions, 'list'> {
 export interface Login {
   readonly name: string;
   readonly key: string;
-  /** The JWT with which the client logged in. It is absent if the client logged in by any other means than a JWT's claims. */
+  /** The client's JWT, whose claims determine its rights. It is absent if the client logged in with a fixed token, such as one that the access file lists. */
   readonly token?: Token;
 }
 

@@ -57,7 +57,10 @@ export class CompactionOutput {
     return this.#segments;
   }
 
-  /** Writes the remaining batches and forces all output files to the disk. The files become part of the log only with the swap. */
+  /**
+   * Writes the remaining batches and forces all output files to the disk. The files become part of the partition only later, when compaction replaces the old
+   * segments with them.
+   */
   async finish(times: { readonly firstAppendMs: number; readonly lastAppendMs: number }): Promise<void> {
     this.#write();
     for (const segment of this.#segments) {

@@ -28,7 +28,7 @@ export class LogDurability {
   readonly #logger: Logger;
   readonly #log: ChangingLog;
   readonly #flush: GroupFlush;
-  /** Offsets of the snapshot files. */
+  /** The offsets at which the producers' state was saved. Each offset has a `.snapshot` file that is named after it. */
   #snapshots: readonly number[];
   /** Counts the creations, renames and removals of files. If it differs from `#syncedNameChanges`, the folder must be forced to the disk. */
   #nameChanges = 1;
@@ -104,7 +104,7 @@ export class LogDurability {
   }
 
   /**
-   * Flushes the log and writes its snapshot, indexes and manifest, so that the next start need not scan the log. Rejects with a `KafkaError` or
+   * Flushes the log and saves the producers' state, the indexes and the manifest, so that the next start need not scan the log. Rejects with a `KafkaError` or
    * a system error.
    */
   async settle(): Promise<void> {
@@ -147,7 +147,10 @@ export class LogDurability {
     return manifestText({ logStartOffset, cleanOffset, segments });
   }
 
-  /** Deletes the snapshot files that recovery no longer needs. It needs only those from the first segment on that the next start may have to scan. */
+  /**
+   * Deletes the `.snapshot` files of the producers' state that recovery no longer needs. Recovery begins to scan at the first segment that the manifest does
+   * not list, or else at the active segment. The files for earlier offsets can go.
+   */
   async #removeSnapshots(): Promise<void> {
     const { segments } = this.#log;
     const isKnown = ({ isSynced, checksums }: Segment): boolean => isSynced && checksums !== undefined;

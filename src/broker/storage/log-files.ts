@@ -30,7 +30,7 @@ export class LogFiles implements ReadableLog, ChangingLog {
   cleanOffset: number;
   endOffset: number;
   appendedBytes = 0;
-  /** Whether the log has changed since it was opened, or was recovered by a scan. If so, closing the log must save its state. */
+  /** Whether closing the log must save its state. That is so after any change, and also if recovery had to scan segments when the log was opened. */
   isChanged: boolean;
   /** Whether a write has left the files in a state that only the next start can repair. */
   hasFailed = false;

@@ -292,7 +292,10 @@ export class LogReader {
   }
 }
 
-/** The most bytes of a synchronous read, so that it does not block for long if it needs the disk after all. */
+/**
+ * The size limit of a synchronous read. Data that is expected in the page cache is read synchronously. The limit keeps the thread from blocking for long if the
+ * data has to come from the disk after all.
+ */
 const blockingReadBytesMax = 1024 * 1024;
 
 /** Fills the buffer. With `isInMemory`, it may read synchronously, which is faster than a read on another thread. */

@@ -41,12 +41,15 @@ type PlacedMarker = Omit<Marker, 'commit'>;
 const batchesMax = 5;
 const sequenceMax = 0x7fff_ffff;
 
-/** The version of a snapshot. Its fields, with their bytes, are: version 2, CRC of the rest 4, count 4, and entries of `entryBytes` each. */
+/**
+ * The format version of a `.snapshot` file, which stores the producers' state. The file has the version (2 bytes), a CRC of the rest (4 bytes), the number of
+ * entries (4 bytes), and then the entries.
+ */
 const snapshotVersion = 1;
 const snapshotHeaderBytes = 10;
 /**
- * The size of a snapshot's entry. Its fields, with their bytes, are: producerId 8, epoch 2, lastSequence 4, lastOffset 8, offsetDelta 4,
- * timestamp 8, coordinatorEpoch 4, currentTxnFirstOffset 8.
+ * The size of one producer's entry in a `.snapshot` file. The fields, with their sizes in bytes, are: producerId (8), epoch (2), lastSequence (4), lastOffset
+ * (8), offsetDelta (4), timestamp (8), coordinatorEpoch (4), currentTxnFirstOffset (8).
  */
 const entryBytes = 46;
 
@@ -195,7 +198,7 @@ export class ProducerStates {
     return buffer;
   }
 
-  /** Decodes a snapshot, or returns undefined if it is damaged. `nowMs` becomes the time of each producer's last write. */
+  /** Decodes a `.snapshot` file, or returns undefined if it is damaged. `nowMs` becomes the time of each producer's last write. */
   static parse(buffer: Buffer, nowMs: number): ProducerStates | undefined {
     if (buffer.length < snapshotHeaderBytes || buffer.readInt16BE(0) !== snapshotVersion) return undefined;
     const count = buffer.readInt32BE(6);

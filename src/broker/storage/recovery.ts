@@ -209,8 +209,9 @@ class Recovery {
   }
 
   /**
-   * Restores the producers' state from the latest usable snapshot file. The `trusted` segments before that snapshot join the log without a scan. Later
-   * segments must be scanned, because their batches change the producers' state.
+   * Restores the producers' state from the latest usable `.snapshot` file. `trusted` has the leading segments that match the manifest, and so are known to be
+   * complete on the disk. Those before the file's offset are accepted without a scan. Later segments must be scanned, because their batches change the
+   * producers' state.
    */
   async #takeState(
     trusted: readonly Segment[],
@@ -227,7 +228,8 @@ class Recovery {
       if (producers === undefined) continue;
       this.#producers = producers;
       this.#epochs = epochs;
-      // Drop the leader epochs that start at or after the snapshot's offset. Recovery scans the batches from there on, and finds those epochs again.
+      // Drop the leader epochs that start at or after the offset at which the producers' state was saved. Recovery scans the batches from there on, and finds
+      // those epochs again.
       this.#epochs.cutFrom(Math.max(endOffset, manifest?.logStartOffset ?? 0));
       this.#segments.push(...trusted.slice(0, count));
       return;

@@ -380,8 +380,9 @@ export class Topics {
     const folder = this.#folderOf(name, partition);
     const { flush, acceptsDataLoss = false, clock, logger } = this.#options;
     const owner = await topicIdIn(folder);
-    // The folder may be left over from another topic whose creation or deletion was interrupted, and is then moved aside. If the topic id in the folder is
-    // unreadable, an existing topic assumes that the folder is its own.
+    // `owner` is the topic id that is stored in the partition's folder. If that id belongs to another topic that still exists, a new partition must not take
+    // the folder. Any other foreign folder is left over from an interrupted creation or deletion, and is moved aside. If the id is unreadable, an existing
+    // partition keeps the folder.
     const known = owner === undefined || owner === id ? undefined : this.#byId.get(owner);
     if (which === 'new' && known !== undefined) throw sameFolder(known);
     const isOfAnother = owner !== undefined && (which === 'new' || (owner !== id && owner !== 'unreadable'));

@@ -18,7 +18,7 @@ export interface Reply {
 /** The action that the coordinator must take for a request. */
 export type Outcome =
   | { readonly kind: 'reply'; readonly reply: Reply }
-  /** Append the state to the log, or a tombstone if it is undefined. Then call `persisted` or `notPersisted`. */
+  /** Append the state to `__transaction_state`, or a tombstone if the state is undefined. Then call `persisted` or `notPersisted`. */
   | { readonly kind: 'persist'; readonly state: TransactionState | undefined }
   /** The transaction needs a new producer id. Allocate one, and repeat the call with it. The state has not changed. */
   | { readonly kind: 'producer-id' };
@@ -38,7 +38,7 @@ export interface Decided extends ProducerIdentity {
 }
 
 interface Pending {
-  /** The new state that is being written to the log, or undefined if the transactional id has expired and is being deleted. */
+  /** The new state that is being written to `__transaction_state`, or undefined if the transactional id has expired and is being deleted. */
   readonly next: TransactionState | undefined;
   readonly reply: Reply;
 }
@@ -53,24 +53,26 @@ const epochHandedOutMax = epochMax - 1;
 const endedStatuses: readonly TransactionStatus[] = ['Empty', 'CompleteCommit', 'CompleteAbort'];
 
 /**
- * The state machine of one transactional id, as in Kafka's coordinator with `transaction.version` 1 (KIP-98, KIP-360). This class holds the
- * state and makes the decisions, and the coordinator does the I/O.
+ * The state machine of one transactional id, as in Kafka's coordinator with `transaction.version` 1 (KIP-98, KIP-360). This class holds the state and makes the
+ * decisions, and the coordinator does the I/O.
  *
- * A new state takes effect only when it is in the log and the coordinator calls `persisted`. Until then, other changes get
- * CONCURRENT_TRANSACTIONS, which clients retry. Fencing is the exception: the old producer is fenced immediately, even if logging fails. An epoch
- * that is too high does no harm, but one that is too low would let the old producer continue.
+ * A new state takes effect only when the coordinator has written it to `__transaction_state` and calls `persisted`. Until then, other changes get
+ * CONCURRENT_TRANSACTIONS, which clients retry. Fencing is the exception: the old producer is fenced immediately, even if the write fails. An epoch that is too
+ * high does no harm, but one that is too low would let the old producer continue.
  */
 export class Transaction {
   #state: TransactionState;
   #pending: Pending | undefined;
-  /** Whether the epoch was raised in memory to fence a producer, and is not in the log yet. If logging fails, the next attempt does not raise it again. */
+  /**
+   * Whether the epoch was raised in memory to fence a producer, and is not persisted yet. If persisting fails, the next attempt does not raise the epoch again.
+   */
   #isFenced = false;
 
   constructor(state: TransactionState) {
     this.#state = state;
   }
 
-  /** Creates the state of a new transactional id. Its epoch is -1 until the first epoch is in the log. */
+  /** Creates the state of a new transactional id. Its epoch is -1 until the first epoch has been persisted. */
   static create(producerId: number, timeoutMs: number, nowMs: number): Transaction {
     return new Transaction({
       status: 'Empty',
@@ -89,7 +91,7 @@ export class Transaction {
     return this.#state;
   }
 
-  /** Whether no epoch has been logged yet. */
+  /** Whether no epoch has been persisted yet. */
   get isNew(): boolean {
     return this.#state.producerEpoch === noEpoch;
   }
@@ -185,14 +187,17 @@ export class Transaction {
     return answer(this.decided?.commit === commit ? 'CONCURRENT_TRANSACTIONS' : 'INVALID_TXN_STATE');
   }
 
-  /** Aborts the transaction if it has been open for too long. Returns undefined otherwise. */
+  /** If the transaction has been open for too long, fences its producer and returns the abort for the coordinator to persist. Otherwise returns undefined. */
   timeOut(nowMs: number): Outcome | undefined {
     const { status, startedMs, timeoutMs } = this.#state;
     if (this.#pending !== undefined || status !== 'Ongoing' || startedMs + timeoutMs >= nowMs) return undefined;
     return this.#fence({ error: 'NONE' }, nowMs);
   }
 
-  /** Forgets the transactional id if it has not been used for `expirationMs`. Returns undefined otherwise. */
+  /**
+   * If the transactional id has not been used for `expirationMs`, returns an outcome that tells the coordinator to delete the id with a tombstone. Otherwise
+   * returns undefined.
+   */
   expire(nowMs: number, expirationMs: number): Outcome | undefined {
     const { status, updatedMs } = this.#state;
     if (this.#pending !== undefined || !endedStatuses.includes(status)) return undefined;
@@ -206,7 +211,7 @@ export class Transaction {
     return this.#persist({ ...this.#state, status, partitions: noPartitions, updatedMs: nowMs }, { error: 'NONE' });
   }
 
-  /** Applies the pending state, and returns the reply to the request that caused it. Call this when the state is in the log. */
+  /** Applies the pending state, and returns the reply to the request that caused it. Call this when the state has been written to `__transaction_state`. */
   persisted(): Reply {
     const { next, reply } = this.#pending!;
     this.#pending = undefined;
@@ -215,7 +220,7 @@ export class Transaction {
     return reply;
   }
 
-  /** Discards the pending state, because it could not be logged. A producer that was fenced stays fenced. */
+  /** Discards the pending state, because it could not be written. A producer that was fenced stays fenced. */
   notPersisted(): void {
     this.#pending = undefined;
   }
@@ -239,8 +244,8 @@ export class Transaction {
   /** Aborts the open transaction and raises the epoch, so that all further requests of its producer are refused. */
   #fence(reply: Reply, nowMs: number): Outcome {
     const { producerEpoch } = this.#state;
-    // Raise the epoch, but not beyond `epochMax`. It can be that high already only if a client has guessed it, because no producer is given `epochMax`.
-    // The transaction is aborted in that case too.
+    // Raise the epoch, unless an earlier attempt to fence has already done so. Do not exceed `epochMax`. No producer is given that epoch, but after a fence has
+    // reached it, a client could send it anyway and open a transaction. Such a transaction is aborted without raising the epoch.
     const raised = this.#isFenced ? producerEpoch : Math.min(producerEpoch + 1, epochMax);
     this.#isFenced = true;
     this.#state = { ...this.#state, producerEpoch: raised, lastProducerEpoch: noEpoch };

@@ -96,7 +96,7 @@ export function inKafkajsWords(error: unknown): unknown {
   if (answer === undefined || error instanceof FatalError) return error;
   const translated = createErrorFromCode(answer.code);
   if (translated.code === answer.code) return translated;
-  // kafkajs does not know the errors of recent versions of Kafka.
+  // kafkajs does not know this error code, which comes from a recent version of Kafka. So build an error with the members that a kafkajs error has.
   return Object.assign(new Error(answer.message), { type: answer.error, code: answer.code });
 }
 

@@ -13,7 +13,10 @@ export const compressionTypes = {
   zstd: CompressionTypes.ZSTD,
 } as const;
 
-/** The size limit of a decompressed batch. A fetch returns at most 50 MiB, so a batch that expands beyond this limit is treated as invalid. */
+/**
+ * The size limit of a decompressed batch. It keeps a small batch that expands enormously from exhausting the memory. A batch that exceeds the limit is treated
+ * as invalid.
+ */
 const decompressedBytesMax = 128 * 1024 * 1024;
 
 /** Registers bitacora's compression codecs with kafkajs. kafkajs has only gzip, and that one is replaced too, because it decompresses without a size limit. */

@@ -26,7 +26,10 @@ interface Halt {
 }
 
 const giveUpAfterMs = 30_000;
-/** If a check finds an unread record, the partition is checked again after this time, because Kafka may delete the record before the consumer reads it. */
+/**
+ * If a check finds an unread record, the partition is checked again after this time. Kafka may delete the record before the consumer gets it, and without
+ * another check, the command would wait for that record forever.
+ */
 const lookAgainMs = 10_000;
 
 export function keyOf(topic: string, partition: number): string {

@@ -242,8 +242,9 @@ class Reading {
   }
 
   /**
-   * Updates the positions by which the reader detects the end from the group's committed offsets. kafkajs resumes from those offsets without reporting it.
-   * They can differ from what this reader has seen, because another member may have moved an offset, or Kafka may have deleted it.
+   * Fetches the group's committed offsets, and advances the reader's positions to them, so that the reader notices when it is at the end. kafkajs resumes from
+   * the committed offsets and does not report where that is. They can differ from what this reader has seen, because another member may have committed an
+   * offset, or Kafka may have deleted an offset.
    */
   async #followGroup(admin: Admin): Promise<void> {
     const committed = await committedOffsets(admin, this.groupId).catch(() => undefined);

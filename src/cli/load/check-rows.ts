@@ -9,7 +9,7 @@ import { chunksOf } from './write-rows.ts';
 /** Matches the codes of errors that one invalid row causes, as opposed to a failure of the node. */
 const misfitCodes = /^(parameter_invalid|value_mismatch|value_too_large|key_\w+)$/;
 
-/** A key of up to this many bytes is never too long. */
+/** The size limit of a key. If no key or value of the file can be larger than this, the sizes of its keys need no check. */
 const smallBytes = 65_536;
 
 /**

@@ -29,9 +29,15 @@ interface ScanJson {
 
 const bodyBytesMax = 1024 * 1024;
 const headers = { 'content-type': 'application/json' };
-/** The prefix for the id of a binary key, which the node shows in base64. It is half of a surrogate pair, so no valid text key can begin with it. */
+/**
+ * Marks a binary key, which the node shows in base64, among the keys that are text. The mark is half of a surrogate pair, so no valid text key can begin with
+ * it.
+ */
 const bytesMark = '\ud800';
-/** A test key and value that is not JSON. If a table's format is `auto`, the node's response to this text reveals whether the table has a schema. */
+/**
+ * A text that is not JSON, which is sent as a key and as a value to test a table's formats without writing anything. With the format `auto`, the node refuses
+ * this text if the table has a schema, and accepts it otherwise.
+ */
 const probe = 'not JSON';
 
 /** Writes through a node, which converts keys and values to the formats of the table. */
@@ -86,7 +92,8 @@ export class NodeTarget implements LoadTarget {
     const ids = rows.map(({ key }) => key);
     const stored = this.#stored;
     if (!this.hasKeyFormat && (stored.size === 0 || this.#format.key === 'string')) return ids;
-    // A key whose text equals the id of a stored key is its own id. Ask the node only for the ids of the other keys.
+    // Find each key's id, which is its canonical text as the node shows it. `stored` has such texts, so a key that is in `stored` is canonical already. Ask the
+    // node only about the other keys.
     const asked = [...ids.keys()].filter((i) => !stored.has(ids[i]!));
     const shown = await this.#askKeyIds(asked.map((i) => ids[i]!));
     for (const [at, i] of asked.entries()) ids[i] = shown[at]!;

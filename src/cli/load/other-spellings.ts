@@ -7,11 +7,13 @@ const cure =
   'Set KEY_FORMAT and SCHEMA_REGISTRY_URL as the nodes have them, or KEY_FORMAT=string if keys are plain text. Nothing was written';
 
 /**
- * Finds the rows that the deletions of --sync could hide by accident, and returns their keys, so that they can be written again afterwards. `load --topic`
- * cannot ask the nodes for their KEY_FORMAT. So it may delete the key `1.0` and write the key `1`, which the nodes may treat as the same key.
+ * Returns the keys of the rows that --sync could delete by accident, so that the caller can write those rows again after the deletions. `load --topic` cannot
+ * ask the nodes for their KEY_FORMAT, so it compares keys by their bytes. It may write the key `1` and then delete the stored key `1.0`. Nodes that treat both
+ * as the same key would lose the row.
  *
- * Throws if writing the row again would not help. That is the case if the nodes may use binary keys and so cannot read the file's keys, or if the
- * tombstone would get a later timestamp than the row.
+ * Throws if writing the row again would not help:
+ * - A key to delete may be the binary form of a key in the file. Nodes that use binary keys could not read the row, whose key is written as text.
+ * - A key to delete has a record with a future timestamp. Its tombstone would count as newer than the row, even if the row is written last.
  *
  * `stale` has the keys to delete, with one character for each byte.
  */

@@ -18,8 +18,8 @@ export interface Failure {
 export interface KeyDoubt {
   readonly hasRegistry: boolean;
   /**
-   * Returns whether the key has a record with a future timestamp. A tombstone for that key would count as newer than a row that is written now to another
-   * partition, and so would hide that row.
+   * Returns whether the key has a record with a future timestamp. To delete that record, a tombstone must be dated after it. Such a tombstone also counts as
+   * newer than a row that is written now with another spelling of the key to another partition, and so would hide that row.
    */
   readonly isDatedAhead: (key: Buffer) => boolean;
 }

@@ -9,7 +9,10 @@ export interface LiveView {
   close(): void;
 }
 
-/** Prints each new result of a live query below the previous one, followed by `ending`. Notes that the previous result did not have go to `note`. */
+/**
+ * Prints each new result of a live query below the previous one, followed by `ending`. A result's notes are passed to the callback `note`, unless the previous
+ * result had them too.
+ */
 export class ResultLog implements LiveView {
   readonly #output: Output;
   readonly #note: (line: string) => void;

@@ -126,8 +126,8 @@ export function answerOf({ kind, shown }: Question, json: string): Answer {
 }
 
 /**
- * Returns the remarks to print with a query's result: the node's hints, a warning if some values are not JSON, and a warning if old records are missing.
- * The callers add the remarks about an empty or truncated result.
+ * Returns the remarks to print with a query's result: the node's hints, a warning if some values are not JSON, and a warning if the table keeps only the newest
+ * records. The callers add the remarks about an empty or truncated result.
  */
 export function notesOn({ hints, hasNotJson, completeSince }: Answer): string[] {
   const said = hints.map(

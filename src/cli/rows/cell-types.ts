@@ -136,8 +136,8 @@ export class ColumnEvidence {
   }
 
   /**
-   * A cell which suggests that the column holds version numbers, such as 1.10 when the column also has 1.9, or undefined if there is none. Programs do not
-   * write quantities that way: they use either a fixed number of decimals or no trailing zeros.
+   * A cell which suggests that the column holds version numbers, or undefined if there is none. Such a cell has a trailing zero, as in 1.10, while another cell
+   * has only one decimal, as in 1.9. Quantities are not written like that: programs use either a fixed number of decimals or no trailing zeros.
    */
   get version(): Example | undefined {
     return this.#hasTenths ? this.#trailingZero : undefined;

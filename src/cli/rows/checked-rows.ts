@@ -9,8 +9,8 @@ export interface CheckedRows {
   /** Sentences for the user about what was assumed or left out, such as a title above the header. */
   readonly notes: readonly string[];
   /**
-   * An upper bound on the size of any key or value, or absent if unknown. A finite bound also promises that no key begins with a zero byte. With both
-   * facts, `load` may be able to skip checking each row.
+   * An upper bound on the size of any key or value, or absent if unknown. If the bound is small enough, `load` skips checking each row for its size and for a
+   * reserved key. Reserved keys begin with a zero byte, so the bound must not be finite if any key does.
    */
   readonly bytesMax?: number | undefined;
   readonly keys: KeySet;

@@ -14,7 +14,10 @@ export const noMarkers: ReadonlySet<string> = new Set();
 export interface SurveyedColumn extends Heading {
   readonly index: number;
   readonly isKey: boolean;
-  /** The cell texts that may mean null, such as NA. They may stay ordinary text if the column turns out not to be numeric. */
+  /**
+   * The cell texts that may mean null, such as NA. They are loaded as null if the column turns out to be numeric, or if --null-value names them. Otherwise they
+   * stay text.
+   */
   readonly markers: ReadonlySet<string>;
   /** The facts that the cells reveal about the column's type. It is undefined if the column has a declared type other than number. */
   readonly evidence: ColumnEvidence | undefined;
@@ -38,7 +41,7 @@ interface FileFacts {
   readonly options: RowOptions;
   readonly delimiter: string;
   readonly marks: Marks;
-  /** Like `marks`, but it ignores the columns that are numeric only if cells such as NA or .5 are tolerated. */
+  /** The decimal marks of the strictly numeric columns. A column with cells such as NA or .5 does not count here, although it counts for `marks`. */
   readonly exactMarks: Marks;
   /** The null markers in use: those of --null-value, or else those that were found in numeric columns. */
   readonly nulls: readonly string[];
@@ -147,8 +150,9 @@ function numberVerdict(name: string, evidence: ColumnEvidence, file: FileFacts):
   if (own !== undefined || doubt === undefined) return fitting(own ?? 'point');
 
   const isSemicolons = file.delimiter === ';';
-  // Infer this column's decimal mark from the file's other columns. Try `exactMarks` first, which ignores columns with cells such as NA or .5, as earlier
-  // releases did. The column may be a key, so it must keep the values that those releases gave it.
+  // The column's own cells do not reveal its decimal mark, so infer the mark from the file's other columns. For a strictly numeric column, consult `exactMarks`
+  // first: the marks of the columns without cells such as NA or .5. Earlier releases consulted only those. Another mark would turn a cell such as 1.234 into
+  // another number, and so could change the keys of rows that those releases loaded.
   for (const { hasPoints, hasCommas } of evidence.needsTolerance ? [file.marks] : [file.exactMarks, file.marks]) {
     if (hasCommas && !hasPoints && isSemicolons) return { decimal: 'comma' };
     if (!hasCommas && (hasPoints || (!isSemicolons && isJsonNumber(doubt.cell)))) return fitting('point');
@@ -166,7 +170,8 @@ function textNote({ name, isKey, evidence }: SurveyedColumn, file: FileFacts): s
   if (word === undefined) {
     return `${isText(name, code!)} If it has numbers and not codes, add ${typedFlag('type', `${name}=number`)}.`;
   }
-  // Suggest no flag here, because --null-value does not help for a key, a formatted amount or a sentence.
+  // `word` is the cell that makes the column text. The note normally suggests --null-value for it. Leave that advice out for a key, a formatted amount or a
+  // sentence, where the flag would not help.
   if (isKey || evidence.hasAmount || word.cell.length > 40) return isText(name, word);
   const flags = nullFlags(file, [...evidence.markers.keys(), word.cell.trim()]);
   return `${isText(name, word)} If that stands for no value, add ${flags}.`;

@@ -69,7 +69,10 @@ class MemberColumns {
   readonly list: DumpColumn[] = [];
   readonly #places = new Map<string, number>();
 
-  /** Adds the members of a value to the columns. Returns false if the value could not be rebuilt from them. */
+  /**
+   * Adds each member of the value to the CSV column of the same name, and creates the columns that are missing. Returns false if `load` could not restore the
+   * value from such columns, for example because the value is not an object.
+   */
   add({ json, isText }: DumpEntry): boolean {
     if (!json.startsWith('{')) return false;
     const members = membersOf(json);
@@ -100,8 +103,8 @@ export async function* csvDump(pages: AsyncIterable<readonly DumpEntry[]>): Asyn
   const whole = new DumpColumn(valueColumn);
   let count = 0;
   let isAscii = true;
-  // Returns the cell for a dump that has whole values in one column. An object that the table stores as text is written as a string, so that the column
-  // can have the type text, like the table's other values.
+  // Returns a value's JSON for a dump that has each whole value in one column. `isText` means that the dumped table stores strings, and that this string held a
+  // JSON object. Turn the object back into a string, so that all cells of the column are strings and the column gets the type text.
   const wholeJson = (json: string, isText: boolean): string => (isText ? JSON.stringify(json) : json);
 
   async function* surveyed(): AsyncIterable<string> {

@@ -74,8 +74,8 @@ export async function findHeader(start: string, options: RowOptions): Promise<He
     const readings = candidates.map((delimiter): Header => {
       const [spaced = []] = parseSpaced(start.slice(offset), delimiter, 1).records;
       const later = withoutBlankEnd(spaced).slice(1);
-      // Decide whether the spaces after delimiters are only padding. With --columns, this line is data and not a header, so its spaces may belong to the
-      // cells. They then count as padding only if some cell has a space before its opening quote.
+      // `isShown` says whether spaces after this line's delimiters can be taken for padding. In a header, they can. With --columns, the file has no header, so
+      // the spaces may be part of the data. They then count as padding only if some cell has a space before its opening quote.
       const isShown =
         options.columns === undefined || (quotes !== 'none' && later.some((cell) => /^ +".*" *$/.test(cell)));
       const isSpaced = isShown && later.length > 0 && later.every((cell) => cell.startsWith(' '));
@@ -101,8 +101,8 @@ export async function findHeader(start: string, options: RowOptions): Promise<He
   // If several lines name the key columns, prefer one with several cells. A line with only the key column's name may be a title above the header.
   const header = matches.find(({ cells }) => cells.length > 1 || isDumpHeader(cells)) ?? matches[0];
   if (header !== undefined) {
-    // Reject this line as the header if the two lines above it have at least as many cells. It is then a row of data that contains the column's name by
-    // chance.
+    // `header` is a line that contains the names of the key columns. Only titles may precede a real header, and titles have fewer cells. If the two lines above
+    // have at least as many cells, they are data. `header` is then a row that contains the names by chance, and is rejected.
     const above = lines.slice(0, header.line - 1).slice(-2);
     const isWide = (readings: readonly Header[]): boolean =>
       readings.some(({ delimiter, cells }) => delimiter === header.delimiter && cells.length >= header.cells.length);

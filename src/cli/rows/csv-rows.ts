@@ -230,7 +230,7 @@ async function* bodyOf(text: FileText, layout: Layout): AsyncIterable<CsvRecord[
   const { header, hasHeader, isDump } = layout;
   const { isSpaced } = header;
   const width = layout.headings.length;
-  // A row may leave out the unnamed columns at the end.
+  // `header.cells` ends with the last named column. A row must have all of those cells, but may leave out the unnamed columns after them.
   const widthMin = header.cells.length;
   const names = header.cells.map((cell) => bare(header.quotes === 'none' && isSpaced ? ` ${cell}` : cell));
   // A concatenation of several files repeats the header, which may begin with a BOM.

@@ -4,8 +4,8 @@ export type ConsistencySymbol = 'LOCAL' | 'SESSION' | 'LINEARIZABLE';
 export type WaitSymbol = 'APPLIED' | 'LOGGED';
 
 /**
- * A position in a partition. If the topic has the table's name, `topic` is null in a response and '' in a request. In a request, null tells the node not
- * to check the topic.
+ * The next offset to read in a partition. `topic` names the topic to which the offset belongs. If that topic has the table's name, `topic` is null in a
+ * response and '' in a request. A request with null skips the node's check that the table still uses the same topic.
  */
 export interface PositionData {
   readonly partition: number;

@@ -23,7 +23,10 @@ export interface Frame {
 /** A frame begins with its serial and its number of buffers, each a big-endian int32. */
 const headBytes = 8;
 const lengthBytes = 4;
-/** Used to limit how many buffers a message may be split into: about the largest message's size divided by this. Avro's own writers use 8 KiB buffers. */
+/**
+ * The smallest average size of a message's buffers that is allowed for. A message may have about `bodyBytesMax / smallestBufferBytes` buffers. Avro's own
+ * writers use buffers of 8 KiB.
+ */
 const smallestBufferBytes = 1024;
 const firstBodyBytes = 4096;
 const nothing: Buffer = Buffer.alloc(0);

@@ -94,7 +94,8 @@ function stripAndBound(protocol: unknown): void {
     if (depth > depthMax) throw new SchemaRefusedError(`a protocol is nested at most ${depthMax} deep`);
     if (typeof node === 'string') checkName(node);
     if (!isObject(node)) return;
-    // The keys of `messages` are the names of messages and not schema attributes, so check them and remove none.
+    // Delete the schema attributes that are not needed from each object. The object `messages` is the exception: its keys are the names of messages, so they
+    // are only validated.
     if (node === messages && !Array.isArray(node)) Object.keys(node).forEach(checkName);
     else if (!Array.isArray(node)) {
       for (const key of Object.keys(node)) if (!neededAttributes.has(key)) delete node[key];

@@ -1,17 +1,17 @@
 import { canonicalHostPort } from '../../runtime/host-port.ts';
 
 /**
- * The most peers that a node tracks, which is more than any cluster has. Without a limit, anybody who can write to the registry could make a node connect
- * to the whole network.
+ * The most peers that a node tracks, which is more than any cluster has. Without a limit, anybody who can write to the heartbeat topic or ZooKeeper could make
+ * a node connect to the whole network.
  */
 export const membersMax = 256;
 
 /** Reports that another node has joined or left. */
 export type MembershipEvent = { readonly kind: 'joined' | 'left'; readonly id: string };
 
-/** The set of other nodes that a registry lists. It validates the registry's entries, and notifies listeners of changes. */
+/** The ids of the other nodes, as the heartbeat topic, ZooKeeper or PEERS lists them. This class validates the ids, and notifies listeners of changes. */
 export class MemberSet {
-  /** Whether the registry has named the members at least once. */
+  /** Whether a list of members has arrived at least once from the heartbeat topic, ZooKeeper or PEERS. */
   isListed = false;
   #ids: ReadonlySet<string> = new Set();
   #ignored = 0;
@@ -21,7 +21,7 @@ export class MemberSet {
     return this.#ids;
   }
 
-  /** How many entries of the registry's last list were ignored, because they were invalid or there were more than `membersMax`. */
+  /** How many ids in the last list of members were ignored, because they were invalid or there were more than `membersMax`. */
   get ignored(): number {
     return this.#ignored;
   }

@@ -1,6 +1,6 @@
 import type { MemberSet } from './member-set.ts';
 
-/** This node as it announces itself to a registry. */
+/** This node as it announces itself to the other nodes, in the heartbeat topic or in ZooKeeper. */
 export interface Self {
   /** The node's id, which is unique in the cluster. It is the `host:port` at which other nodes reach the node's HTTP API. */
   readonly id: string;
@@ -11,8 +11,9 @@ export interface Self {
 }
 
 /**
- * Tracks the other nodes of the cluster. Each implementation has its own kind of registry. All of them know nodes by `host:port` only, check every
- * entry, and keep the last known members while the registry is not available.
+ * Tracks the other nodes of the cluster. Each implementation gets them from its own membership service, which `registry` names: the heartbeat topic, ZooKeeper,
+ * or the list in PEERS. All implementations know nodes by `host:port` only, validate every id, and keep the last known members while the service is not
+ * available.
  */
 export interface Membership {
   readonly registry: 'topic' | 'zookeeper' | 'list';
@@ -20,28 +21,28 @@ export interface Membership {
   /** The other nodes, as last known. */
   readonly members: MemberSet;
 
-  /** Whether this node is in the registry, as far as it knows, so that others find it. */
+  /** Whether this node is listed as a member, as far as it knows, so that other nodes find it. */
   readonly isRegistered: boolean;
 
-  /** Why the registry refuses this node, as text for users. It is undefined if no refusal is known. */
+  /** Why the membership service, such as the heartbeat topic, refuses this node, as text for users. It is undefined if no refusal is known. */
   readonly refusal?: string | undefined;
 
-  /** Whether a quota may delay this node's announcements. A registry without quotas leaves this out. */
+  /** Whether a quota of Kafka may delay this node's heartbeats. An implementation that sends no heartbeats through Kafka leaves this out. */
   readonly isThrottled?: boolean;
 
   /** Keeps a member listed although its heartbeats are late. Call it when the member reports that a quota of Kafka is delaying them. */
   excuse?(id: string): void;
 
   /**
-   * Registers this node and starts to watch the others. It resolves without waiting for the registry, and continues in the background. While the registry
-   * is unavailable, it retries until `leave` is called. If another node has the same id, the implementation calls its `onFatal`.
+   * Registers this node and starts to watch the others. It resolves without waiting for the membership service, and continues in the background. While the
+   * service is unavailable, it retries until `leave` is called. If another node has the same id, the implementation calls its `onFatal`.
    */
   join(self: Self): Promise<void>;
 
-  /** Removes this node from the registry, so that others stop sending it requests. It gives up if the registry does not respond soon. */
+  /** Removes this node from the list of members, so that others stop sending it requests. It gives up if the membership service does not respond soon. */
   withdraw(): Promise<void>;
 
-  /** Removes this node from the registry, and stops watching the other nodes. */
+  /** Removes this node from the list of members, and stops watching the other nodes. */
   leave(): Promise<void>;
 }
 

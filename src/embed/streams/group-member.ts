@@ -20,7 +20,9 @@ export interface GroupMemberOptions {
 const sessionTimeoutMs = 10_000;
 const heartbeatEveryMs = 1_000;
 const leaveWithinMs = 5_000;
-/** After this many retries, kafkajs joins again and looks up the group's coordinator, which may be another broker by now. */
+/**
+ * How often kafkajs retries a failed request to Kafka. After that, it joins the group again and looks up the coordinator, which may be another broker by now.
+ */
 const retries = 5;
 
 /** Shares the partitions of some topics with the other members of a consumer group. It reads nothing itself. */

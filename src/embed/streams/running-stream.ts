@@ -225,9 +225,11 @@ export class RunningStream extends Openable {
       (await group.positions(route.topic, partitions, requireStable)).some((position) => position !== undefined);
     try {
       let hasPosition = await isKnown(false);
-      // Another process may have committed its first results just now.
+      // Results without a position are an error below. But another process may be committing its first results just now, so ask again, and this time wait for
+      // open transactions.
       if (hasResults && !hasPosition) hasPosition = await isKnown(true);
-      // Kafka forgets positions after `offsets.retention.minutes` without a member.
+      // Refuse a table that has results while the group has no position: records would be counted twice. This happens, for example, when Kafka drops the
+      // position because the group had no member for `offsets.retention.minutes`.
       if (hasResults && !hasPosition) {
         const detail = `Table "${target}" has results, but Kafka does not know up to which record: another program has written them, or this stream was not run for a long time. Use a new table.`;
         throw new BitacoraError('topic_unusable', detail);
@@ -241,7 +243,7 @@ export class RunningStream extends Openable {
   }
 
   async #stopFor(error: unknown): Promise<void> {
-    // The caller cannot handle a rejection of `ended` before the stream has opened.
+    // Wait until the stream has opened before rejecting `ended`. The user gets the stream only then, so an earlier rejection would be unhandled.
     await this.opened.catch(() => {});
     this.#break(error);
     await this.close();

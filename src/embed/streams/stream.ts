@@ -12,7 +12,7 @@ export function stream<V = Buffer>(topic: string, value?: Format<V> | FormatOf<V
   return new Stream({ topic, format: (value ?? bytes) as AnyFormat, steps: [] });
 }
 
-/** The values of a topic, after the steps that have been added so far. */
+/** A stream that is being defined: the values of a topic, after the calls of `filter`, `map` and `flatMap` so far. */
 export class Stream<V> {
   readonly #source: Source;
 
@@ -75,7 +75,7 @@ export class Groups<V> {
   }
 }
 
-/** A result for each key. */
+/** A stream after `reduce` or `count`, with one result for each key. Call `toTable` to name the topic for the results. */
 export class Reduced<R> {
   readonly #topology: (target: string, format: AnyFormat) => Topology;
 

@@ -73,8 +73,8 @@ export class Task {
   readonly #deadLetters: Outbox;
   #wake = new AbortController();
   /**
-   * Whether the consumer group has assigned the partition to this process again since the writer's last `begin` or commit. If so, the task retries
-   * soon after being fenced, instead of waiting for `fencedPauseMs`.
+   * Whether the consumer group has assigned the partition to this process again since the task last started or committed. If so, this process is the rightful
+   * writer even if Kafka has just fenced it, so the task retries soon instead of waiting for `fencedPauseMs`.
    */
   #isConfirmed = false;
   #fail: (error: unknown) => void = () => {};
@@ -202,7 +202,8 @@ export class Task {
     },
     onGap: (_partition, nextOffset) => {
       this.position = nextOffset;
-      // Commit the position after the skipped offsets soon. Otherwise the consumer group would show a lag until the next record arrives.
+      // The reader has skipped offsets without records, such as transaction markers. Restart the timer that commits the new position. Without that commit, the
+      // consumer group would show a lag until the next record arrives.
       this.#cancelGapCommit();
       this.#cancelGapCommit = this.#options.clock.after(gapCommitMs, () => this.#commitGap());
     },

@@ -12,11 +12,13 @@ export interface Work {
   readonly format: Format<unknown>;
   /** Whether so much is buffered that the caller should commit it and call `begin`. */
   readonly isFull: boolean;
-  /** Discards the results that were not written. */
+  /**
+   * Starts afresh, and drops all results that are buffered in memory. Call it before the first record, after a failure, and after a commit if `isFull` is set.
+   */
   begin(): Promise<void>;
   /** Processes one value. If a user's function throws, the error passes through and nothing has changed. */
   take(value: unknown, source: SourceRecord): void;
-  /** Returns the results of the records since the last call. */
+  /** Returns the output records for the values that `take` has processed since the last call. The caller must write them to Kafka. */
   written(): Promise<readonly PartitionRecords[]>;
 }
 
@@ -76,7 +78,7 @@ export interface RouteOptions {
   readonly target: { readonly topic: string; readonly partitions: number };
 }
 
-/** Takes values through the steps, and writes the results to another topic. */
+/** Applies a stream's `filter`, `map` and `flatMap` functions to the records of its source topic, and buffers the results for another topic. */
 export class Route implements Work {
   readonly format: Format<unknown>;
   readonly #options: RouteOptions;
@@ -132,14 +134,19 @@ export interface FoldOptions {
   readonly keepsFailedResults: boolean;
 }
 
-/** Limit the results that a `Fold` caches in memory. Beyond either limit, it commits them and clears the cache, and later reads them from the table. */
+/**
+ * The limits on a `Fold`'s cache of `reduce` results, in keys and in bytes. Beyond either limit, the results are committed to the output topic and the cache is
+ * cleared. The `Fold` then reads earlier results from the output table.
+ */
 const [resultsMax, resultBytesMax] = [500_000, 128 * 1024 * 1024];
 
 /** Reduces the values of each key to one result in the table. Each input partition writes to the table's partition with the same number. */
 export class Fold implements Work {
   readonly format: Format<unknown>;
   readonly #options: FoldOptions;
-  /** The results that the table may not have yet, by key. A deleted key has undefined. */
+  /**
+   * Caches the latest `reduce` result of each changed key, because the output table may not have read it back from Kafka yet. A deleted key maps to undefined.
+   */
   readonly #results = new Map<string, unknown>();
   #changed = new Set<string>();
   /** The bytes of the results that were written since `begin`. */
@@ -200,7 +207,8 @@ export class Fold implements Work {
     if (typeof result !== 'object') return result;
     const { resultFormat } = this.#options;
     const encoded = resultFormat.encode(result);
-    // Only the formats of a schema registry are asynchronous, and their values are plain data that can be cloned.
+    // Copy the result by encoding and decoding it. If encoding is asynchronous, clone the result instead. That is safe, because only the formats of a schema
+    // registry are asynchronous, and they decode to plain data.
     if (!(encoded instanceof Promise)) return resultFormat.decode(Buffer.from(encoded));
     encoded.catch(() => {});
     return structuredClone(result);

@@ -93,7 +93,7 @@ export class Walk {
   /** Skips a `string`. Returns where the text begins. */
   text(): number {
     const start = this.lengthPrefixed();
-    // Decoding replaces invalid bytes, so that two different texts could become the same one.
+    // Refuse invalid UTF-8. Decoding would replace the invalid bytes, and two different strings could then become equal.
     if (!isUtf8(this.bytes.subarray(start, this.at))) throw new MalformedError('a string is not UTF-8');
     return start;
   }

@@ -95,7 +95,10 @@ function innerOf(step: Step): readonly Step[] {
  * might refuse it.
  */
 const left = { values: 0, jsonLength: 0 };
-/** One byte of Avro decodes to at most this many characters of JSON; a time comes closest. Names, symbols and zeros count apart, in `Step.jsonLength`. */
+/**
+ * The most characters of JSON that one byte of Avro can decode to. Timestamps expand the most. This excludes the text that comes from the schema, which
+ * `Step.jsonLength` counts: field names, enum symbols, and the zeros that pad a decimal to its scale.
+ */
 const jsonPerByteMax = 32;
 const jsonPerValueMax = 4;
 /** The largest scale that this reader accepts in a variable-scale decimal. A larger scale could produce more JSON than `jsonPerByteMax` allows for. */
@@ -112,8 +115,8 @@ export function avroReader(type: Type, root: Field): FieldReader {
 }
 
 /**
- * Reads the sequence of values that `steps` describes, `times` times in a row. Returns the position after the last value, or -1 if the general
- * decoder must read the row.
+ * Reads the sequence of values that `steps` describes, `times` times in a row. Returns the position after the last value, or -1 if the plain decoder must read
+ * the row.
  */
 function run(steps: readonly Step[], times: number, bytes: Buffer, start: number, end: number, level: number): number {
   let at = start;

@@ -108,7 +108,8 @@ function real(bits: 32 | 64): Type {
     write: (value, draft, path) => {
       if (!accepts(value)) {
         if (!isNumber(value)) mismatch(path, 'a number', value);
-        // A default comes from the schema, where the client cannot correct it, so it may be rounded.
+        // The float cannot hold this number exactly. Refuse a client's number, but round a default from the schema, because the client cannot correct the
+        // schema.
         if (!draft.isDefault) throw roundingError(String(value), bits, path);
       }
       const bytes = Buffer.alloc(size);

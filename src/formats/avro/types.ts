@@ -129,8 +129,9 @@ function map(type: Type): Type {
 }
 
 /**
- * Returns the type of a union. Its JSON omits the name of the branch, which would make the JSON hard to read. A value that fits several branches
- * takes the one in `Draft.branches`, or else the first. A client can choose a branch with `{"NAME":VALUE}`, as in Avro's own JSON.
+ * Returns the type of a union. For readability, a value's JSON does not name its branch, unless `showsNames` is set for internal use. On a write, a value that
+ * fits several branches takes the branch of the stored value that it replaces, or else the first that fits. A client can choose a branch with `{"NAME":VALUE}`,
+ * as in Avro's own JSON.
  */
 function union(branches: readonly Type[], names: readonly string[], showsNames: boolean): Type {
   const label = branches.map((branch) => branch.label).join(' or ');

@@ -103,7 +103,7 @@ function isEvent(members: Members): boolean {
   const source = members.get('source');
   if (isObject(source)) return members.has('after') || membersIn(source).has('connector');
   if (source !== undefined && hasRow(members)) return true;
-  // Flink's change events have no member `source`.
+  // Flink's change events have no member `source`. Recognize them by rows in `before` or `after`, and by having only the members of an event.
   const rows = [members.get('before'), members.get('after')].filter((row) => row !== undefined);
   const areRows = rows.length > 0 && rows.every((row) => row === 'null' || isObject(row));
   return areRows && [...members.keys()].every((name) => eventName.test(name));

@@ -193,7 +193,10 @@ export class ConnectFormat implements Format {
     return bytes;
   }
 
-  /** Encodes a key when no stored key can serve as an example of its spelling. Throws a `MismatchError` for a bare key if the table's keys have schemas. */
+  /**
+   * Encodes a key when there is no stored key to imitate. A key that brings its own schema, embedded or as a registry id, stays unchanged. Any other key causes
+   * a `MismatchError` if the table's keys have schemas.
+   */
   #keyOf(text: Buffer): Buffer {
     if (text[0]! < 2 || this.#envelopeOf(text) !== undefined) return text;
     if (this.#keysHaveSchemas) throw new MismatchError('it does not fit their schema');

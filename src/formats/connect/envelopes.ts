@@ -90,7 +90,10 @@ function plainPayloads(schema: Schema | null): RegExp | undefined {
 }
 
 const schemasMax = 256;
-/** The number of recent envelopes that `recognize` tries. Each row keeps the schema that it was written with, so a scan may alternate between several. */
+/**
+ * How many recently parsed envelopes `recognize` compares with a value. Each row keeps the schema that it was written with, so a scan may alternate between
+ * several.
+ */
 const recentMax = 16;
 
 /** A cache of envelopes. Each record repeats its schema, which is most of its bytes, so a known schema is compared as bytes and not parsed again. */
@@ -98,18 +101,25 @@ export class Envelopes {
   readonly #bySchema = new Map<string, Envelope>();
   #recent: Envelope[] = [];
 
-  /** A fast path that returns the payload of a key with one integer field and the most recent schema. Returns undefined for other keys; call `open` then. */
+  /**
+   * A fast path that returns the payload of a key such as `{"schema":…,"payload":{"id":42}}`. It works only if the key has one integer field, and has the
+   * schema that `open` parsed last. Returns undefined for other keys; call `open` then.
+   */
   plainPayloadOf(key: string): string | undefined {
     return this.#recent[0]?.plainPayloadOf(key);
   }
 
-  /** Returns the recent envelope with which the bytes begin, without checking the payload. Returns undefined if none matches; call `open` then. */
+  /**
+   * Finds the value's envelope without parsing, by comparing its first bytes with the envelopes that `open` has parsed recently. The payload is not checked.
+   * Returns undefined if no envelope matches; call `open` then.
+   */
   recognize(bytes: Buffer, start = 0, end = bytes.length): Envelope | undefined {
     if (bytes[end - 1] !== 0x7d) return undefined;
     for (const envelope of this.#recent) {
       const { opening } = envelope;
       const payload = start + opening.length;
-      // Checking two bytes at the end of `"payload":` rules out most schemas of another length, which saves a native call.
+      // If this cached envelope matches, `"payload":` ends just before the position `payload`. Check its `d` and its colon first, because that is cheaper than
+      // the native `Buffer.compare` below.
       if (payload >= end || bytes[payload - 1] !== 0x3a || bytes[payload - 3] !== 0x64) continue;
       if (opening.compare(bytes, start, payload) === 0) return envelope;
     }

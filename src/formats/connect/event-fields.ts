@@ -56,7 +56,10 @@ function unwrappedReader(root: Field, readerOf: ReaderOf): FieldReader | undefin
   const row = root.alias(members);
   const read = readerOf(row);
   if (read === undefined) return undefined;
-  /** Whether a member with one of the `signNames` is an ordinary column here, and does not mark a change event, a heartbeat or a deletion. */
+  /**
+   * Whether `sign` is just an ordinary column of the current row. `sign` is a member such as `ts_ms`, `data` or `__deleted`, whose name can also mark a change
+   * event, a deletion or one of Debezium's heartbeats.
+   */
   const isHarmless = (sign: Field): boolean => {
     if (sign.name === 'ts_ms') return members.some((member) => member !== sign && member.holds !== holds.nothing);
     if (sign.name === 'data') return !isObject(sign);

@@ -16,7 +16,7 @@ const logical = 'org.apache.kafka.connect.data.';
 const dayMs = 86_400_000;
 const plainTypes: readonly unknown[] = ['boolean', 'int8', 'int16', 'int32', 'int64', 'float', 'double'];
 
-/** Throws a `MismatchError` if Connect's converter could not read the value with this schema. */
+/** Throws a `MismatchError` if Connect's `JsonConverter` could not read `value` with the Connect schema `given`. */
 export function checkReadable(given: unknown, value: unknown, path = ''): void {
   if (!isObject(given)) return;
   const need = (holds: boolean, what: string): void => {

@@ -9,7 +9,10 @@ import type { NumberedTime } from '../times/numbered.ts';
 
 /** Converts the JSON of a value according to its type in a schema, for example from a number of days to a date. */
 export interface JsonType {
-  /** Converts a value to its JSON for the given view. A value that does not fit the type stays unchanged. */
+  /**
+   * Converts a value's stored JSON to the form that `view` selects: for responses, for comparing keys, or for queries. A value that does not fit the type stays
+   * unchanged.
+   */
   show(json: string, view: View): string;
   /** A fast path that converts a field's JSON in place to the form that queries see. Returns false if the caller must use `show` instead. */
   readonly convert?: ((field: Field) => boolean) | undefined;
@@ -44,7 +47,10 @@ export function conversionOf(root: Field, rootType: JsonType | undefined): () =>
   };
 }
 
-/** Converts a field to the form that queries see with `type.show`, which is slower than `type.convert`. Returns false if `show` throws. */
+/**
+ * Converts a field's JSON in place to the form that queries see. This is the slow fallback for values that `type.convert` cannot handle. Returns false if the
+ * conversion throws.
+ */
 function convertPlainly(field: Field, type: JsonType): boolean {
   const { bytes, start, end } = field.json;
   const json = attempt(() => Buffer.from(type.show(bytes.toString('utf8', start, end), 'queried')));

@@ -64,7 +64,7 @@ export function connectType(given: unknown): ConnectType {
       // In a key, keep the null instead of using the default. With the default, the key would name another row. As the bound of a range, it would
       // skip the rows below the default.
       if (as?.key !== undefined) return json;
-      // Write the default in place of the null, because Connect does not substitute it if `replace.null.with.default` is false.
+      // The field is required, so write its default instead of null. A consumer with `replace.null.with.default=false` would not fill in the default itself.
       return schema.type !== 'string' && isUnsafeInteger(fallback) ? fallback : JSON.stringify(fallback);
     },
   };

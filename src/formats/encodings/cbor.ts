@@ -78,7 +78,7 @@ class Reader {
     const token = this.#next(level);
     const { type, value } = token;
     if (tag === tags.epoch && type.terminal && Number.isFinite(value)) {
-      // For a present-day time, a double is precise only to microseconds.
+      // Split off the whole seconds, and round the fraction to microseconds. A double holds a present-day time no more precisely than that.
       const seconds = Math.floor(value);
       return timeJson(BigInt(seconds) * secondNanos + BigInt(Math.round((value - seconds) * 1e6)) * 1_000n, view);
     }

@@ -77,7 +77,7 @@ function spellingsOf(encoding: Encoding, write: (json: string) => Buffer): Spell
     takesAnything: true,
     read,
     write: (json, like, isStrict) => {
-      // A new key gets its fields in the same order as the example key.
+      // Decode the stored key `like`, so that the new key can copy its order of fields. Callers leave `isStrict` undefined if the order does not matter.
       const example = isStrict === undefined ? undefined : attempt(() => Buffer.from(read(like)));
       return write(
         jsonSpelling

@@ -4,8 +4,8 @@ import type { View } from '../codec.ts';
 /** A conversion between bytes and JSON that needs no schema, such as CBOR. `encodedFormat` wraps it in a `Format`. */
 export interface Encoding {
   /**
-   * Decodes the bytes to JSON. Throws an error with a reason for users if the bytes are invalid. In the view `comparable`, which is for keys, it also
-   * throws if `write` could not recreate the key from that JSON.
+   * Decodes the bytes to JSON. Throws an error with a reason for users if the bytes are invalid. When a key is decoded (`view` is `comparable`), it also throws
+   * if `write` could not recreate the key from that JSON.
    */
   read(bytes: Buffer, view: View): string;
   /** Encodes valid JSON. Throws a `MismatchError`. */
@@ -14,7 +14,10 @@ export interface Encoding {
   readonly writesOnlyKeys?: boolean;
   /** Whether each key has exactly one spelling. */
   readonly isUnique?: boolean;
-  /** Lists the sets of field names that a key can have, or is empty if any names are possible. It is set only if keys have fields and one spelling. */
+  /**
+   * The sets of field names that a key can have. An empty list allows any names. The property is absent if keys have no fields, or if a key can have several
+   * spellings.
+   */
   readonly shapes?: readonly (readonly string[])[];
   /** Whether the text of a request always counts as a string, even if it looks like JSON. */
   readonly takesText?: boolean;
@@ -24,7 +27,10 @@ export interface Encoding {
 export const encodedBytesMax = 1024 * 1024;
 const levelsMax = 64;
 const valuesMax = 100_000;
-/** Limits tagged values, such as times and decimals. Each takes several times as long to decode as a plain value. */
+/**
+ * The most CBOR tags or MessagePack extensions, such as times and decimals, that one key or value may have. Each takes several times as long to decode as a
+ * plain value.
+ */
 const taggedMax = 10_000;
 
 /** Counts the values that a decoder finds in one key or value, and enforces the limits on their number and depth. */
@@ -39,7 +45,7 @@ export class Limits {
     if (this.#values > valuesMax) throw new MalformedError('it has more than 100,000 values');
   }
 
-  /** Counts a tag of CBOR or an extension of MessagePack. Throws a `MalformedError`. */
+  /** Counts one CBOR tag or MessagePack extension. Throws a `MalformedError` if the key or value has more than `taggedMax` of them. */
   countTagged(): void {
     this.#tagged += 1;
     if (this.#tagged > taggedMax) throw new MalformedError('it has more than 10,000 times, tags or extensions');

@@ -20,7 +20,8 @@ export const protobufFields: Encoding = {
   read: (bytes, view) => {
     const json = messageJson(bytes, 0, new Limits(), view);
     if (json === undefined) throw new MalformedError('it is not Protobuf');
-    // A key is decoded only if encoding its JSON gives the same bytes again. Any other key is treated as raw bytes.
+    // `comparable` means that the bytes are a key. Refuse a key whose JSON does not encode to the same bytes again. The table then treats that key as raw
+    // bytes.
     if (view === 'comparable' && !protobufFields.write(json).equals(bytes))
       throw new MalformedError('its JSON does not say which bytes it has');
     return json;
@@ -28,7 +29,10 @@ export const protobufFields: Encoding = {
   write: (json) => messageBytes(encodableOf(json)),
 };
 
-/** Returns the JSON of a message, or undefined if the bytes are not a message. That case is no exception, because every text and byte string is tried. */
+/**
+ * Returns the JSON of a message, or undefined if the bytes are not a message. It does not throw for such bytes, because they are common: strings and byte
+ * fields are also tried as nested messages.
+ */
 function messageJson(bytes: Buffer, level: number, limits: Limits, view: View): string | undefined {
   const fields = new Map<number, (bigint | [wireType: number, content: Buffer])[]>();
   let at = 0;
@@ -90,7 +94,7 @@ function messageBytes(message: unknown): Buffer {
     'it must be an object with field numbers as names, and with integers, texts or such objects as values';
   if (typeof message !== 'object' || message === null || Array.isArray(message)) throw new MismatchError(refusal);
   const writer = protobuf().Writer.create();
-  // JavaScript lists numeric property names in ascending order.
+  // The fields are written in the order of their numbers, because `Object.entries` lists numeric names in ascending order.
   for (const [name, values] of Object.entries(message)) {
     if (!/^[1-9]\d*$/.test(name) || Number(name) > fieldNumberMax) throw new MismatchError(refusal);
     for (const value of [values].flat()) {

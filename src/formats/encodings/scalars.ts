@@ -9,7 +9,7 @@ import { avroTimes } from '../times/numbered.ts';
 export type Scalar = string | number | bigint | boolean | null | undefined | Uint8Array;
 
 const integerMin = -(2n ** 63n);
-/** ISO 8601 can express every time that is within about 1,900 years of 1970. */
+/** About 1,900 years in nanoseconds. A time within this distance of 1970 can always be shown in ISO 8601, so it needs no range check. */
 const nearNanos = 6n * 10n ** 19n;
 
 export function scalarJson(value: Scalar, view: View): string {
@@ -36,7 +36,7 @@ export function floatJson(value: number, view: View): string {
 export function timeJson(nanos: bigint, view: View): string {
   const [unit, size] =
     nanos % 1_000_000n === 0n ? ['millis', 1_000_000n] : nanos % 1_000n === 0n ? ['micros', 1_000n] : ['nanos', 1n];
-  // This call throws if the time cannot be shown. Queries must not match a value that reads cannot show.
+  // Format a distant time as for a response, only so that this throws if it is out of range. Queries must not match a value that a response cannot show.
   if (view !== 'shown' && (nanos > nearNanos || nanos < -nearNanos)) timeJson(nanos, 'shown');
   const json = avroTimes[`long timestamp-${unit}`]!.jsonOf(nanos / size, view);
   if (json === undefined) throw new MalformedError('it has a time that ISO 8601 cannot express');
@@ -55,8 +55,8 @@ export function nestedNameError(): MalformedError {
 }
 
 /**
- * Throws if a key is being decoded, which is the view `comparable`. Call it for a value whose type JSON lacks, such as bytes. Two different keys
- * could otherwise get the same JSON, so a key with such a value is treated as raw bytes.
+ * Throws if a key is being decoded, that is, if `view` is `comparable`. Call it for data that JSON has no type for, such as bytes, because two different keys
+ * could otherwise get the same JSON. The table treats a key that fails to decode as raw bytes.
  */
 export function checkNotKey(view: View): void {
   if (view === 'comparable') throw new MalformedError('it has a value that JSON has no type for');

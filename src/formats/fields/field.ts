@@ -24,7 +24,10 @@ export interface Label {
   /** The index of the child field that receives the member's value. It is negative if the member is not wanted, or if its name has an escape or a dot. */
   index: number;
   first: number;
-  /** The label's last eight bytes as a double, or its last four as an integer if it is short. They may overlap `first` and `middle`. */
+  /**
+   * The last eight bytes of a label such as `,"name":`, read as a double so that one comparison checks them all. A shorter label has its last four bytes here,
+   * as an integer. These bytes may overlap those in `first` and `middle`.
+   */
   last: number;
   readonly middle: number[];
 }
@@ -43,7 +46,10 @@ export class Field {
   /** The wanted members. It is undefined if the whole value is wanted. */
   readonly children: readonly Field[] | undefined;
   holds: number = holds.nothing;
-  /** The value as a double, or NaN. For a short number, the JSON reader sets both `number` and `json`. */
+  /**
+   * The value as a double, so that queries need not parse it. It is NaN if the value is available only in `json`, as for a string or a JSON number with more
+   * than 15 digits.
+   */
   number = Number.NaN;
   /** The value's JSON. The document ends exactly where the value ends. */
   readonly json: Document = documentOf(noBytes);
@@ -51,7 +57,10 @@ export class Field {
   readonly labels: Label[] = [];
   readonly #aliases: Field[] = [];
 
-  /** Creates a field. Two fields may share the same `children`, as a row and the member `after` of a change event do. */
+  /**
+   * Creates a field. Two fields may share the same `children`. For example, the field for a change event's `after` shares the root's children, because `after`
+   * holds the row.
+   */
   constructor(name: string, children?: readonly Field[]) {
     this.name = name;
     this.nameBytes = Buffer.from(name);
@@ -63,8 +72,8 @@ export class Field {
   }
 
   /**
-   * Returns a second field of the same name with different `children`, so that a wrapping reader can ask for other members. Calling `release` on this
-   * field also releases the second one.
+   * Returns a copy of this field with other `children`, for a field reader that needs more members than the query does. For example, the reader of change
+   * events also needs `op` and `source`. Calling `release` on this field also releases the copy.
    */
   alias(children: readonly Field[] | undefined): Field {
     this.#aliases.push(new Field(this.name, children));

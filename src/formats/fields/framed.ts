@@ -1,6 +1,9 @@
 import type { FieldReader } from './field.ts';
 
-/** Describes one framing for a field reader. It applies to all values that have the same content type and begin with `head`. */
+/**
+ * Tells a field reader how to read the values with one framing, which is the prefix by which a value names its schema. It applies to all values that have the
+ * same content type and begin with `head`.
+ */
 export interface Framing {
   /** The bytes before the data, which name its schema and its type. */
   readonly head: Buffer;
@@ -10,7 +13,10 @@ export interface Framing {
   readonly read: FieldReader | undefined;
 }
 
-/** A reader caches up to this many framings. Once the cache is full, values with any other framing are left to the slower plain decoder. */
+/**
+ * A field reader caches up to this many framings. A framing is the prefix by which a value names its schema. Once the cache is full, values with any other
+ * framing are left to the slower plain decoder.
+ */
 const framingsMax = 64;
 
 /** Returns a field reader for values whose framing or header names their schema. `framingOf` returns undefined if that schema has not been fetched. */

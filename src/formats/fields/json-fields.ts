@@ -39,7 +39,7 @@ export function viewOf(bytes: Buffer): DataView {
   return view;
 }
 
-/** Drops the cached view, so that its buffer can be garbage collected. */
+/** Drops the `DataView` that `viewOf` has cached for the last row's buffer, so that the buffer can be garbage collected. */
 export function releaseView(): void {
   viewed = noBytes;
   view = noView;
@@ -112,7 +112,8 @@ function readObject(
       if (children !== undefined && depth <= labelLevelsMax) noteLabel(field!.labels, member, index, words, first, at);
     }
     let child = index < 0 ? undefined : children?.[index];
-    // If a name occurs twice or has an escape or a dot, store the whole object in the field. Decoders disagree on which of two equal names counts.
+    // Stop extracting this object's members if a wanted name occurs twice, or if an escape or a dot makes a name ambiguous. Without `children`, the code below
+    // stores the object's whole JSON in `field` instead. A repeated name needs this because decoders disagree on which occurrence counts.
     if (index === unclear || (child !== undefined && child.holds !== holds.nothing)) child = children = undefined;
     let byte = bytes[at]!;
     if (byte <= 0x20) {
@@ -185,7 +186,7 @@ function childNamed(children: readonly Field[], bytes: Buffer, start: number, en
 /** Reads a number. If the number is an unwanted integer, its digits are skipped four at a time. */
 function readNumber(field: Field | undefined, bytes: Buffer, words: DataView, start: number, end: number): number {
   if (field === undefined && bytes[start]! > 0x30) {
-    // This pays off because most skipped numbers are positive integers, and in change events they have many digits.
+    // Skip the digits of an unwanted positive integer four at a time. Most skipped numbers are such integers, and in change events they are long.
     for (let at = start; at + 4 <= end; at += 4) {
       const word = words.getInt32(at, true) ^ 0x30303030;
       const stops = (word | (word + 0x76767676)) & 0x80808080;
@@ -285,7 +286,7 @@ function afterEscape(bytes: Buffer, start: number): number {
 function afterWord(bytes: Buffer, words: DataView, start: number, end: number): number {
   const after = start + (bytes[start] === 0x66 ? 5 : 4);
   if (after > end) return -1;
-  // These are the bytes of `alse`, `true` and `null`.
+  // Compare the last four bytes as one integer. The constants below are the last four letters of `false`, `true` and `null`.
   const word = words.getInt32(after - 4);
   return (after - start === 5 ? word === 0x616c7365 : word === 0x74727565 || word === 0x6e756c6c) ? after : -1;
 }

@@ -20,8 +20,8 @@ export class RowFields {
   /** For each path, the fields along it in the tree: from the root down to the field that receives its value. */
   readonly #chains: readonly (readonly Field[])[];
   /**
-   * A shortcut from each path to the field that receives exactly its value. It is undefined if the value lies inside a field that is read whole, or
-   * if the setting `types` has to convert it.
+   * Has one item for each of `paths`: the `Field` in which the field reader stores that path's value. An item is undefined if the reader stores only an
+   * enclosing value, or if the setting `types` has to convert the value.
    */
   readonly #leaves: readonly (Field | undefined)[];
   readonly #asStored: FieldReader;
@@ -78,13 +78,16 @@ export class RowFields {
     return isWritten ? json : undefined;
   }
 
-  /** Returns the value of the path at this index as a double, or NaN if the reader did not store one. Call `reach` then, which works for every value. */
+  /**
+   * Returns the value of `paths[index]` in the row that was read last, as a double. Returns NaN if the value is not a number, or is not available as a double.
+   * Call `reach` then, which works for every value.
+   */
   numberOf(index: number): number {
     const leaf = this.#leaves[index];
     return leaf === undefined || leaf.holds === holds.nothing ? Number.NaN : leaf.number;
   }
 
-  /** Locates the value of the path at this index in the row that was read last. The result is valid until the next call. */
+  /** Locates the value of `paths[index]` in the row that was read last. The result is valid until the next call. */
   reach(index: number): Reached {
     const leaf = this.#leaves[index];
     if (leaf === undefined || leaf.holds !== holds.json) return this.#reachFromField(index);
@@ -101,7 +104,10 @@ export class RowFields {
     releaseView();
   }
 
-  /** Follows the rest of the path, starting from the deepest of its fields that holds a value. */
+  /**
+   * Locates the value of `paths[index]` by searching JSON. The search starts at the longest prefix of the path for which the field reader has extracted a
+   * value, such as `a` for `a.b.c`.
+   */
   #reachFromField(index: number): Reached {
     const chain = this.#chains[index]!;
     const path = this.paths[index]!;

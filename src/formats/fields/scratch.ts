@@ -7,7 +7,10 @@ const escapes: readonly string[] = Array.from({ length: 0x5d }, (_, code) =>
 class Scratch {
   readonly bytes = Buffer.alloc(64 * 1024);
   end = 0;
-  /** Counts the bytes of this row's JSON that took a slow path: a plain decoder produced them, or a `Path` searched them. */
+  /**
+   * Counts the bytes of JSON that a plain decoder had to produce, or that had to be searched for a nested value. Callers use it to estimate the work that a row
+   * took. `RowFields` resets it before each row.
+   */
   plainBytes = 0;
 
   get hasOverflowed(): boolean {

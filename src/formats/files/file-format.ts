@@ -12,7 +12,8 @@ export function readAs({ codec }: FileType, bytes: Buffer, view: 'shown' | 'quer
   if (bytes.length > decodedBytesMax) throw new MalformedError('it is larger than 1 MiB');
   const json = view === 'shown' ? codec.read(bytes) : codec.queried!(bytes);
   const lengthMax = jsonLengthMaxOf(bytes.length);
-  // The limit applies to the shown JSON, without the defaults that queries add. So queries see every value that reads can show.
+  // Refuse a value whose JSON in responses is too long. The JSON for queries can be longer, because it includes Protobuf's defaults. So if that JSON exceeds
+  // the limit, measure the JSON for responses instead. Queries and reads then accept the same values.
   if (json.length > lengthMax && (view === 'shown' || codec.read(bytes).length > lengthMax))
     throw new MalformedError(`its JSON has ${json.length} bytes`);
   return json;
@@ -29,7 +30,8 @@ export function fileFormat(part: Part, type: FileType, misfit: Misfit): Format {
     followsStored: part === 'value' && type.name.startsWith('avro/'),
     members: (latin1) => {
       try {
-        // This throws for a key that cannot be compared by value. Such a key must not be shown with the same text as another key.
+        // Decode a key as for comparisons, only so that this throws if the JSON would lose data, such as unknown Protobuf fields. Such a key is shown in
+        // base64, because its JSON could equal that of another key.
         if (part === 'key') spelling.read(bytesIn(latin1));
         return jsonMember(part, readAs(type, bytesIn(latin1)));
       } catch (error) {
@@ -38,7 +40,7 @@ export function fileFormat(part: Part, type: FileType, misfit: Misfit): Format {
     },
     typeOf: (bytes) => attempt(() => (codec.typeOf ? codec.typeOf(bytes) : codec.names?.[0])),
     fieldsOf: (bytes) => attempt(() => codec.fieldsOf?.(bytes, false)),
-    // If the schema is a union, the byte 0 selects its first type.
+    // `fieldsOf` needs a value, so pass a zero byte in place of one. The byte matters only if the schema is an Avro union, where it selects the first type.
     latestFields: async () => codec.fieldsOf?.(Buffer.of(0), false),
     // Where the JSON fits several branches of a union, the stored value's branch is kept.
     bytesOf: (text: Buffer, form: Form, likeness?: Likeness) =>

@@ -86,7 +86,8 @@ function formatFor(
   if (part === 'key') {
     // If all keys name their schema in a header, they have no framing. Only the format `registry` reads such keys, with the schema of their subject.
     if (findings.every(({ kind, isNamedInHeader }) => isNamedInHeader && kind !== 'unknown schema')) return 'registry';
-    // Debezium's keys need the format `connect`, even if they have no embedded schema.
+    // `wanted` has the formats that the sampled keys suggest. Debezium's keys need the format `connect`, so put it in place of `debezium`. If the values are
+    // change events, also put it in place of `json` and `registry`.
     for (const name of isOfDebezium ? (['debezium', 'json', 'registry'] as const) : (['debezium'] as const))
       if (wanted.delete(name)) wanted.add('connect');
   }

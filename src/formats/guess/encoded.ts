@@ -23,8 +23,8 @@ function isWindow(json: string): boolean {
 }
 
 /**
- * The encodings to try. The one that reads the most samples wins, and the earlier one wins a tie. Ties happen because a MessagePack map may also be
- * a CBOR array, and a session's key ends like a time window's key.
+ * The encodings to try. The one that decodes the most samples wins, and the earlier one wins a tie. Ties happen because a MessagePack map may also be a valid
+ * CBOR array, and because Kafka Streams' session-window keys are also valid time-window keys.
  */
 const candidates: readonly Candidate[] = [
   { kind: 'padded-json', parts: anyPart, isLikely: (json) => /^[[{]/.test(json) },

@@ -100,7 +100,8 @@ function asNumber(field: string, values: readonly string[]): Verdict | undefined
   const quoted = values.filter((json) => json.startsWith('"'));
   if (!areNumbers || quoted.length === 0) return undefined;
   const decimals = new Set(quoted.map((json) => /\.(\d{2,})"/.exec(json)?.[1]?.length));
-  // Versions such as 3.10 and 3.11 have fixed decimals too, but few different numbers before the point.
+  // Quoted numbers that all have the same count of decimals are probably amounts. But versions such as "3.10" and "3.11" look the same, so also require several
+  // different integer parts.
   const wholes = new Set(quoted.map((json) => json.split('.')[0]));
   const isFixed =
     decimals.size === 1 && !decimals.has(undefined) && wholes.size >= wholesMin && !labelWords.test(words);

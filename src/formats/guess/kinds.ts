@@ -53,7 +53,8 @@ export async function findKinds(source: Source, all: readonly Bytes[]): Promise<
   const findings = await withEncodings(source.part, all, plain);
   const hasSize = (_: unknown, i: number): boolean => all[i]!.latin1.length === size;
   const number = size && numberFinding(source.part, all.filter(hasSize), findings.filter(hasSize));
-  // If the samples look like numbers of ordinary size, do not try the schema files. Their many zero bytes would fit many schemas by chance.
+  // If the samples look like binary numbers of ordinary size, do not try to decode them as Avro or Protobuf. Such numbers have many zero bytes, which would fit
+  // many schemas by chance.
   const typed = number && number.problem !== enormous ? findings : await withTypes(source, all, findings);
   return typed.map((finding, i) => {
     if (!number || !hasSize(finding, i)) return finding;
@@ -85,7 +86,8 @@ async function schemaFindings(
   const findingOf = ({ latin1, contentType }: Bytes, name: SchemaReference): Finding => {
     const { isNamedInHeader } = name;
     const unknown = (problem: string): Finding => ({ kind: 'unknown schema', isNamedInHeader, problem });
-    // Registries assign small ids first, so an id that needs all four bytes is more likely the start of other data.
+    // Classifies a sample whose schema id is not known to a registry. If the id's highest byte is not zero, the sample counts as other binary data, because
+    // registries assign small ids first.
     const unlisted = (problem: string): Finding =>
       !isNamedInHeader && latin1[0] === '\0' && latin1[1] !== '\0'
         ? { kind: 'binary', problem: resemblanceOf(latin1) }

@@ -8,7 +8,10 @@ const littleEndian =
 export const enormous =
   'Most of them are enormous, so they may be other bytes of this length, such as Avro or a hash. If so, choose "bytes".';
 
-/** Returns 4 or 8 if most samples have that length, and the rest are texts or have the other length. Otherwise returns undefined. */
+/**
+ * Returns the size of the binary numbers that the samples may be: 4 or 8 bytes. More than half of the samples must have that size, and every sample must be
+ * text or have 4 or 8 bytes. Otherwise it returns undefined.
+ */
 export function numberSizeOf(all: readonly Bytes[]): number | undefined {
   if (!all.every(({ latin1 }) => latin1.length === 4 || latin1.length === 8 || isText(latin1))) return undefined;
   return [4, 8].find((size) => 2 * all.filter(({ latin1 }) => latin1.length === size).length > all.length);
@@ -20,7 +23,8 @@ export function numberFinding(part: Part, all: readonly Bytes[], findings: reado
   const numbers = all.map(({ latin1 }) => Buffer.from(latin1, 'latin1'));
   const isShort = numbers[0]!.length === 4;
   const kind = isShort ? 'int' : 'long';
-  // Without the registry, a long cannot be told from a framing of five bytes followed by three bytes of Avro.
+  // An 8-byte integer that begins with 0 also looks like a registry's 5-byte header followed by data. If no such schema was found, guess that the samples are
+  // numbers, but warn the user.
   if (findings.every((each) => each.kind === 'unknown schema'))
     return { kind, problem: `They may also name a schema. ${findings[0]!.problem}` };
   if (areFractions(numbers)) {
@@ -33,7 +37,7 @@ export function numberFinding(part: Part, all: readonly Bytes[], findings: reado
   return areReversed ? { kind: 'binary', problem: littleEndian } : { kind, problem: enormous };
 }
 
-/** Whether a big-endian integer is so large that its first byte holds more than the sign. */
+/** Whether a big-endian integer of 4 or 8 bytes is so far from zero that it needs its highest byte. */
 function isEnormous(bytes: Buffer): boolean {
   return bytes[0] !== 0 && bytes[0] !== 0xff;
 }

@@ -26,7 +26,8 @@ export async function withTypes(
   findings: readonly Finding[],
 ): Promise<Finding[]> {
   const { part, schemaFiles } = source;
-  // A message with only text fields may have been classified as text. In Protobuf, it begins with a line break, which is the tag of field 1.
+  // A text sample that begins with a line break may be binary too. That byte is also Protobuf's tag for a string in field 1, and a message of only strings can
+  // look like text.
   const isBinary = (finding: Finding, i: number): boolean =>
     isUnread(finding) || (finding.kind === 'text' && all[i]!.latin1[0] === '\n');
   if (!findings.some(isBinary)) return [...findings];
@@ -49,7 +50,8 @@ export async function withTypes(
       ? 'name the folder of their schemas with --schema-path'
       : 'add the schema that wrote them to --schema-path and run the command again: no type there fits them';
   const numbered = `The ${part}s seem to be Protobuf, so their fields are shown by number, with guessed types. To see the names, ${remedy}.`;
-  // Binary keys get no advice, because keys are often just bytes, such as a UUID.
+  // Selects the binary values that have no explanation yet. The user may be advised to supply a schema for them. Keys are excluded, because they are often
+  // plain bytes, such as a UUID.
   const lacksAdvice = (finding: Finding): boolean =>
     part === 'value' && finding.kind === 'binary' && finding.problem === undefined;
   const advice: Finding = { kind: 'binary', problem: `If the values are Avro or Protobuf, ${remedy}.` };
@@ -61,7 +63,10 @@ export async function withTypes(
   );
 }
 
-/** Returns a warning that the guess may be wrong, since a small type fits many bytes. Returns undefined if only `best` fits and is named like the topic. */
+/**
+ * Returns a warning that `best` may be the wrong type, since a type with few fields can decode many unrelated records. `rivals` are the other types that fit as
+ * many samples. Returns undefined if there are no rivals and the name of `best` shares a word with the topic's name.
+ */
 function doubtOf({ topic, part }: TypeSource, best: FileType, rivals: readonly FileType[]): string | undefined {
   const names = rivals.slice(0, rivalsMax).map(({ name }) => name);
   const others = `${names.join(', ')}${rivals.length > rivalsMax ? ' and others' : ''}`;
@@ -112,7 +117,10 @@ function wordsOfType(format: string): Set<string> {
   return wordsOf(format.slice(format.indexOf('/')));
 }
 
-/** Whether the bytes fit the type. They are decoded and written back as an edit, because an edit throws on unknown Protobuf fields, which reading skips. */
+/**
+ * Whether the bytes are a value of this type. Decoding alone would skip unknown Protobuf fields. So the value is also encoded again with `isEdit`, which throws
+ * if the original bytes have such fields.
+ */
 function fits(type: FileType, bytes: Buffer): boolean {
   const { codec } = type;
   return attempt(() => codec.write(readAs(type, bytes), { like: { codec, bytes }, isEdit: true })) !== undefined;

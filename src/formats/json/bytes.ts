@@ -57,7 +57,7 @@ export function passingDocumentOf(json: string): Document {
     if (json.charCodeAt(at) > 0x7f) return documentOf(json);
     passing[at] = json.charCodeAt(at);
   }
-  // Some readers look one byte beyond the end.
+  // End the text with a zero byte. Some JSON functions look one byte beyond the end, and must not see a leftover of the previous text in this shared buffer.
   passing[end] = 0;
   return { bytes: passing, start: skipSpace(passing, 0, end), end, isTyped: false, types: undefined };
 }
@@ -88,7 +88,8 @@ export function skipValue(bytes: Buffer, start: number, end: number): number {
   if (first === quote) return skipString(bytes, start, end);
   if (first !== openBrace && first !== openBracket) {
     let at = start;
-    // A number or word has only `+` and bytes from `-` to `z`. The test excludes the brackets, which lie between the capitals and the small letters.
+    // Skip a number, `true`, `false` or `null`. These consist of `+` and bytes from `-` to `z`. `[` and `]` lie in that range too, but must end the value.
+    // Setting the bit 0x20 turns them into `{` and `}`, which are above `z`.
     for (let byte = first; at < end && (byte > 0x2c ? (byte | 0x20) < 0x7b : byte === 0x2b); byte = bytes[at]!) at += 1;
     return at;
   }

@@ -115,8 +115,9 @@ export class ConnectRows {
   }
 
   /**
-   * Converts one column's value to the JSON that is stored at position `at` of the row. It also tells `writer` how queries must convert that JSON.
-   * Returns undefined if `keepFields` keeps nothing of the value.
+   * Converts a column's value from Connect's JSON (`given`) to the JSON that responses show, which the table stores. `at` is the character index that the
+   * result will have in the stored row. If queries compare the value in another form, this adds the needed edits to `writer`. Returns undefined if `keepFields`
+   * keeps nothing of the value.
    */
   #valueOf({ label, type, isJson, kept }: Column, given: string, writer: NoteWriter, at: number): string | undefined {
     const shown = isJson ? openedColumn(given) : type.show(given, 'shown');
@@ -168,8 +169,8 @@ function fieldsOf(schema: unknown): Map<string, Readonly<Record<string, unknown>
 }
 
 /**
- * Chooses, by a value's type, the rule that turns its JSON in responses (`shown`) into the JSON that queries compare. Returns `none` if both are the
- * same. Returns undefined if the type does not tell; the caller must then compute the second JSON and find the differences.
+ * Chooses the conversion that turns a value's JSON in responses (`shown`) into the JSON that queries compare. `given` is the value as Connect wrote it. Returns
+ * `none` if no conversion is needed. Returns undefined if the type alone does not decide; the caller must then work out the edits with `NoteWriter.compare`.
  */
 function ruleOf({ shownAs }: ConnectType, given: string, shown: string): Rule | 'none' | undefined {
   if (given === 'null' || shownAs === 'given') return 'none';

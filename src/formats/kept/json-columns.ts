@@ -8,7 +8,10 @@ import { itemsOf, membersOf, withoutSpace } from '../json/text.ts';
 type Schema = Readonly<Record<string, unknown>>;
 
 const jsonName = 'io.debezium.data.Json';
-/** The most levels that enclose a column's JSON: the row, and an array of JSON values. */
+/**
+ * The nesting levels that may surround a JSON column's content, and that count toward the depth limit. One is the row, and the other is an array, for a column
+ * such as PostgreSQL's `json[]`.
+ */
 const levelsAbove = 2;
 
 /**
@@ -73,7 +76,8 @@ export function openedColumn(json: string): string {
 
 function openedText(json: string): string {
   const text = json.startsWith('"') ? attempt(() => JSON.parse(json) as string) : undefined;
-  // Text with a lone surrogate stays a string, because UTF-8 cannot encode that character without an escape.
+  // Return the column as the quoted string that it is, instead of unwrapping its JSON, if it has a lone surrogate. Unwrapping would remove that character's
+  // escape, and UTF-8 cannot encode the character itself.
   if (text === undefined || (json.includes('\\u') && /\p{Surrogate}/u.test(text))) return json;
   return isValid(documentOf(text), levelsAbove) ? withoutSpace(text) : json;
 }

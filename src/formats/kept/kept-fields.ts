@@ -23,7 +23,10 @@ export function keptSettings(valueFormat: string, { fields }: Keep): string {
   return `${keepsRows} (of ${valueFormat}, rules ${rulesVersion})${some}`;
 }
 
-/** Returns the settings text to save in a snapshot. It includes `pathsVersion` if `keepFields` has a nested path. */
+/**
+ * Returns the text by which a snapshot records the settings of a table with `keep: rows`. If a kept field is nested, such as `a.b`, the text includes the
+ * version of the rules for such paths. That keeps a node from loading a snapshot that was made under other rules.
+ */
 export function snapshotSettings({ settings, fields }: Keep & { readonly settings: string }): string {
   return fields?.some((field) => field.includes('.')) ? `${settings} (paths ${pathsVersion})` : settings;
 }
@@ -68,7 +71,10 @@ export function keptFieldsProblem(list: readonly string[]): string | undefined {
   }
 }
 
-/** Returns the first of the names whose value is not kept whole, or undefined if all are kept. */
+/**
+ * Returns the first of the field paths in `names` that the table does not store completely, or undefined if it stores them all. `kept` is the setting
+ * `keepFields`, which lists the only fields to store. Without that setting, all fields are stored.
+ */
 export function unkeptField(kept: readonly string[] | undefined, names: Iterable<string>): string | undefined {
   if (kept === undefined) return undefined;
   for (const name of names) {
@@ -98,7 +104,7 @@ export function checkKeptQuery(
     ...(filter?.fields.map(({ path }) => path) ?? []),
     ...(grouping?.paths ?? order?.fields.map(({ path }) => path) ?? []),
   ];
-  // A query may select a field of which only a part is kept.
+  // A query may select `a` even if `keepFields` has only `a.b`, so leave such names out of the check below.
   const shownNames = fields?.names.filter((name) => !kept.some((field) => field.startsWith(`${name}.`))) ?? [];
   checkKept(keep, [...paths.map(({ name }) => name), ...shownNames]);
 }

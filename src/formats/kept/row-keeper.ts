@@ -20,13 +20,19 @@ import { type Keep, KeptFields, keptSettings } from './kept-fields.ts';
 import { notedReader } from './noted-fields.ts';
 import { failureIn, failureNote, isFailure, NoteWriter, noteMark, queriedRow } from './row-note.ts';
 
-/** Wraps a table's format for `keep: rows`. The given format decodes the records, and the result reads the stored rows. */
+/**
+ * Returns the format for a table with `keep: rows`, which stores decoded rows instead of the records' bytes. `format` decodes the records as they arrive. The
+ * returned format reads the stored rows.
+ */
 export function keepingRows(format: TableFormat, keep: Keep, misfit: Misfit): TableFormat {
   const keeper = new RowKeeper(format, keep);
   return { ...format, value: storedRows(keeper.source, misfit), keep: keeper, isPlain: false };
 }
 
-/** Decodes a record into the row and the note that the table stores. */
+/**
+ * Decodes records for a table with `keep: rows`. The table stores each row as the JSON that responses show. Beside it, the table stores a *note*, which lists
+ * the edits that turn this JSON into the form that queries compare.
+ */
 export class RowKeeper implements Keeper {
   readonly fields: Keep['fields'];
   readonly source: Format;
@@ -87,7 +93,10 @@ export class RowKeeper implements Keeper {
   }
 }
 
-/** Returns the format that reads the rows which `RowKeeper` has made. Their content type is the note that row-note.ts describes. */
+/**
+ * Returns the format that reads the decoded rows of a table with `keep: rows`. In place of a content type, such a row may have a *note*. The note says how to
+ * convert the row for queries, or why its record could not be decoded.
+ */
 function storedRows({ schemas }: Format, misfit: Misfit): Format {
   const comparable = (json: string, note: string | undefined): string | undefined =>
     isFailure(note) ? undefined : queriedRow(json, note ?? noteMark);

@@ -18,13 +18,16 @@ export const noteMark = '\0';
 
 type Note = `${typeof noteMark}${string}`;
 
-/** The letters that name the time conversions in `rules`: one for each entry of `timeForms`, in the same order. */
+/**
+ * The one-letter codes of the conversions that prepare a stored time for queries. There is one for each form of time, in the order of `timeForms`: date, local,
+ * zoned, clock and zonedClock.
+ */
 const timeRules = 'dlzcy';
 const pointAndNanos = '.000000000';
 const usualZonedTime =
   /^"\d{4}-(?:0[1-9]|1[0-2])-(?:0[1-9]|1\d|2[0-8])T(?:[01]\d|2[0-3]):[0-5]\d:[0-5]\d(?:\.\d{1,9})?Z"$/;
 
-/** Each rule turns the JSON that reads show into the JSON that queries compare. */
+/** The conversions from a value's JSON in responses to the JSON that queries compare. The edits that are stored with a row name a conversion by its letter. */
 const rules = {
   /** Removes the quotes from a decimal or a long. */
   n: (json) => json.slice(1, -1),
@@ -34,9 +37,9 @@ const rules = {
   z: (json) => markedTime(json, 'zoned'),
   c: (json) => markedTime(json, 'clock'),
   y: (json) => markedTime(json, 'zonedClock'),
-  /** Converts a time in any spelling. */
+  /** Converts a time that the producer wrote as text, in any supported notation, to the form that queries compare. */
   t: (json) => (usualZonedTime.test(json) ? markedTime(json, 'zoned') : timeTextJson(json, 'queried')),
-  /** Converts MongoDB's extended JSON. */
+  /** Converts MongoDB's extended JSON, such as `{"$date":0}`, to the form that queries compare. */
   m: queriedDocument,
 } as const satisfies Record<string, (json: string) => string>;
 
@@ -44,7 +47,10 @@ export type Rule = keyof typeof rules;
 
 const textRules = Object.keys(rules).filter((rule) => rule !== 'm') as Rule[];
 
-/** Returns the rule for a time of this form. The time must be in ISO 8601 and UTC, with a year of four digits. */
+/**
+ * Returns the letter of the conversion that turns a time of this form into the JSON that queries compare. The conversion works only for ISO 8601 times in UTC,
+ * with a year of four digits.
+ */
 export function ruleOfTime(form: TimeForm): Rule {
   return timeRules[timeForms.indexOf(form)] as Rule;
 }
@@ -61,26 +67,34 @@ function markedTime(json: string, form: TimeForm): string {
   return `"${mark}${json.slice(1, end)}${pointAndNanos.slice(point < 0 ? 0 : end - point)}${json.slice(end)}`;
 }
 
-/** Builds the note of a decoded row. Positions refer to the row's JSON, and must be given in ascending order. */
+/**
+ * Builds a row's *note*: the list of edits that turn the row's JSON in responses into the JSON that queries compare. A table with `keep: rows` stores the note
+ * beside the row. Positions refer to the JSON in responses, and must be given in ascending order.
+ */
 export class NoteWriter {
   #steps = '';
   #passed = 0;
   #hasTexts = false;
 
-  /** The finished note, encoded as UTF-8 and returned with one character for each byte. */
+  /**
+   * The edits that convert the row for queries, as the string that is stored in place of its content type. The string has one character for each byte of UTF-8.
+   */
   get note(): string {
     return noteMark + (this.#hasTexts ? Buffer.from(this.#steps).toString('latin1') : this.#steps);
   }
 
-  /** Adds a step that applies the rule to the value at `at`, which is `length` characters long. */
+  /**
+   * Records that queries must convert one value of the row with `rule`, for example by removing a decimal's quotes. The value begins at index `at` of the row's
+   * JSON, and has `length` characters.
+   */
   rule(at: number, length: number, rule: Rule): void {
     this.#steps += at - this.#passed + rule;
     this.#passed = at + length;
   }
 
   /**
-   * Adds steps to the note that convert one value from the JSON that reads show (`shown`) to the JSON that queries compare (`queried`). The value
-   * starts at index `at` of the row's JSON. Both texts must be compact JSON, without whitespace between tokens.
+   * Records the edits that turn one value's JSON in responses (`shown`) into the JSON that queries compare (`queried`). The value begins at index `at` of the
+   * row's JSON. Neither text may have white space between its tokens.
    */
   compare(at: number, shown: string, queried: string): void {
     if (shown === queried) return;
@@ -91,7 +105,10 @@ export class NoteWriter {
     else if (!this.#compareParts(at, shown, queried)) this.#text(at, shown.length, queried);
   }
 
-  /** Records the edits that turn the array or object `shown` into `queried`, part by part. Returns false, and records nothing, if their shapes differ. */
+  /**
+   * Records the edits for an array or object, item by item or member by member. They turn its JSON in responses (`shown`) into the JSON that queries compare
+   * (`queried`). The value begins at index `at` of the row's JSON. Returns false, and records nothing, if the two texts differ in structure.
+   */
   #compareParts(at: number, shown: string, queried: string): boolean {
     if (shown[0] !== queried[0]) return false;
     if (shown[0] === '[') return this.#compareItems(at, shown, queried);
@@ -110,8 +127,8 @@ export class NoteWriter {
   }
 
   /**
-   * Records the edits that turn the object `shown` into `queried`. Returns false unless `queried` has all members of `shown`, in the same order. It
-   * may have extra members, which are the fields that Protobuf leaves out.
+   * Records the edits that turn an object's JSON in responses (`shown`) into the JSON that queries compare (`queried`). Returns false unless `queried` has all
+   * members of `shown`, in the same order. `queried` may have extra members, which are the fields that Protobuf leaves out.
    */
   #compareMembers(start: number, shown: string, queried: string): boolean {
     const [members, others] = [labelled(shown), labelled(queried)];
@@ -133,7 +150,8 @@ export class NoteWriter {
   }
 
   /**
-   * Records an edit that none of the `rules` can make. It replaces the value at `at` with `text` (written as `=`), or inserts `text` if `length` is 0 (`+`).
+   * Records an edit that carries its own text, for a change that no predefined conversion can make. The edit replaces the value at index `at` of the row's JSON
+   * with `text`, or inserts `text` there if `length` is 0. In the stored edits, `=` marks a replacement and `+` an insertion.
    */
   #text(at: number, length: number, text: string): void {
     this.#steps += `${at - this.#passed}${length === 0 ? '+' : '='}${text.length}:${text}`;
@@ -148,7 +166,7 @@ function labelled(json: string): [label: string, json: string][] {
   return itemsOf(json).map((member, i) => [member.slice(0, -values[i]![1].length), values[i]![1]]);
 }
 
-/** Applies a note to the JSON of a decoded row, and returns the JSON that queries compare. */
+/** Converts a row's JSON from the form in responses to the form that queries compare. `note` is the list of edits that is stored with the row. */
 export function queriedRow(json: string, note: string): string {
   const steps = note.includes(':') ? Buffer.from(note, 'latin1').toString() : note;
   let result = '';
@@ -170,7 +188,10 @@ export function queriedRow(json: string, note: string): string {
   return result + json.slice(passed);
 }
 
-/** Returns the note for a record that cannot be decoded. `kept` is given if the record's bytes are kept; the note then has their content type. */
+/**
+ * Returns the string that a table with `keep: rows` stores in place of the content type if a record cannot be decoded. The string has the reason. Pass `kept`
+ * if the table stores the record's bytes; the string then also has their content type.
+ */
 export function failureNote(reason: string, kept: { readonly contentType: string | undefined } | undefined): string {
   const text = Buffer.from(reason.replaceAll(noteMark, '')).toString('latin1');
   if (kept === undefined) return `${noteMark}?${text}`;
@@ -181,7 +202,9 @@ export function isFailure(note: string | undefined): note is Note {
   return note !== undefined && (note[1] === '!' || note[1] === '?');
 }
 
-/** Parses the note of a record that cannot be decoded. Returns the reason, and whether the record's bytes were kept. */
+/**
+ * Parses the string that `failureNote` has made for an undecodable record. Returns why decoding failed, and whether the table has stored the record's bytes.
+ */
 export function failureIn(note: string): { readonly reason: string; readonly hasBytes: boolean } {
   const reason = Buffer.from(note.slice(2).split(noteMark, 1)[0]!, 'latin1').toString();
   return { reason, hasBytes: note[1] === '!' };
@@ -191,7 +214,10 @@ export function isNote(contentType: string | undefined): contentType is Note {
   return contentType !== undefined && contentType.charCodeAt(0) === 0;
 }
 
-/** Returns the content type that clients see. With `keep: rows`, `stored` may be a note (see above), which has a content type only for undecodable bytes. */
+/**
+ * Returns the content type that clients see for a row. A table with `keep: rows` may store an internal note in place of the content type, which clients must
+ * not see. For such a note, the result is undefined, unless the row is the raw bytes of an undecodable record. Then it is that record's content type.
+ */
 export function shownType(stored: string | undefined): string | undefined {
   if (!isNote(stored)) return stored;
   const end = stored[1] === '!' ? stored.indexOf(noteMark, 1) : -1;

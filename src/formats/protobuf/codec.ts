@@ -173,7 +173,8 @@ function withoutIndexes(codec: Codec, type: Protobuf.Type, indexes: Uint8Array):
     },
     queried: (bytes) => {
       const json = codec.queried!(indexed(bytes));
-      // Unrelated bytes may decode to nothing but defaults. `read` throws for those, so call it to hide from queries what reads refuse.
+      // If every field has its default, the bytes may not be this message at all. Call `read` only so that it throws in that case. Queries then skip the same
+      // values that a look-up refuses.
       if (json === defaults) read(bytes);
       return json;
     },

@@ -102,7 +102,10 @@ export const showConnectType: Rewrite = (name, json) => {
   return text && `"${text}"`;
 };
 
-/** Returns a function that converts Connect's types to the JSON of `Codec.comparable` or `Codec.queried`. */
+/**
+ * Returns a function that converts Connect's decimals, dates and times from ProtoJSON to JSON that compares correctly. A decimal becomes a number, and a date
+ * or time becomes normalized text. `view` says whether the result is for comparing keys or for queries.
+ */
 export function comparableConnectType(view: View): Rewrite {
   return (name, json) => {
     const shown = showConnectType(name, json);

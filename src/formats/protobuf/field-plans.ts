@@ -13,8 +13,8 @@ export interface PlanOptions {
 }
 
 /**
- * Says how the fast field reader handles a type of message. For `plain`, it validates the message, but the plain decoder must make the JSON. For
- * `unknown`, it leaves the whole row to the plain decoder.
+ * Says how the field reader handles a type of message. It can validate and skip a `plain` message, but calls the plain decoder on that message if the query
+ * needs its value. It cannot even skip an `unknown` message, and declines each row that contains one.
  */
 type Form = 'members' | 'wrapper' | 'time' | 'decimal' | 'plain' | 'unknown';
 
@@ -89,7 +89,7 @@ export class Plan {
   form: Form;
   readonly type: Protobuf.Type;
   readonly options: PlanOptions;
-  /** The steps by the numbers of their fields. */
+  /** Says how to read or skip each field of the message. The index is the Protobuf field number. */
   readonly steps: (Step | undefined)[] = [];
   /** The wanted fields that have a value even if a message leaves them out. */
   readonly defaults: { readonly field: Field; readonly json: Buffer }[] = [];
@@ -185,7 +185,8 @@ function stepOf(declared: Protobuf.Field, field: Field | undefined, { form, type
   if (resolvedType instanceof protobuf().Enum) {
     const { symbols, longest, hasOwnJson } = getOrAdd(knownEnums, resolvedType, () => enumOf(resolvedType));
     const isNull = field !== undefined && resolvedType.fullName === '.google.protobuf.NullValue';
-    // If the enum's first symbol is not number 0, the library's default differs from the one that our plain decoder gives. So that decoder must read it.
+    // protobufjs takes an enum's first symbol as the default, while queries take the symbol with the number 0. If the two differ, the field reader declines
+    // each row that contains this field.
     const hasOddDefault = !declared.hasPresence && !repeated && !map && declared.typeDefault !== 0;
     step.symbols = symbols;
     step.jsonLength += longest;

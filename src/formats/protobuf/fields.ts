@@ -55,8 +55,8 @@ function readMessage(plan: Plan, bytes: Buffer, start: number, end: number, leve
   const view = viewOf(bytes);
   let bits = 0;
   let jsonLength = 0;
-  // The plain decoder refuses non-empty, unframed bytes without any field to show, so this reader must not accept them. `shownId` is 0 until such a
-  // field is seen.
+  // The plain decoder may refuse a non-empty row in which no known field has a value other than its default, so this reader must decline such rows. `shownId`
+  // is the number of a field that has such a value, or 0 while none was found. It is -1 for nested and empty messages, which need no check.
   let shownId = level === 0 && start < end ? 0 : -1;
   for (let at = start; at < end; ) {
     const first = at;

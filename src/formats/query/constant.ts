@@ -19,7 +19,7 @@ export const powersOfTen: readonly number[] = Array.from({ length: digitsMax + 1
 /** A value in a filter. */
 export class Constant {
   readonly kind: Kind;
-  /** The constant's sort text. */
+  /** The constant's *sort text*: an encoding whose string order is the order of the values. Indexes use the same encoding. */
   readonly text: string;
   /**
    * The number or MongoDB ObjectId that the constant may also stand for, such as 5 for "5". A value that a schema has decoded to that type is
@@ -27,8 +27,8 @@ export class Constant {
    */
   readonly typed: Constant | undefined;
   /**
-   * The constant converted to each of `timeForms`, so that it can be compared with a time of any form. The index is the result of `timeMarkAt` for
-   * that time. The list is empty if the constant is not a time.
+   * If the constant is a time, this has its equivalent in each form of time, such as a date or a time with a zone. A stored time begins with a byte that marks
+   * its form, and that byte is the index of the item to compare with. The list is empty if the constant is not a time.
    */
   readonly times: readonly (Meaning | undefined)[];
   /** The constant's time in ms since 1970, as `momentOf` computes it. It is NaN unless the constant is the text of a time with a date. */
@@ -61,14 +61,17 @@ export class Constant {
     this.moment = typeof time === 'object' && !isClock(time.form) ? momentOf(time) : Number.NaN;
   }
 
-  /** Whether comparing sort texts is enough to decide if a value equals the constant. */
+  /** Whether a value equals the constant exactly when its sortable encoding equals `text`. If so, an index can decide equality without reading the row. */
   get isPlain(): boolean {
     const { kind, text } = this;
     if (kind !== kinds.string) return kind !== kinds.object && kind !== kinds.array;
     return this.typed === undefined && this.times === noTimes && !likeComparableTime.test(text.slice(1, -2));
   }
 
-  /** Lists the constant itself, and each number, id or time that it may stand for. */
+  /**
+   * Lists all values that the constant can match: the constant itself, and the number, MongoDB id or times that it may stand for. For example, the string "42"
+   * also matches a 42 that a schema has decoded.
+   */
   get meanings(): Meaning[] {
     if (this.typed === undefined && this.times === noTimes) return [this];
     return [this, this.typed, ...this.times].filter((meaning) => meaning !== undefined);

@@ -59,7 +59,10 @@ export class DocumentReader {
     return lacksSchema === undefined;
   }
 
-  /** Converts a value outside of the store to a document, or returns why it has none. The document is validated JSON, and stays valid after further calls. */
+  /**
+   * Converts a value that the caller holds as a string, instead of in the store's buffer. Returns the JSON that queries read, or the reason why there is none.
+   * Unlike with `read`, the syntax is fully checked, and later calls do not overwrite the result.
+   */
   of(value: Bytes): Document | NoDocument {
     const { latin1, contentType } = value;
     const isWhole = this.parts === rowParts.all && isDecoded(this.#format, value);
@@ -104,7 +107,10 @@ export function utf8Of(latin1: string): string {
   return Buffer.byteLength(latin1) > latin1.length ? Buffer.from(latin1, 'latin1').toString('utf8') : latin1;
 }
 
-/** Gets the schema of a value for which a reader has returned `lacking`. Rejects with `schema_unavailable`. */
+/**
+ * Waits until the format has fetched a value's schema. Call it when `DocumentReader` has returned `lacking` for the value. Rejects with `schema_unavailable` if
+ * the schema is still missing.
+ */
 export async function awaitSchema(format: Format, { latin1, contentType }: Bytes): Promise<void> {
   await format.prepare?.(latin1, contentType);
   if (format.lacksSchema?.(latin1, contentType))

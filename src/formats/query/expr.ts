@@ -12,27 +12,45 @@ export interface RowSearch {
   readonly sought: Sought;
 }
 
-/** One operator on one field. It holds if `visit` returns true for a value of the path. */
+/**
+ * One operator of a filter on one field, such as `{"price":{"$lt":5}}`. A row passes the test if the predicate `visit` returns true for any value at `path`.
+ */
 export interface Test {
   readonly op: 'test';
   readonly path: Path;
   readonly visit: Visitor;
   /**
-   * The test's numeric constants, each rounded to a double. They let a caller decide many numbers without calling `visit`. With one constant, all
-   * numbers below it get the same result, and so do all above it. With several constants, any number that is not listed fails.
+   * The numbers with which the operator compares, each rounded to a double. They let a caller get the result for most stored numbers without calling `visit`.
+   * With one number, all values below it get the same result, and so do all above it. Only `$in` has several numbers, and any value that is not listed then
+   * fails.
    */
   readonly numbers: readonly number[];
-  /** The folded text of a `$contains`. A text passes the test exactly if it contains this one after folding. */
+  /**
+   * The text that a `$contains` looks for, with case and accents normalized by `folded`. A string matches if and only if it contains this text after the same
+   * normalization.
+   */
   readonly sought?: string;
-  /** Lets `$prefix` and `$contains` match a time by the text that responses show for it. The test passes if either this or `visit` returns true. */
+  /**
+   * A second check for `$prefix` and `$contains`, which matches a time by the text that responses show for it. The operator's main predicate, `visit`, ignores
+   * times. A row matches if either check returns true.
+   */
   readonly onTimes?: (document: Document, row: ShownRow) => boolean;
-  /** If set, a time passes the test exactly if it is in this range. A string that only looks like a time counts as one only if `readsText` is set. */
+  /**
+   * For a comparison with a time, such as `$gte`, this is the range of the times that match. It applies to values that a schema or the setting `types` declares
+   * to be times. With `readsText`, it also applies to ordinary strings that parse as times.
+   */
   readonly times?: (Moments & { readonly readsText?: boolean }) | undefined;
-  /** Set if the test must run on the row as responses show it. The setting `types` converts this field for queries, which changes the digits to match. */
+  /**
+   * Set if the operator must read the field as responses show it. That is so for `$prefix` and `$contains` on a field that the setting `types` declares a
+   * number or an epoch time. They search the digits that the user sees, which the conversion for queries would change.
+   */
   readonly isOfShownRow?: true;
-  /** The condition by which an index can serve the test, if there is one. */
+  /** The index ranges in which all matching values lie. It is undefined if no index can serve this operator. */
   readonly condition?: Condition | undefined;
-  /** Whether meeting `condition` is enough to pass the test, provided that the document has no array on the path. */
+  /**
+   * Whether every row that an index finds for this operator is a match, provided that the row has no array on the field's path. Otherwise the index finds only
+   * candidates, which must be checked.
+   */
   readonly isExact?: boolean;
 }
 
@@ -53,19 +71,25 @@ export function timesBeyond(boundMs: number, isAbove: boolean, includes: boolean
     : { low: Number.NEGATIVE_INFINITY, high: boundMs - gap };
 }
 
-/** A range of sort texts that includes `from` and excludes `to`. */
+/**
+ * A range of an index that includes `from` and excludes `to`. Both bounds are *sort texts*: strings that encode values so that string order is the order of the
+ * values.
+ */
 export type TextRange = readonly [from: string, to: string];
 
 /**
- * A necessary condition that an index can look up: `path` must lead to a value whose sort text is in one of the ranges. For an array, the condition
+ * A condition that an index can look up, and that every matching row meets: the field at `path` has a value in one of the `ranges`. For an array, the condition
  * applies to the items, never to the whole array.
  */
 export interface Condition {
   readonly path: Path;
   readonly ranges: readonly TextRange[];
-  /** Narrower ranges that an index can scan instead of `ranges` if none of the field's values is a time. */
+  /**
+   * The narrower index ranges for a `$prefix`, for use if the field holds no times. For a prefix such as `2026-03`, the usual `ranges` add a day on each side,
+   * because an index has times in UTC while responses may show another zone.
+   */
   readonly rangesWithoutTimes?: readonly TextRange[];
-  /** The sort texts of the values, if each range covers exactly one value. */
+  /** For `$eq` and `$in`, the exact values to look up, encoded as in an index. It is undefined for operators that need to scan a range. */
   readonly points?: readonly string[] | undefined;
 }
 

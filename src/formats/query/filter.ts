@@ -196,7 +196,7 @@ export class Filter implements Clause {
     return { op: 'search', sought: new Sought(text) };
   }
 
-  /** Returns the folded text that an operator looks for. */
+  /** Validates the operand of `$search` or `$contains`, and returns its text with case and accents normalized. */
   #sought(operator: string, json: string): string {
     if (!json.startsWith('"')) throw invalid(`${operator} takes text.`);
     // `constantOf` throws if the text has half of a surrogate pair.

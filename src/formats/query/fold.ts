@@ -5,7 +5,10 @@ import { backslash, type Document, skipString, unescaped } from '../json/bytes.t
 /** The maximum length of a sought text. With a longer text, V8's search may take as many steps as the product of both texts' lengths. */
 export const soughtLengthMax = 250;
 
-/** Folding drops these characters. The vowel signs of Indic scripts and the voiced marks of Japanese stay, since they make another letter. */
+/**
+ * The characters that are dropped when a text is normalized for search. The vowel signs of Indic scripts and the voiced marks of Japanese stay, since they make
+ * another letter.
+ */
 const optional = new RegExp(
   [
     // Accents.
@@ -38,7 +41,10 @@ const spellings: Readonly<Record<string, string>> = {
 const plainSpellings: ReadonlyMap<string, string> = new Map(
   Object.entries(spellings).flatMap(([plain, others]) => [...others].map((other) => [other, plain] as const)),
 );
-/** Matches a character beyond ASCII, or one of й, ї and ў written as a letter and a combining mark. */
+/**
+ * Matches the characters that need more than lowercasing for search: all those beyond ASCII. If й, ї or ў is written as a base letter and a combining mark,
+ * both are matched together. Otherwise the mark would be dropped as an accent, which would give a different letter.
+ */
 const foldable = /[иИуУ]\u0306|[іІ]\u0308|[^\0-\x7f]/gu;
 /** Matches an accent, a voiced mark of Japanese, or a vowel or last consonant of a Korean syllable. These belong to the character before them. */
 const continuation = /[\u0300\u3099\u309a\u1160-\u11ff]/y;
@@ -48,7 +54,10 @@ const expansionMax = 4;
 const knownMax = 65_536;
 const known = new Map<string, string>();
 
-/** Folds a text. Each character is folded independently, so a substring of a text folds to a substring of the folded text. */
+/**
+ * Normalizes a text for search: converts it to lowercase, removes accents, and unifies variants of a character. Each character is converted independently, so a
+ * substring of a text is still a substring after both are converted.
+ */
 export function folded(text: string): string {
   return text.replace(foldable, foldedCharacter).toLowerCase();
 }
@@ -64,16 +73,20 @@ function foldedCharacter(given: string): string {
   return result;
 }
 
-/** Whether a match in a folded text may end before `at`. It may not end inside a character. */
+/**
+ * Whether a search match is allowed to end exactly at index `at` of a normalized text. Normalizing splits some characters into parts, such as a Korean syllable
+ * into its letters, and a match must not end between those parts.
+ */
 export function isBoundary(text: string, at: number): boolean {
   continuation.lastIndex = at;
   if (continuation.test(text)) return false;
-  // A match may end before a mark such as an Indic vowel sign, which can begin a word's suffix. It may not split two marks that compose into one sign.
+  // Allow a search match to end before a Unicode combining mark, because an Indic vowel sign can begin a word's suffix. But refuse if the mark and the
+  // preceding character compose into a single character.
   mark.lastIndex = at;
   return !mark.test(text) || text.slice(at - 1, at + 1).normalize('NFC').length !== 1;
 }
 
-/** Whether the folded `text` contains the folded `sought`. */
+/** Whether `text` contains `sought`. Both must have been normalized with `folded`. */
 export function hasPart(text: string, sought: string): boolean {
   if (sought === '') return true;
   for (let at = text.indexOf(sought); at >= 0; at = text.indexOf(sought, at + 1))
@@ -88,7 +101,7 @@ export function stringAt({ bytes, end }: Document, at: number): string {
   return bytes.toString('utf8', at + 1, after - 1);
 }
 
-/** Returns the folded text of the value at `at`, which must be a string. */
+/** Returns the JSON string at `at`, with case and accents normalized for search. */
 export function foldedAt(document: Document, at: number): string {
   const { bytes } = document;
   const end = skipString(bytes, at, document.end);

@@ -35,7 +35,7 @@ export interface Includable {
   indexes(): readonly (readonly string[])[];
 }
 
-/** An include that has been merged with its relation, and whose table has been found. */
+/** A join (*include*) that is ready to run: it has been merged with its entry in the setting `relations`, and its table has been found. */
 export interface PlannedInclude<T> extends Omit<Include, 'link' | 'include'> {
   readonly link: Link;
   readonly source: T;
@@ -86,7 +86,10 @@ export function planIncludes<T extends Includable>(
   return includes.map((include) => plan(include, parent, 1));
 }
 
-/** Throws `parameter_invalid` if an include has no `fields`. A view must not include whole rows, because its client needs no right to the included table. */
+/**
+ * Throws `parameter_invalid` unless every join (*include*) of a view lists the `fields` that it returns. A client of the view gets the joined rows without
+ * having any right to their table, so a view must never expose those rows whole.
+ */
 export function checkHaveFields(plan: readonly PlannedInclude<unknown>[]): void {
   for (const { name, fields, include } of plan) {
     if (fields === undefined) throw invalid(`The relation ${shown(name)} needs "fields" before a view can include it.`);
@@ -104,8 +107,9 @@ function mergedWithRelation(given: Include, { name: table, relations }: Includab
 }
 
 /**
- * Merges a request's include with the relation of the same name. Rows must pass both filters, and the nested includes of both are kept. For other
- * settings, the request wins. An include with its own link ignores the relation.
+ * Merges a join that a request asks for (`given`) with the join of the same name in the table's setting `relations`. Rows must pass the filters of both, and
+ * the nested joins of both are kept. For other options, the request wins. If the request names its own table and join condition (`link`), the relation is
+ * ignored.
  */
 function merged(relation: Include, given: Include): Include {
   if (given.link !== undefined) return given;

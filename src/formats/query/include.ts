@@ -27,10 +27,12 @@ export interface Link {
   readonly childFields: readonly Path[];
 }
 
-/** One member of `include`, or one relation of a table. */
+/** Describes a join with another table. It is one member of a request's `include`, or of a table's setting `relations`. */
 export interface Include {
   readonly name: string;
-  /** The link to the included table, or undefined to use the link of the relation with this name. */
+  /**
+   * The table to join, and the join condition. If it is undefined, both come from the entry in the table's setting `relations` that has this include's name.
+   */
   readonly link?: Link | undefined;
   readonly where?: Filter | undefined;
   readonly fields?: Projection | undefined;

@@ -105,8 +105,8 @@ export function groupJson({ by, values }: GroupBy): string {
 }
 
 /**
- * Parses a group's JSON. A number that a double would change becomes a string. This is stricter than `parseExactly`, because every digit of a sum is
- * exact.
+ * Parses the JSON of one group of a query's result. The server computes sums with exact decimals, so a number that JavaScript would not print again with
+ * exactly the same value is returned as a string.
  */
 export function parseGroup(text: string): unknown {
   return parseNumbersAsText(text, isRounded);

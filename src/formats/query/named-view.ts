@@ -137,9 +137,12 @@ export class BoundView {
   }
 
   /**
-   * Restricts a client's query to this view, and returns the filter and the fields to run it with. Throws `parameter_invalid` if the query names a
-   * field that the view hides. `inner` lists the query's paths that lead inside a field of the view, such as `address.zip`. If there are any,
-   * `filter.second` is the client's own filter.
+   * Restricts a client's query to this view, and returns the filter and the fields to run it with. Throws `parameter_invalid` if the query names a field that
+   * the view hides.
+   *
+   * `inner` lists the query's paths below a field of the view, such as `address.zip` if the view shows `address`. Such a path could also match a hidden member
+   * named "address.zip". So if there are any, the caller must pass each row through `withoutDotted`, and test the result with the client's filter alone. The
+   * returned filter has the client's filter in its property `second`.
    */
   narrow({ filter, grouping, order, fields }: Query): Pick<Query, 'filter' | 'fields'> & { inner: readonly Path[] } {
     const { definition } = this;
@@ -150,7 +153,8 @@ export class BoundView {
     ];
     const inner = paths.filter(({ name }) => !names.includes(name));
     const innerFields = fields?.names.filter((name) => !names.includes(name)) ?? [];
-    // Refuse a path unless it leads inside a field of the view. `a..b` does not lead inside `a`, because it is not split at its dots.
+    // Allow a path that the view does not list only if it lies below a listed field, as `address.zip` lies below `address`. A name with an empty part, such as
+    // `a..b`, is one literal field name, so it does not lie below `a`.
     const hidden = [...inner, ...innerFields.map(Path.of)].find(
       ({ name, parts }) => parts.length === 1 || !definition.shows(name),
     );
@@ -191,10 +195,16 @@ export function cutDocument({ bytes, start, end, isTyped, types }: Document, fie
   return { ...documentOf(fields.of(bytes.toString('utf8', start, end), isTyped), isTyped), types };
 }
 
-/** Matches `{ claim: NAME }`, `"{NAME}"`, and `{NAME}`, which YAML reads as an object. */
+/**
+ * Matches the JSON of a constant that is probably a mistyped `{ $claim: NAME }` in the configuration file. There are three such mistakes: `{ claim: NAME }`,
+ * the string `"{NAME}"`, and an unquoted `{NAME}`, which YAML parses as `{"NAME":null}`.
+ */
 const likeClaim = /^(\{"claim":"[^"]*"\}|"\$?\{+[\w.:/-]+\}+"|\{"[^"]*":null\})$/;
 
-/** Throws `parameter_invalid` for a constant that was probably meant as a claim. After `$eq`, every constant is allowed. */
+/**
+ * Throws `parameter_invalid` if a view's filter has a constant that looks like a mistyped `{ $claim: NAME }`, such as `"{NAME}"`. The operand of an explicit
+ * `$eq` is not checked, so that users can still write such a constant on purpose.
+ */
 function checkConstants({ path, json }: FieldFilter): void {
   const constants = operatorsIn(json)?.flatMap(([name, value]) =>
     takesList(name) ? itemsOf(value) : name === '$ne' ? value : [],

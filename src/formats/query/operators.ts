@@ -7,7 +7,10 @@ import { invalid, type Path, type Visitor } from './path.ts';
 import type { FieldType } from './types/field-type.ts';
 import { type Kind, kindAt, kinds, successor, textAt, timeMarkAt } from './value-text.ts';
 
-/** Matches the characters that occur in any spelling of a time. A folded text with another character cannot be part of a time. */
+/**
+ * Matches a lower-case search text that could be part of a written time. The letters are those of `T`, `Z`, `UTC`, `GMT`, `BC` and `infinity`, and the `e` of
+ * an exponent.
+ */
 const timeCharacters = /^[-+:., \dbcefgimntuyz]*$/;
 
 export function equalTo(path: Path, constant: Constant): Test {
@@ -58,7 +61,8 @@ export function oneOf(path: Path, constants: readonly Constant[]): Test {
 }
 
 export function compared(path: Path, constant: Constant, isAbove: boolean, includes: boolean): Test {
-  // A constant such as "5" may stand for a text, a number or a time. For each kind of value, scan the index from the bound that admits the most.
+  // A constant may have several interpretations, such as a text, a number, or a time in various forms. Each gives its own bound for an index scan. Where
+  // several bounds apply to the same kind of value, keep the one that gives the widest scan.
   const bounds = new Map<Kind, string>();
   for (const { text, kind } of constant.meanings) {
     const bound = isAbove === includes ? text : successor(text);
@@ -71,7 +75,8 @@ export function compared(path: Path, constant: Constant, isAbove: boolean, inclu
     return order === 0 ? includes : isAbove ? order > 0 : order < 0;
   };
   const condition = constant.kind === kinds.array ? undefined : { path, ranges };
-  // An index alone can decide only a range of numbers. A range of texts also finds times in the index, which may fail the test and must be checked.
+  // An index scan gives exact results only for numbers. An index stores times among the strings, so a scan of strings may also find times that fail this test.
+  // Each row from such a scan must be tested again.
   const isExact = constant.kind === kinds.number;
   const times = Number.isInteger(constant.moment) ? timesBeyond(constant.moment, isAbove, includes) : undefined;
   return { op: 'test', path, visit: holds, numbers: numbersIn(constant.meanings), times, condition, isExact };
@@ -102,7 +107,8 @@ export function prefixed(path: Path, { kind, text }: Constant, type?: FieldType)
   const condition: Condition = { path, ranges, rangesWithoutTimes: [[start, successor(start)]] };
   const test: Test = { op: 'test', path, visit: begins, numbers: [], condition, isExact: true };
   if (!/^.([-:\d]|$)/.test(start)) return test;
-  // An index finds times by their UTC text. Require that text to be in the scanned ranges, so that results are the same with and without an index.
+  // A time is matched by the text that responses show, but an index stores it in UTC, and scans only the prefixes in `starts`. Require a time's UTC text to
+  // have one of those prefixes, so that a query finds the same rows with and without an index.
   const compared: Visitor = (document, at) =>
     isTime(document, at) && starts.some((each) => textAt(document, at).startsWith(each));
   return { ...test, isExact: false, onTimes: onTimes(path, compared, begins) };
@@ -133,8 +139,9 @@ export function containing(path: Path, sought: string, type?: FieldType): Test {
 }
 
 /**
- * Returns a check that matches a time by the text that responses show for it. The field must pass two visitors: `compared` gets it in the form that
- * queries compare, and `shown` gets it as responses show it.
+ * Returns a test that lets `$prefix` or `$contains` match a time by the text that users see in responses. Queries hold times in a normalized form instead, so
+ * the test has two steps. First, `compared` must accept the normalized value, which shows that it is a suitable time. Then `shown` must accept the text from
+ * the response.
  */
 function onTimes(path: Path, compared: Visitor, shown: Visitor): NonNullable<Test['onTimes']> {
   // Responses show MongoDB's dates as objects, such as {"$date":0}. Such a date is matched by its ISO 8601 text in UTC instead.

@@ -17,7 +17,7 @@ export class SortField {
     this.path = Path.of(this.isDescending ? name.slice(1) : name);
   }
 
-  /** Returns the sort text of the field. For an array, it takes the item that comes first in the sort's direction. */
+  /** Returns the field's value, encoded as a string that sorts as the value does. For an array, it takes the item that comes first in the sort's direction. */
   textOf(document: Document): string {
     this.path.some(document, this.#visit);
     if (!this.path.hasMetArray) return this.#found;
@@ -41,9 +41,9 @@ export class SortField {
 
 /** The position of an entry in a query's sort order. A place from one node is valid on every other node. */
 export interface Place {
-  /** The sort fields' texts followed by the key. Comparing these texts compares the places. */
+  /** The row's values of all sort fields, encoded as sortable strings and followed by its key. Comparing two rows' `text` gives their order in the result. */
   readonly text: string;
-  /** The sort text of the first sort field. It is empty if the query has no sort. */
+  /** The value of the first sort field, encoded as a string that sorts as the value does. It is empty if the query has no sort. */
   readonly first: string;
 }
 
@@ -65,7 +65,7 @@ export class Order {
     this.#shared = mayShare ? sortTextsOf(this.fields) : undefined;
   }
 
-  /** Returns the place of a row in this order. `key` has one character for each byte. */
+  /** Returns a row's position in this sort order. `key` has one character for each byte. */
   placeOf(document: Document, key: string, first = this.fields[0]?.textOf(document) ?? ''): Place {
     const shared = this.#shared?.(document);
     return this.placeOfTexts(
@@ -74,7 +74,7 @@ export class Order {
     );
   }
 
-  /** Returns the place of a row, given the sort text of each field. */
+  /** Returns a row's position in this sort order. `texts` has the row's value of each sort field, already encoded as a string that sorts as the value does. */
   placeOfTexts(texts: readonly string[], key: string): Place {
     let text = '';
     for (let i = 0; i < texts.length; i += 1) text += this.fields[i]!.directed(texts[i]!);

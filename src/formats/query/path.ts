@@ -37,7 +37,10 @@ const lengthMax = 1_000;
 const knownPaths = new Map<string, Path>();
 const knownPathsMax = 128;
 
-/** Returns the `rowParts` that must be decoded to read the path with this name. */
+/**
+ * Returns a bit mask (see `rowParts`) of the parts of a Kafka record that must be decoded to read the field `name`. The parts are the value, the key with the
+ * headers, and the time with the partition and offset.
+ */
 function rowPartsOf(name: string): number {
   if (!/^\$record(\.|$)/.test(name)) return rowParts.fields;
   if (/^\$record\.(time|partition|offset)$/.test(name)) return rowParts.place;
@@ -76,7 +79,7 @@ export class Path {
   readonly names: readonly Buffer[];
   /** Each suffix of the path, encoded as UTF-8. For `a.b.c`, they are `a.b.c`, `b.c` and `c`. */
   readonly #rests: readonly Buffer[];
-  /** The UTF-8 of each part with a dot after it. */
+  /** Every part of the path with a dot appended, encoded as UTF-8. For `a.b`, they are `a.` and `b.`. They serve to find members with dots in their names. */
   readonly #stems: readonly Buffer[];
   /** For each part, the array index that it may mean, or -1 if the part is not a number. */
   readonly indexes: readonly number[];
@@ -171,7 +174,10 @@ export class Path {
     return reached;
   }
 
-  /** Follows the rest of the path until it reaches the field's value or an array. `start` is the value to which the path's leading `first` parts have led. */
+  /**
+   * Follows the rest of the path from the value at `start`, until it reaches the field's value or an array. `first` is the number of parts that have already
+   * been followed.
+   */
   reachFrom(document: Document, start: number, first: number): Reached {
     const at = this.#inObjects(document, start, first);
     const depth = this.#depth;
@@ -184,10 +190,13 @@ export class Path {
   }
 
   /**
-   * Finds a member whose name covers several parts of the path, as the member "a.b" does for the path `a.b.c`. It looks in the object at
-   * `start`, to which the path's leading `first` parts have led. The longest name that leads to a value wins. Returns undefined if there is no
-   * such member, or if the ordinary member ("a") also leads to a value. There is one exception: if "a" is a string that holds JSON, a member
-   * named like the whole rest of the path wins.
+   * Finds a member whose name covers several parts of the path, as the member "a.b" does for the path `a.b.c`. It searches the object at `start`. `first` is
+   * the number of parts that have already been followed to reach that object.
+   *
+   * If several members lead to a value, this order decides:
+   * 1. The member named like the whole remaining path ("a.b.c"), but only if the ordinary member ("a") is a string.
+   * 2. The ordinary member. The result is then undefined, as it is if no member leads to a value.
+   * 3. The member with the longest name.
    */
   dottedMember(document: Document, start: number, first: number): Reached | undefined {
     if (findMember(document.bytes, start, document.end, this.#stems[first]!, true) === missing) return undefined;
@@ -212,12 +221,14 @@ export class Path {
     const at = this.#inObjects(document, findMember(bytes, start, end, this.names[first]!), first + 1);
     if (first + 1 === length || (at !== missing && this.#depth === length)) return at;
     if (at === missing) {
-      // Try the rest of the path as one member name, such as "a.b.c". The longest name wins, and with two parts left there is no other dotted name to try.
+      // Following the path part by part found nothing, so look for one member named like the whole remaining path, such as "a.b.c". If it exists, it beats
+      // shorter names such as "a.b". If only two parts remain, there are no shorter names with a dot. In both cases, the search ends here.
       const whole = findMember(bytes, start, end, this.#rests[first]!);
       this.#depth = length;
       if (whole !== missing || first + 2 === length) return whole;
     }
-    // If the path stopped at an array whose first item has the field, as is usual, skip the slower search for members with dots in their names.
+    // The slow search below, for members with dots in their names, matters only if following the path part by part finds no value. Skip it in a common case
+    // where a value surely exists: the path has reached an array whose first item has the path's last part.
     const item =
       at !== missing && this.#depth + 1 === length && bytes[at] === openBracket ? firstItem(bytes, at, end) : missing;
     if (
@@ -231,8 +242,8 @@ export class Path {
   }
 
   /**
-   * Finds the members of the object at `start` whose names match the path's next part or parts, such as "a" and "a.b". Returns the positions of their
-   * values. Each is stored at the index that says how many parts of the path have then been followed.
+   * Finds the members of the object at `start` whose names match the path's next part or parts, such as "a" and "a.b". `first` is the number of parts that have
+   * already been followed. In the result, element `n` is the position of the value that is reached after `n` parts of the path.
    */
   #members({ bytes, end }: Document, start: number, first: number): number[] {
     const members: number[] = [];
@@ -299,7 +310,8 @@ export class Path {
   #inText(document: Document, at: number, depth: number, visit: Visitor): boolean {
     const inner = documentInText(document, at);
     if (inner === undefined) return visit(document, missing, false);
-    // Set `#searched` aside while searching the JSON inside the string, because its positions refer to the outer document.
+    // `#searched` holds the byte positions of the arrays already visited in the outer document. The JSON inside the string is a separate document with
+    // positions of its own, so search it without that set.
     const searched = this.#searched;
     this.#searched = undefined;
     const isFound = this.#from(inner, inner.start, depth, visit);

@@ -12,9 +12,12 @@ const codes = [...Buffer.from(text)];
 
 export { text as placeholderText };
 
-/** Debezium derives this id from the placeholder text, and uses it in columns that are arrays of `uuid`. */
+/** Debezium writes this UUID into a column of type `uuid[]` as a placeholder, if an update did not include the column's value. */
 const uuid = 'b68a35a7-17ad-35b3-af2a-ae46edb4545a';
-/** A text or JSON column holds the placeholder text itself. A `bytea` column holds it in Base64 or hex, depending on `binary.handling.mode`. */
+/**
+ * The forms of Debezium's placeholder for an unavailable value in string columns. A text or JSON column holds the placeholder as it is. A `bytea` column holds
+ * it in Base64 or hex, depending on `binary.handling.mode`.
+ */
 const texts = [text, Buffer.from(text).toString('base64'), Buffer.from(text).toString('hex')];
 const hstore = { [text]: text };
 
@@ -28,21 +31,24 @@ const placeholders: ReadonlySet<string> = new Set(
   ),
 );
 
-/** Matches all JSON and all raw record bytes that contain a placeholder. The last two alternatives are `__d` as an array of integers, in JSON and in Avro. */
+/**
+ * Matches any JSON or raw record that contains Debezium's placeholder `__debezium_unavailable_value` in some form. The last two alternatives match its first
+ * three bytes (95, 95, 100) as an array of integers, in JSON and in Avro.
+ */
 const signs = new RegExp([...texts, uuid, '95"?\\s*,\\s*"?95"?\\s*,\\s*"?100', '\xbe\x01\xbe\x01\xc8\x01'].join('|'));
 
-/** Returns false if a row or record surely has no placeholder. This quick check rules out most of them. */
+/** Returns false if a row or record surely lacks Debezium's placeholder for an unavailable value. This quick check rules out most rows. */
 export function mayHavePlaceholder(text: string): boolean {
   return signs.test(text);
 }
 
-/** Returns the names of the columns that hold a placeholder. */
+/** Returns the names of the columns in which Debezium has written its placeholder for an unavailable value. */
 export function unavailableColumns(row: string): string[] {
   if (!mayHavePlaceholder(row) || !row.startsWith('{')) return [];
   return membersOf(row).flatMap(([name, json]) => (isPlaceholder(json) ? name : []));
 }
 
-/** Returns the row as queries see it, with null for each placeholder. */
+/** Returns the row as queries see it: each column that holds Debezium's placeholder for an unavailable value becomes null. */
 export function withoutPlaceholders(row: string): string {
   if (unavailableColumns(row).length === 0) return row;
   return `{${membersOf(row).map(([name, json]) => `${JSON.stringify(name)}:${isPlaceholder(json) ? 'null' : json}`)}}`;
@@ -58,19 +64,25 @@ export function unavailableMember(members: string): string {
   return fields.length === 0 ? '' : `,"unavailable":${JSON.stringify({ fields, advice: unavailableAdvice })}`;
 }
 
-/** Has 1 for each byte that may come before the first letter or digit in a placeholder's JSON, such as a quote, a bracket or a space. */
+/** Has 1 for each byte that may come before the first letter or digit in the JSON of Debezium's placeholder, such as a quote, a bracket or a space. */
 const punctuation = Uint8Array.from({ length: 256 }, (_, byte) =>
   Number(byte <= 0x22 || byte === 0x5c || (byte | 0x20) === 0x7b),
 );
 const beginnings = new Set([...placeholders].map((json) => beginningOf(Buffer.from(json), 0, json.length)));
 
-/** Whether the value, which must have no space around it, is a placeholder. Most other values are ruled out without making a string. */
+/**
+ * Whether the JSON value is Debezium's placeholder for an unavailable value. The JSON must have no space around it. Most other values are ruled out without
+ * making a string.
+ */
 export function holdsPlaceholder({ bytes, start, end }: Document): boolean {
   const mayBe = end - start > text.length && beginnings.has(beginningOf(bytes, start, end));
   return mayBe && isPlaceholder(bytes.toString('latin1', start, end));
 }
 
-/** Returns the first two bytes of a JSON value after its leading quotes and brackets, as one number. It serves as a quick test for a placeholder. */
+/**
+ * Returns the first two bytes of a JSON value after its leading quotes and brackets, as one number. Comparing this number quickly rules out most values that
+ * are not Debezium's placeholder for an unavailable value.
+ */
 function beginningOf(bytes: Buffer, start: number, end: number): number {
   let at = start;
   while (at < end - 2 && punctuation[bytes[at]!] === 1) at += 1;

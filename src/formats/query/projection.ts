@@ -40,7 +40,10 @@ export class Projection {
     for (const name of names) this.#byLength[name.length] = [...(this.#byLength[name.length] ?? []), name];
   }
 
-  /** Returns a JSON object with only the kept members, in their original order. `whole` must be valid JSON. `isTyped` says that a schema has decoded it. */
+  /**
+   * Returns the JSON object `whole` with only the wanted fields, in their original order. `whole` must be valid JSON. Set `isTyped` if it was decoded with a
+   * schema. A field's path may then continue inside a string that holds JSON, such as a database's JSON column.
+   */
   of(whole: string, isTyped = false): string {
     const result = this.#project(this.#within?.of(whole, isTyped) ?? whole, isTyped);
     // In V8, a slice keeps its whole text in memory, so a page of small results would hold all of its large rows.
@@ -96,8 +99,8 @@ export class Projection {
     if (first === '[') {
       const items = reader.map(() => this.#cut(reader, kept, opensTexts && reader.first !== '"'));
       const left = items.filter((item) => item !== undefined);
-      // For queries, keep a null for each dropped item, because an item without the field sorts as null. If no item is left, the
-      // empty array sorts as null too.
+      // A path such as `items.price` removes the array items that cannot have fields, such as numbers. If the result will be queried, put null in their place,
+      // because they sort as null in the original row. If all items were removed, return an empty array, which sorts as null too.
       return `[${this.#isQueried && left.length > 0 ? items.map((item) => item ?? 'null') : left}]`;
     }
     let dropped: Set<string> | undefined;

@@ -14,7 +14,7 @@ export function isRelative(json: string): boolean {
   return json.startsWith('{') && membersOf(json).some(([name]) => name === '$now');
 }
 
-/** Returns the time that a relative constant means at `nowMs`. Throws `parameter_invalid`. */
+/** Returns the time in ms that a constant such as `{"$now":"-1h"}` means at `nowMs`. Throws `parameter_invalid`. */
 export function relativeMs(json: string, nowMs: number): number {
   const members = membersOf(json);
   const text: unknown = members.length === 1 ? JSON.parse(members[0]![1]) : undefined;
@@ -37,7 +37,8 @@ export function comparedWithTime(path: Path, boundMs: number, isAbove: boolean, 
     const moment = momentAt(document, at);
     return moment >= times.low && moment <= times.high;
   };
-  // Widen the range of strings by two days. The date in a string may differ from the UTC date by one day for its zone, and by another for the time 24:00.
+  // An index sorts times as strings that begin with their date, so the scan is bounded by a date. Allow a margin of two days. The date in a string may differ
+  // from the UTC date by one day because of its zone, and by another because of the time 24:00.
   const date = tags.string + new Date(boundMs + (isAbove ? -2 : 2) * dayMs).toISOString().slice(0, 10);
   const range: TextRange = isAbove ? [date, kinds.string.to] : [kinds.string.from, date];
   return { op: 'test', path, visit, numbers: [], times, condition: { path, ranges: [range] } };

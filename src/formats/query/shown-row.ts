@@ -25,8 +25,9 @@ export interface RowBytes {
 /** A large row is searched in pieces of this many characters, with a pause after each. */
 const pieceLength = 32 * 1024;
 /**
- * A combining accent that is appended to each piece of a row's text except the last. A match cannot end just before an accent, so a match at the very end
- * of a piece is left for the next piece to confirm. No folded text (see fold.ts) contains this accent.
+ * A long row is searched in pieces, and this combining accent is appended to every piece but the last. It prevents a match at the very end of a piece, because
+ * `hasPart` rejects a match that ends inside a character. The character might really continue in the next piece, which overlaps this one and decides on the
+ * match. The accent itself never matches, because it is removed from search texts.
  */
 const unfinished = '\u0300';
 const noFields = documentOf('{}');
@@ -129,7 +130,8 @@ export class ShownRow {
         document.isTyped,
       );
     };
-    // Applying `fields` may unpack JSON that is nested in a string. The stored bytes escape that JSON differently, so they cannot be searched directly.
+    // `isVerbatim` allows a search to scan the stored bytes directly. That is unsafe for a value that was decoded with a schema (`isTyped`): `read` may then
+    // unpack JSON that is nested in a string, and the stored bytes have that JSON with extra escapes.
     return { bytes, start, end, isVerbatim: whole.isVerbatim && !isTyped, read };
   }
 
@@ -193,7 +195,8 @@ function* foldedPieces(document: Document): Generator<string, void> {
     texts += `${shownAt(document, at, after)}\0`;
     at = nextValue(document, after);
     while (texts.length > pieceLength) {
-      // Do not cut inside a surrogate pair, or between a letter and its combining mark as in й, because `folded` must see both parts together.
+      // Each piece of the text has its case and accents normalized separately, by `folded`. So do not cut inside a surrogate pair, or between a letter and its
+      // combining mark as in й: the two halves would be normalized differently than the whole.
       const cut = pieceLength + Number(/[\udc00-\udfff]|\u0306|\u0308/.test(texts[pieceLength]!));
       const piece = overlap + folded(texts.slice(0, cut));
       yield piece + unfinished;

@@ -20,7 +20,10 @@ export class Sieve {
   #lastEnd = 0;
   #credit = patience;
 
-  /** Returns a sieve for a filter that requires a field to equal a string, or undefined for any other filter. Of several such strings, it uses the longest. */
+  /**
+   * Creates a sieve: a quick byte search that rules out rows before they are parsed. The filter must require a field to equal a string, and the sieve searches
+   * for the longest such string. Returns undefined for any other filter.
+   */
   static of({ conditions }: Clause): Sieve | undefined {
     const texts = conditions.flatMap(({ points }) =>
       points?.length === 1 && points[0]![0] === tags.string ? points : [],

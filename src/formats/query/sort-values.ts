@@ -33,13 +33,17 @@ interface Step {
 }
 
 /**
- * The sort fields whose paths have all led to the same JSON value, each with its progress. Groups and subsets of them are cached, because they are needed
- * again for each item of an array, which may have half a million items.
+ * A set of sort fields whose paths are followed through a document together, because they have led to the same JSON value so far. For example, `items.price`
+ * and `items.name` stay together as far as `items`. The sets derived from this one are cached, because each item of an array needs them again, and an array may
+ * have half a million items.
  */
 class Steps {
   readonly all: readonly Step[];
   readonly ended: readonly Step[];
-  /** The sort fields whose paths have two or more parts left, such as `a.b`. Such a path may also match one JSON member named "a.b". */
+  /**
+   * The sort fields whose paths have at least two parts that have not been followed yet, such as `a.b`. These parts may also match a single JSON member named
+   * "a.b".
+   */
   readonly nested: readonly Step[];
   #branches: readonly Branch[] | undefined;
   readonly #subsets = new Map<number, Steps>();
@@ -72,25 +76,28 @@ interface Branch {
   readonly name: Buffer;
   readonly index: number;
   readonly onward: Steps;
-  /** A bit mask of the sort fields whose paths continue with `name`. Bit `n` stands for the field at index `n` of the sort. */
+  /** A bit mask of the sort fields whose paths have `name` as the next part to follow. Bit `n` stands for the field at index `n` of the query's `sort`. */
   readonly bits: number;
 }
 
-/** The sort text of each field, in the order of the sort. */
+/** A row's value for each field of the query's `sort`. Each value is encoded as a string that sorts as the value does. */
 type Texts = string[];
 
-/** A sort text is cut after this many bytes, which limits the memory of a page and the length of `after`. */
+/**
+ * Rows are sorted by their values encoded as strings, and each such string is cut after this many bytes. That limits the memory for a page of results, and the
+ * length of the paging cursor `after`, which contains these strings.
+ */
 export const textBytesMax = 1_024;
 /** An empty array sorts before null. */
 const emptyArrayText = '\x00';
 
-/** The sort text of one value. */
+/** Encodes the value at `at` as a string that sorts as the value does. The string is cut after `textBytesMax` bytes. */
 export function sortTextAt(document: Document, at: number): string {
   const text = textAt(document, at, textBytesMax);
   return text.length > textBytesMax ? text.slice(0, textBytesMax) : text;
 }
 
-/** Returns a function that gives the sort text for each field. */
+/** Returns a function that reads a document's value for each sort field. Each value is encoded as a string that sorts as the value does. */
 export function sortTextsOf(fields: readonly Sorted[]): (document: Document) => string[] {
   const steps = new Steps(fields.map((field, at) => ({ field, at, depth: 0 })));
   return (document) => {
@@ -107,7 +114,10 @@ function follow(document: Document, at: number, steps: Steps, texts: Texts): voi
   else inValue(document, at, steps, texts);
 }
 
-/** Fills `texts` with the sort text of each field in `steps`, continuing from the value at `at`. If that value is an array, it is not split into its items. */
+/**
+ * Follows the remaining paths of the sort fields in `steps`, starting at the JSON value at `at`. Stores each field's value in `texts`, encoded as a sortable
+ * string. Unlike `follow`, it treats an array at `at` as one value, and does not choose among its items.
+ */
 function inValue(document: Document, at: number, steps: Steps, texts: Texts): void {
   const { bytes, end } = document;
   for (const step of steps.ended) {
@@ -122,8 +132,8 @@ function inValue(document: Document, at: number, steps: Steps, texts: Texts): vo
 }
 
 /**
- * Fills `texts` for sort fields that match a member with dots in its name, such as "a.b". Fields that match the same member are handled together, because
- * they must take their values from the same item of an array in it.
+ * Finds the sort values of fields whose paths match a member with dots in its name, and stores them in `texts`. For example, `a.b.x` and `a.b.y` both match the
+ * member "a.b". Such fields are followed together: if the member is an array, MongoDB's rules require both values to come from the same item.
  */
 function inDottedMembers(document: Document, at: number, { nested }: Steps, texts: Texts): void {
   const byMember = new Map<number, Step[]>();
@@ -134,7 +144,10 @@ function inDottedMembers(document: Document, at: number, { nested }: Steps, text
   for (const [member, steps] of byMember) inMember(document, member, new Steps(steps), texts);
 }
 
-/** Fills `texts` from the member value at `at`. If that value is a string that holds JSON, the paths that have parts left continue inside that JSON. */
+/**
+ * Follows the sort fields' paths from an object's member, whose value is at `at`, and stores each field's sort value in `texts`. If the member is a string that
+ * holds JSON, paths that do not end at the member continue inside that JSON.
+ */
 function inMember(document: Document, at: number, steps: Steps, texts: Texts): void {
   follow(document, at, steps, texts);
   const inner = at !== missing && steps.ended.length < steps.all.length ? documentInText(document, at) : undefined;
@@ -168,8 +181,8 @@ function inArray(document: Document, at: number, steps: Steps, texts: Texts): vo
 }
 
 /**
- * Fills `texts` from the array item that a number in the path selects, as the `0` in `items.0` does. If the path ends at this item and the item is a
- * non-empty array, that whole array is the sort value.
+ * Follows the sort fields' paths from the array item that a number selects, as the `0` in `items.0` does. Stores each field's sort value in `texts`. If a path
+ * ends at this item and the item is a non-empty array, that whole array is the sort value.
  */
 function inNumberedItem(document: Document, item: number, steps: Steps, texts: Texts): void {
   const { bytes, end } = document;

@@ -2,8 +2,8 @@ import { backslash } from '../json/bytes.ts';
 import { folded } from './fold.ts';
 
 /**
- * The most characters, from the end of the text, that `mayBeIn` looks for. The limit exists because it tracks partial
- * matches with one bit for each character.
+ * The quick search `mayBeIn` looks for at most this many characters, from the end of the search text. The limit exists because it tracks partial matches with
+ * one bit for each character.
  */
 const bitsMax = 30;
 const escapes: ReadonlyMap<number, number> = new Map(
@@ -31,22 +31,25 @@ export interface WordBytes {
 /** The text that a `$search` or `$contains` looks for, with case and accents normalized. Its methods quickly rule out bytes that cannot contain it. */
 export class Sought {
   readonly text: string;
-  /** Whether the text belongs to a `$contains`, which reads only fields of the value, including fields of JSON inside a text. */
+  /**
+   * True for `$contains`, and false for `$search`. `$contains` reads one field of the row's value, and that field may lie in JSON that is nested in a string.
+   */
   readonly isInField: boolean;
   /**
-   * Says where each character occurs in the text's last `bitsMax` characters. It is indexed by `slotOf`, and bit `n` is set
-   * for a character at position `n`.
+   * The mask table for a bit-parallel (Shift-And) search. The pattern is the last `bitsMax` characters of the search text. The entry for a character, at index
+   * `slotOf(code)`, has bit `n` set if that character is at index `n` of the pattern.
    */
   readonly #places = new Int32Array(256);
   readonly #lastPlace: number;
   /**
-   * The length of the *grams*: short substrings of the text, of up to four characters, that `mayBeInWords` looks for first. It needs to test only every
-   * `#stride`-th position, because any occurrence of the text has a whole gram at one of those positions.
+   * The length of the *grams*, which are the search text's substrings of one fixed length, at most four characters. The fast search (`mayBeInWords`) first
+   * scans a row for any gram. It can advance by `#stride` bytes at a time, because every occurrence of the search text has a gram at one of the offsets that it
+   * visits.
    */
   readonly #gramLength: number;
   readonly #stride: number;
   readonly #factor: number;
-  /** A hash table of the text's short substrings: it has 1 at the `gramSlot` of each. The first call of `mayBeInWords` fills it. */
+  /** A hash table of the search text's short substrings: it has 1 at the `gramSlot` of each. The first call of `mayBeInWords` fills it. */
   #grams: Uint8Array | undefined;
 
   constructor(text: string, isInField = false) {

@@ -18,14 +18,14 @@ export function momentOf({ nanos }: Pick<Time, 'nanos'>): number {
   return rest === 0n ? ms : ms + 0.5;
 }
 
-/** Converts a moment back to nanoseconds. The moment must be a whole ms or infinite. */
+/** Converts milliseconds since 1970 to nanoseconds. The argument must be a whole number or infinite. */
 export function nanosOf(moment: number): bigint {
   return Number.isFinite(moment) ? BigInt(moment) * msNanos : BigInt(Math.sign(moment)) * infinity;
 }
 
 /**
- * Returns the moment of the value at `at`. The value may be a time that a schema has decoded, or a text that begins with a date such as `2026-03-01`.
- * Returns NaN for any other value, including a time of day without a date.
+ * Returns the time at `at` in ms since 1970, plus 0.5 if it lies between two whole ms. The value may be a time that a schema has decoded, or a text that begins
+ * with a date such as `2026-03-01`. Returns NaN for any other value, including a time of day without a date.
  */
 export function momentAt(document: Document, at: number): number {
   const { bytes } = document;
@@ -41,7 +41,7 @@ export function momentAt(document: Document, at: number): number {
   return Number.isNaN(moment) ? parsedMoment(document, at) : moment;
 }
 
-/** Whether the value is a date without a time of day. Call it only if `momentAt` returns a moment for the value. */
+/** Whether the value is a date without a time of day. Call it only for a value for which `momentAt` does not return NaN. */
 export function isDateAt(document: Document, at: number): boolean {
   const mark = timeMarkAt(document, at);
   if (mark > 0) return timeForms[mark - 1] === 'date';
@@ -75,7 +75,10 @@ function plainTime({ bytes, end }: Document, at: number): Time | undefined {
   return /^\d{4}-\d\d-\d\d(?!.* BC$)/i.test(text) ? parseTime(text) : undefined;
 }
 
-/** Returns the moment of a text that begins with `dateShape`, many times faster than `parseTime` does. Returns NaN for an unusual spelling. */
+/**
+ * Parses a text that begins with a date such as `2026-03-01`, many times faster than `parseTime` does. Returns ms since 1970, as `momentAt` does, or NaN for an
+ * unusual spelling.
+ */
 function usualMoment(bytes: Buffer, start: number): number {
   const month = pairAt(bytes, start + 5);
   const day = pairAt(bytes, start + 8);

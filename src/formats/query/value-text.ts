@@ -21,7 +21,10 @@ import { timeForms } from '../times/time.ts';
 // A *sort text* encodes a value so that values compare as their texts do. This file makes the sort texts of queries. Unlike in the sort texts of keys,
 // the fields of an object compare in their written order, as in MongoDB.
 
-/** A kind of value, such as numbers. Values compare only within their kind. The kind's sort texts are at least `from` and less than `to`. */
+/**
+ * A kind of value, such as numbers. Values compare only within their kind. Queries encode values as sortable strings, and every string `s` of one kind
+ * satisfies `from <= s < to`.
+ */
 export interface Kind {
   readonly from: string;
   readonly to: string;
@@ -50,8 +53,8 @@ export function kindAt({ bytes }: Document, at: number): Kind {
 }
 
 /**
- * Returns the *mark* of a time that a schema or a type has converted. The mark is the index of the time's form in `timeForms`, plus 1. Returns 0 for
- * any other value.
+ * Tells whether the value at `at` has been decoded as a time, by a schema or by the setting `types`. Such a time is a JSON string that begins with a control
+ * byte, its *mark*. The mark says which form of time it is, such as a date or a time with a zone: see `timeForms`. Returns the mark, or 0 for any other value.
  */
 export function timeMarkAt({ bytes, isTyped }: Document, at: number): number {
   return isTyped && bytes[at] === quote && bytes[at + 1]! <= timeForms.length ? bytes[at + 1]! : 0;
@@ -60,7 +63,10 @@ export function timeMarkAt({ bytes, isTyped }: Document, at: number): number {
 /** A second result of `textAt`: the position after the value that it has read last. Without it, each level of a nested value would be scanned twice. */
 let valueEnd = 0;
 
-/** Returns the sort text of a value. The text may be cut after `lengthMax` characters, so that a caller need not pay for a large array. */
+/**
+ * Encodes the value at `at` as a string that sorts as the value does. The string may be cut after `lengthMax` characters, which saves encoding all of a large
+ * array.
+ */
 export function textAt(document: Document, at: number, lengthMax = Number.POSITIVE_INFINITY, depth = 0): string {
   const { bytes, end } = document;
   if (at === missing) return nullText;
@@ -76,7 +82,10 @@ export function textAt(document: Document, at: number, lengthMax = Number.POSITI
   return nullText;
 }
 
-/** Writes up to `lengthMax` bytes of a value's sort text into `to`, and returns their end. `lengthMax` must be at least `plainNumberBytesMax`. */
+/**
+ * Encodes the value at `at` as bytes that sort as the value does. Writes at most `lengthMax` of these bytes into `to` at `start`, and returns the offset after
+ * the last one. `lengthMax` must be at least `plainNumberBytesMax`.
+ */
 export function writeText(document: Document, at: number, to: Buffer, start: number, lengthMax: number): number {
   const { bytes, end } = document;
   const kind = kindAt(document, at);
@@ -116,7 +125,8 @@ function nestedText(document: Document, at: number, kind: Kind, lengthMax: numbe
     text += textAt(document, item, lengthMax - text.length, depth + 1);
   }
   const closing = skipSpace(bytes, valueEnd, end);
-  // If the loop stopped before the closing bracket, move `valueEnd` to the end of the document. That also ends the loops of the enclosing values.
+  // Tell the caller where this array or object ends. If its closing bracket was not reached, because of `lengthMax` or invalid JSON, report the end of the
+  // document. The calls for the enclosing arrays and objects then stop reading too.
   valueEnd = (bytes[closing]! | 0x20) === closeBrace ? closing + 1 : end;
   return `${text}\x00`;
 }

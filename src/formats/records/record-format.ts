@@ -291,8 +291,8 @@ function recordReader(root: Field, keys: TableFormat, values: TableFormat): Fiel
 }
 
 /**
- * Returns a fast reader for the wanted fields (`members`) of a record's value. If the value itself has a member `$record`, it could pose as another
- * record. The reader then returns false, which leaves the row to the plain decoder.
+ * Returns a fast reader for the wanted fields (`members`) of a record's value. A row shows the record's key, offset and time under `$record`, so a value with
+ * its own member `$record` could fake them. For such a value, the reader returns false, which leaves the row to the plain decoder.
  */
 function valueReader(root: Field, members: readonly Field[], values: TableFormat): FieldReader {
   const impostor = new Field('$record');
@@ -400,8 +400,8 @@ function isText(bytes: Buffer, start: number, end: number): boolean {
 }
 
 /**
- * Whether the value is an object whose fields can become the row's fields. A value with a member such as `$record` or `$record.key` could pose as
- * another record, so it is shown whole instead.
+ * Whether the value is an object whose fields can become the row's fields. A row shows the record's key, offset and time under `$record`. A value with its own
+ * member such as `$record` or `$record.key` could fake them, so it is shown whole, under `$record.value`.
  */
 function hasFields({ bytes, start, end }: Document): boolean {
   if (bytes[start] !== openBrace) return false;

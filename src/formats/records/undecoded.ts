@@ -21,8 +21,11 @@ export function isValueField(path: Path): boolean {
 }
 
 /**
- * Whether the row is a record whose value cannot be decoded, and so may have fields that a query cannot see. It is false for tombstones, numbers and plain
- * text. The document must have been read with `rowParts.fields`. If it has no fields, this function decodes `stored` again to find out why.
+ * Whether the row is a record whose value cannot be decoded, and so may have fields that a query cannot see. The caller must have asked for the value's fields
+ * (`rowParts.fields`) when it read the document.
+ *
+ * A document without fields may also come from a tombstone, a number or plain text, for which the result is false. To tell these cases apart, this function
+ * decodes `stored` again.
  */
 export function isUndecoded(format: Format, { bytes, start }: Document, stored: { copy(): Bytes }): boolean {
   // Only the format of a table of records has `rawOf`.

@@ -75,8 +75,8 @@ async function getSchema(servers: RegistryServers, path: string): Promise<Respon
   const response = await servers.get(path);
   const barePath = withoutQuery(path);
   if (barePath === path) return response;
-  // After a 403, ask by the id alone only if the registry has a single context (a namespace of ids). The subject may well have the id, and with several
-  // contexts the id alone could name a different schema.
+  // The first request named both the schema id and the subject. After a 403, it is unknown whether the subject has that id. Retry without the subject only if
+  // the registry has a single context (a namespace of ids). With several contexts, the id alone could name a different schema.
   const isUnambiguous = isNothing(response) || (response.status === 403 && (await hasOneContext(servers)));
   return isUnambiguous ? servers.get(barePath) : response;
 }

@@ -12,7 +12,10 @@ export function shownPath(path: string): string {
   return path.replace(apicurioApi, 'apis/registry/v2/');
 }
 
-/** Returns the path of a schema. Each context of a registry has its own ids, so the path includes the subject, which tells the context. */
+/**
+ * Returns a schema's URL path in the registry's API. A registry may have several contexts (namespaces of ids), so the path includes the subject, which selects
+ * the context.
+ */
 export function pathOf({ id, guid, apicurio }: SchemaName, subject: string): string {
   if (apicurio !== undefined) return `${apicurioApi}ids/${apicurio}s/${id}`;
   return id === undefined ? `schemas/guids/${guid}` : `schemas/ids/${id}?subject=${encodeURIComponent(subject)}`;
@@ -33,7 +36,10 @@ export function versionOf(subject: string, version: number): string {
   return `subjects/${encodeURIComponent(subject)}/versions/${version}?deleted=true`;
 }
 
-/** Removes the query from a path. For an id, the result is its path in the default context, or in the context that the registry's URL names. */
+/**
+ * Removes the query string from a URL path of the registry. Without `?subject=`, the registry cannot tell to which context (namespace of ids) a schema id
+ * belongs. It then uses the context in the registry's URL, or else the default one.
+ */
 export function withoutQuery(path: string): string {
   return path.replace(/\?.*/, '');
 }

@@ -14,7 +14,10 @@ const version = 2;
  */
 const ambiguityPath = 'contexts';
 
-/** A cache of schemas on disk, with one JSON file for each path. It is the fallback for when the registry does not return a schema. */
+/**
+ * A cache of schemas on disk, for when the registry does not return a schema. Each schema is a JSON file, which is found by the schema's URL path in the
+ * registry's API.
+ */
 export class SchemaFolder {
   readonly #folder: string;
   readonly #urls: readonly string[];
@@ -28,8 +31,8 @@ export class SchemaFolder {
   }
 
   /**
-   * Reads the saved schema for a path. Never rejects. With `byIdAlone`, it falls back to a file that was saved under the id without a subject, as in
-   * format version 1. It skips that fallback if the registry is known to use one id for several schemas.
+   * Reads the saved schema for a URL path of the registry. Never rejects. With `byIdAlone`, it falls back to a file that was saved under the id without a
+   * subject, as in format version 1. It skips that fallback if the registry is known to use one id for several schemas.
    */
   async read(path: string, { byIdAlone }: { readonly byIdAlone: boolean }): Promise<Bundle | undefined> {
     await this.#lastWrite;
@@ -66,7 +69,10 @@ export class SchemaFolder {
     return isUsable ? (bundle as unknown as Bundle) : undefined;
   }
 
-  /** Reads the file for a path. A file's name depends on the first registry URL at the time of writing, so the name for every URL is tried. */
+  /**
+   * Reads the file that was saved for a URL path of the registry. Several registry URLs may be configured, and a file's name is derived from the first. Their
+   * order may have changed since the file was saved, so each URL is tried.
+   */
   async #readFile(path: string): Promise<Record<string, unknown> | undefined> {
     for (const url of this.#urls) {
       try {
@@ -85,7 +91,7 @@ export class SchemaFolder {
     await move(`${file}.new`, file);
   }
 
-  /** Returns the file for a path. The name depends on the URL too, because each registry has its own ids. */
+  /** Returns the name of the file for a URL path of the registry. The name also depends on the registry's own URL, because each registry has its own ids. */
   #fileOf(url: string, path: string): string {
     const digest = createHash('sha256').update(`${url}/${path}`).digest('hex');
     return join(this.#folder, `${digest.slice(0, 32)}.json`);

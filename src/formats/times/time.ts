@@ -15,8 +15,8 @@ export interface Time {
 }
 
 /**
- * Lists the forms of time. In the JSON of the view `queried`, the text of a time begins with a control byte, which is the index of its form in this
- * list plus 1. Valid JSON has no such byte, so no stored text can pass for a time.
+ * Lists the forms of time. In the internal JSON that queries read, a time is a string that begins with a control byte. That byte is the index of the time's
+ * form in this list, plus 1. Valid JSON has no such byte, so no stored text can pass for a time.
  */
 export const timeForms: readonly TimeForm[] = ['date', 'local', 'zoned', 'clock', 'zonedClock'];
 
@@ -140,18 +140,25 @@ export function withoutTimeMarks(json: string): string {
   return json.replace(/[\x01-\x05]/g, '');
 }
 
-/** Converts the JSON of a time that is stored as text to the given view. Any other value stays as it is. */
+/**
+ * Converts a time that is stored as a JSON string to the form that `view` selects: for responses, for comparing keys, or for queries. Any other value stays as
+ * it is.
+ */
 export function timeTextJson(json: string, view: View): string {
   const time = view === 'shown' ? undefined : timeIn(json);
   if (time === undefined) return json;
-  // In keys, treat a time without a zone as UTC. A look-up adds a zone to its time, and must still match a stored key that has none.
+  // The form `comparable` is used to compare keys. There, treat a time without a zone as UTC. The key in a client's request gets a zone when it is encoded, and
+  // must still match a stored key that has none.
   const form = view === 'comparable' && time.form === 'local' ? 'zoned' : time.form;
   return comparableTimeJson({ form, nanos: time.nanos }, view as Exclude<View, 'shown'>);
 }
 
 /**
- * Rewrites a time in a key as Debezium writes it, for a field that stores times as text with a zone. If `manner` is `loose`, a time that is already in RFC
- * 3339 stays unchanged. `manner` is undefined for a value, which is never changed.
+ * Rewrites a time in a key as UTC text with microseconds, such as `"2024-01-31T10:00:00.000000Z"`, because Debezium writes keys that way. Use it for fields
+ * that store times as text with a zone.
+ *
+ * `manner` says how much to normalize. `strict` rewrites every time, and `loose` keeps a time that is already in RFC 3339. Callers pass undefined when they
+ * encode a record's value instead of its key, and the JSON then stays unchanged.
  */
 export function zonedKeyJson(json: string, manner: KeyManner | undefined): string {
   if (manner === undefined || (manner === 'loose' && /^"[\d-]+T[\d:]{8}(\.\d+)?(Z|[+-]\d\d:\d\d)"$/.test(json)))

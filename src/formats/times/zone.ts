@@ -58,8 +58,8 @@ export class Zone {
   }
 
   /**
-   * Converts a local time to UTC. If a clock change skips that time, it returns the time of the change. If a change repeats that time, it returns the
-   * moment from which the clocks never again show an earlier time.
+   * Converts a local time to UTC. If a clock change skips that local time, it returns the moment of the change. If the clocks are set back and show that time
+   * twice, it returns the second occurrence. The exception is the exact time to which the clocks are set back, which gives the first occurrence.
    */
   momentOf(localMs: number): number {
     const [changeMs] = this.changesIn(localMs - dayMs, localMs + dayMs);

@@ -74,7 +74,7 @@ export class Brokers {
   readonly #connections = new Map<string, Promise<BrokerConnection>>();
   readonly #topics = new Map<string, KnownTopic>();
   readonly #metadataRequests = new Map<string, Promise<TopicMetadata>>();
-  /** Brokers that did not answer, by address, with the time until which they are asked last. */
+  /** Maps the address of a broker that failed to answer to a time on the monotonic clock. Until that time, all other brokers are tried before this one. */
   readonly #avoided = new Map<string, number>();
   readonly #stopRenewing: (() => void) | undefined;
   /** For each address at which the login works, the number of the latest attempt that succeeded. */
@@ -362,7 +362,8 @@ export class Brokers {
       if (this.#connections.get(key) === opening) this.#connections.delete(key);
       // Log a refused login here, because callers log only the first cause of an outage, which is often a closed connection.
       const isRefused = error instanceof WireClientError && error.kind === 'login-refused';
-      // An attempt with an old password may be refused after a later attempt with the new one has worked. That is no fault.
+      // Report the refusal only if this attempt began after the last successful login at this address. An earlier attempt may have used a password that has
+      // been replaced since.
       if (isRefused && attempt > (this.#loggedIn.get(name) ?? attempt)) {
         this.#loggedIn.delete(name);
         this.#logger.error(

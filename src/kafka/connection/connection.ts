@@ -300,7 +300,8 @@ export class BrokerConnection {
     if (errorCode === kafkaErrors.UNSUPPORTED_SASL_MECHANISM.code) {
       throw new WireClientError('login-refused', `the broker supports ${mechanisms.join(', ')}, not ${name}`);
     }
-    // This error means that the broker requires no login, so go on without one. The credentials from `login` were for an earlier broker at this address.
+    // ILLEGAL_SASL_STATE means that this broker requires no login. If the credentials came from the `login` callback, continue without logging in. That
+    // callback may return credentials that are left over from an earlier run of the embedded broker.
     if (login !== undefined && errorCode === kafkaErrors.ILLEGAL_SASL_STATE.code) return;
     throwIfLoginFailed(errorCode, null);
     const send = async (message: Buffer): Promise<Buffer> => {

@@ -8,8 +8,8 @@ interface Range {
 }
 
 /**
- * The most batches of a partition that may be applied before the reader has fetched them. At this limit the reader is probably stuck, so further batches
- * are applied only after they have been fetched.
+ * A node applies its own writes as soon as Kafka acknowledges them, and remembers each batch's offset range until the reader has fetched that batch. This is
+ * the most ranges that it remembers for one partition. At this limit the reader is probably stuck, so further batches are applied only once they are fetched.
  */
 const rangesMax = 1_000;
 

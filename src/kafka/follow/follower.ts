@@ -14,8 +14,8 @@ export interface FollowerOptions extends TopicFinderOptions {
   /** Whether to create the topic again if somebody deletes it. Set this for a topic whose records can be lost without harm. */
   readonly recreates?: boolean;
   /**
-   * Says whether the follower accepts a topic from which Kafka deletes old records. Without this option, it accepts only a compacted topic or a journal.
-   * If the option is absent and a compacted topic loses its oldest records anyway, the follower reads the topic again from its beginning.
+   * Says whether the follower accepts a topic from which Kafka deletes old records. If this option is absent, the follower accepts only a compacted topic or a
+   * journal, and rebuilds its memory if a compacted topic loses its oldest records anyway.
    */
   readonly retention?: RetentionRule;
   /** Called if the topic is unusable from the start. Without this callback, the follower waits until somebody fixes the topic. */
@@ -29,7 +29,10 @@ export interface PartitionStatus {
   /** Where the partition ended when Kafka was last asked. */
   readonly end: number;
   readonly lag: number;
-  /** How many offsets after the end an open transaction hides. It is absent if none are hidden. */
+  /**
+   * The number of offsets that cannot be read yet because a transaction is still open. They lie between `end` and the high watermark. It is absent if no
+   * transaction has been open for long.
+   */
   readonly blocked?: number;
 }
 

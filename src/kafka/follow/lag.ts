@@ -36,7 +36,10 @@ export class Lag {
     ahead.gapMs = (2 * (atMs - ahead.sightings[0]!.atMs)) / sightingsMax;
   }
 
-  /** Forgets the ends of `partition` that `position` has reached. */
+  /**
+   * Records that the node has read `partition` up to `position`. The lag is the age of the oldest reported end offset that the node has not reached, so this
+   * method drops the end offsets that it has now reached.
+   */
   advance(partition: number, position: number): void {
     const ahead = this.#ahead[partition];
     if (ahead === undefined) return;

@@ -59,9 +59,11 @@ export class Landmarks {
 }
 
 /**
- * Checks whether the topic is still the one in which the landmarks in `text` were read. Returns `other` if the topic has a different
- * record at a landmark's offset. Otherwise, it returns `same` if a trusted landmark still exists. Returns `unknown` if Kafka has removed
- * all of those, or does not answer.
+ * Checks whether the topic is still the one from which a snapshot was made. `text` has the snapshot's landmarks. Returns `other` if the topic has a different
+ * record at a landmark's offset.
+ *
+ * Otherwise, it returns `same` if a *trusted* landmark still exists. A landmark is trusted if it is known to come from the same topic as the snapshot's rows,
+ * and not from a recreated one. Returns `unknown` if Kafka has removed all trusted landmarks, or does not answer.
  */
 export async function recognize(
   text: string | undefined,

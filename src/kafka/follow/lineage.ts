@@ -28,7 +28,7 @@ export interface ResumePoint {
   readonly from: readonly Required<ReadFrom>[];
   /** When memory last held all records of the topic, in milliseconds since the epoch. */
   readonly caughtUpAtMs: number;
-  /** The `landmarksText` that was saved with these positions. */
+  /** The serialized landmarks from the snapshot, if it has any. */
   readonly landmarks?: string | undefined;
 }
 
@@ -162,7 +162,10 @@ export class Lineage {
     return this.#lag.ms(this.#clock.monotonicMs());
   }
 
-  /** When memory last held all records of the topic, in milliseconds since the epoch. It is the current time minus the time that has elapsed since. */
+  /**
+   * When memory last held all records of the topic, in milliseconds since the epoch. If the wall clock has been set back since then, the result moves back with
+   * it, so that memory never seems more recent than it is.
+   */
   get caughtUpAtMs(): number {
     const caughtUp = this.#caughtUp;
     const isLater = caughtUp !== undefined && caughtUp.monotonicMs >= this.#openedAt.monotonicMs;
@@ -178,7 +181,8 @@ export class Lineage {
 
   /** Moves the partition's position forward to `position`. Returns false if it was there or further already. */
   advance(partition: number, position: number, leaderEpoch: number): boolean {
-    // Update the leader epoch even if the position does not move. This node's own writes are applied without an epoch, which arrives when they are fetched.
+    // Update the leader epoch even if the position does not move. The node applies its own writes as soon as Kafka acknowledges them, without knowing their
+    // leader epoch. It learns the epoch only later, when it fetches the same records.
     this.#leaderEpochs[partition] = Math.max(leaderEpoch, this.#leaderEpochs[partition] ?? -1);
     if (position <= (this.#positions[partition] ?? 0)) return false;
     this.#positions[partition] = position;
@@ -194,8 +198,8 @@ export class Lineage {
       this.#lag.advance(partition, this.#positions[partition] ?? 0);
     }
     if (this.#catchUp.done && this.#lag.ms(at.monotonicMs) === 0) {
-      // The node has reached the ends that earlier checks reported. If it has also reached `ends`, memory was complete at the time of this check. Otherwise,
-      // it was complete at the time of the previous check.
+      // Find the latest time at which the node is known to have had every record of the topic. That is `at` if the node has reached the `ends` that Kafka has
+      // just reported. Otherwise it is the time of the previous report, whose ends the node has reached.
       const isAtEnd = ends.every(({ partition, end }) => end <= (this.#positions[partition] ?? 0));
       const completeAt = isAtEnd ? at : this.#sightedAt;
       if (completeAt !== undefined) this.#caughtUp = { ...completeAt, positions: [...this.#positions] };
@@ -203,7 +207,10 @@ export class Lineage {
     this.#sightedAt = at;
   }
 
-  /** Whether memory was last known to be complete more than `retentionFloorMs` ago. The node must then check whether it has missed tombstones. */
+  /**
+   * Whether more than `retentionFloorMs` has passed since the node was last known to have every record of the topic. The node must then check whether it has
+   * missed tombstones.
+   */
   get isOutOfTouch(): boolean {
     return this.#caughtUp !== undefined && this.#msSince(this.#caughtUp) > retentionFloorMs;
   }

@@ -9,7 +9,7 @@ export interface OpenTransactionsOptions {
 }
 
 interface Blocked {
-  /** The last stable offset, at which the transaction begins. */
+  /** The offset at which readers of the partition are stuck: the first offset of its oldest open transaction. Kafka calls it the last stable offset. */
   readonly end: number;
   /** How many offsets the transaction hides. */
   readonly offsets: number;

@@ -9,7 +9,10 @@ export interface Retention {
 /** Whether a table may use a topic from which Kafka deletes old records. */
 export interface RetentionRule {
   readonly isAllowed: boolean;
-  /** The setting by which a user can allow such a topic. It is absent if there is no such setting. */
+  /**
+   * The name of the setting by which a user can allow a topic whose retention deletes old records. Error messages suggest it. It is absent if there is no such
+   * setting.
+   */
   readonly option?: string;
 }
 

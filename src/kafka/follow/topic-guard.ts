@@ -178,7 +178,8 @@ export function inspectTopic(
   }
   const reason = unfit(description, needs);
   if (reason !== undefined) return { kind: 'refuse', reason };
-  // If the topic has the same id, fewer partitions only mean that the broker has not heard of the new ones yet.
+  // A topic never loses partitions, so fewer partitions mean that it was recreated. Use this test only if Kafka reports no topic id. A changed id was already
+  // detected above, and with an unchanged id, the broker has merely not heard of new partitions yet.
   if (description.partitions < positions.length && topicId === undefined) {
     return rebuild(`${name} was recreated: it has ${description.partitions} partitions and had ${positions.length}`);
   }

@@ -29,8 +29,8 @@ export class BufferPool {
   }
 
   /**
-   * Returns a pooled buffer of length `bytes` if one is idle. Otherwise, it allocates one of length `newBytes`, which may be
-   * less. The content is arbitrary.
+   * Returns a buffer with arbitrary content. If the pool has an idle buffer for `bytes`, the result has that length. Otherwise, it allocates a buffer of length
+   * `newBytes`. A caller that can grow its buffer later may pass a smaller `newBytes`, to avoid allocating all the memory in advance.
    */
   take(bytes: number, newBytes = bytes): Buffer {
     const size = sizeFor(bytes);

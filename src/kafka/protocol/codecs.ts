@@ -198,7 +198,9 @@ const zstdDecoder = new ZSTDDecoder();
 async function decompressZstd(compressed: Buffer, maxBytes: number): Promise<Buffer> {
   const possibleBytes = possibleZstdBytes(compressed, maxBytes);
   if (possibleBytes === 0) return Buffer.alloc(0);
-  // Allow one block more than `maxBytes`. The decoder gives no reason for a failure, and the extra room tells a damaged frame from one that is too large.
+  // The decoder gives no reason for a failure. So a failure counts as "too large" if `possibleBytes` exceeds the room, and otherwise as damage. `possibleBytes`
+  // counts a partly filled block as full, so allow one block more than `maxBytes`. Otherwise, a damaged frame just below the limit would be reported as too
+  // large.
   const roomBytes = Math.min(possibleBytes, maxBytes + zstdMaxBlockBytes);
   if (compressed.length + roomBytes > zstdMemoryBytes) throw tooLarge('zstd', zstdMemoryBytes);
 

@@ -9,8 +9,8 @@ export interface FingerprintedRecord {
 }
 
 /**
- * Returns a fingerprint that distinguishes a record from a different record at the same offset, as in a recreated topic. Compaction does not change
- * the fingerprint. A copy of the record that another producer wrote has a different one.
+ * Returns a fingerprint that distinguishes a record from a different record at the same offset, as in a recreated topic. Compaction does not change the
+ * fingerprint. If another producer writes the same key, value and timestamp again, the new record gets a different fingerprint.
  */
 export function fingerprintOf({ key, value, timestampMs, producerId }: FingerprintedRecord): string {
   const sumOf = (bytes: Buffer | null): string => (bytes === null ? '-' : crc32c(bytes).toString(16));

@@ -45,7 +45,7 @@ export async function unpack(codec: Codec, packed: Buffer, bytesMax: number): Pr
 
 /** Decompresses records in the worker thread. Rejects if the thread fails, in which case the next call starts a new one. */
 async function unpackInThread(request: PackedRecords): Promise<UnpackedRecords> {
-  // The thread gets an empty `execArgv`, because it needs neither the loader nor the debugger of this process.
+  // Start the thread if it is not running. Give it an empty `execArgv`, because it needs neither the loader nor the debugger of this process.
   const hasEnded = thread === undefined || thread.threadId < 0;
   if (hasEnded) thread = new Worker(packageFile('dist/kafka/protocol/unpacking-thread.js'), { execArgv: [] });
   const worker = thread!;

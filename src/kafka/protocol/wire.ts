@@ -310,7 +310,10 @@ export class WireWriter {
     this.#buffer.write(value, at, byteLength, 'utf8');
   }
 
-  /** Overwrites the int32 at byte `at`. It must have been written before the first call of `sharedBytes`. */
+  /**
+   * Overwrites an int32 that was written earlier at byte `at`, such as a length prefix. This works only in the first piece of the output, which ends where
+   * `sharedBytes` first added a buffer without copying it.
+   */
   int32At(at: number, value: number): void {
     (this.#parts[0] ?? this.#buffer).writeInt32BE(value, at);
   }

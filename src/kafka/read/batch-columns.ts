@@ -261,7 +261,10 @@ export class BatchColumns {
   }
 }
 
-/** Parses a record's headers. The last value of a repeated name counts, as in Kafka's `lastHeader`. If that value is null, only `list` has the header. */
+/**
+ * Parses a record's headers into a map from name to value. For a repeated name, the last value counts, as in Kafka's `lastHeader`. If that value is null, the
+ * map omits the name. If any name is repeated or any value is null, the map gets a property `list` with all headers in their order.
+ */
 function headersAt(reader: WireReader): RecordHeaders | undefined {
   const count = reader.varint();
   if (count < 0) throw new WireError(`a record has ${count} headers`);

@@ -81,8 +81,8 @@ const throttleMsMax = 30_000;
 /** The least time between empty Fetches, in case a broker answers immediately instead of waiting for records. */
 const idlePauseMs = 50;
 /**
- * The pause after a response that holds only batches that this process wrote. It lets more of them collect, because one Fetch for each batch
- * would double the cost of a write.
+ * How long to pause after a Fetch that returned only batches that this process wrote. Such batches are normally applied as soon as Kafka acknowledges them, so
+ * fetching them is not urgent. The pause lets one Fetch return many of them. One Fetch for each batch would double the cost of a write.
  */
 const ownPauseMs = 5;
 /** An outage is logged only after this many attempts in a row have failed to reach the partition's leader, because leader changes are routine. */
@@ -121,7 +121,10 @@ const leaderErrors = new Set<number>([
 export class FetchLoop {
   readonly #context: FetchContext;
   readonly #nodeId: number;
-  /** The cursors, in the order of the next request. Partitions that had records move to the end, so that no large batch waits for ever. */
+  /**
+   * The partitions' cursors, in the order in which the next Fetch lists them. A broker returns a batch that exceeds the size limits only for the first
+   * partition that has records. So partitions that got records move to the end, and every partition gets its turn at the front.
+   */
   #cursors: readonly PartitionCursor[];
   readonly #backoff = new Backoff(250, 2_000);
   readonly #session = new FetchSession();
@@ -137,7 +140,10 @@ export class FetchLoop {
   #wake: AbortController | undefined;
   #wakes = 0;
   #isOver = false;
-  /** Whether the latest Fetch failed. It keeps the loop from reporting a recovery while it is only delivering records from an earlier Fetch. */
+  /**
+   * Whether the latest Fetch failed. Delivering records to the handler normally reports that an outage is over. That report is suppressed while this flag is
+   * set, because the records then come from a Fetch before the failure.
+   */
   #isFailing = false;
   /** No request is sent before this time, by the monotonic clock. */
   #notBeforeMs = Number.NEGATIVE_INFINITY;
@@ -244,7 +250,10 @@ export class FetchLoop {
     seekLeaders();
   }
 
-  /** Whether the partition is to be fetched from this broker, or this loop still holds it. */
+  /**
+   * Whether this loop is responsible for the partition. That is so if the partition is to be fetched from this loop's broker. It stays so after the partition
+   * has moved to another broker, until this loop has finished fetching and delivering its records.
+   */
   #concerns(cursor: PartitionCursor): boolean {
     return cursor.source === this.#nodeId || cursor.holder === this;
   }
@@ -425,8 +434,8 @@ export class FetchLoop {
 
   #redirected({ cursor, leaderEpoch }: Asked, follower: number): void {
     this.#recovered(cursor);
-    // Ignore the redirect if there was an election since the request. The new leader must first confirm that it has the records that were read
-    // so far, and then names a follower itself.
+    // The broker has told the reader to fetch from a follower. Ignore that if a leader was elected since the request was sent. The reader must first ask the
+    // new leader whether the log was truncated (KIP-320). The new leader will then name a follower itself.
     const isCurrent = cursor.leader === this.#nodeId && cursor.leaderEpoch === leaderEpoch;
     if (isCurrent && follower !== this.#nodeId) this.#context.near.follow(cursor, follower);
   }
@@ -445,7 +454,8 @@ export class FetchLoop {
     let found = fetchedBatches(bytes, fromOffset);
     const brings = found.count > 0 || found.fault !== undefined;
     if (!brings && bytes.length > 0 && (isFirst || !found.isCut)) {
-      // Report an unreadable batch. A broker must not send only batches that were read already, and must give the first partition a whole batch (KIP-74).
+      // The response has bytes, but no usable batch, so the broker has broken the protocol. Either all its batches lie before the requested offset, or it has
+      // cut off the batch of the first partition, which must come whole (KIP-74). Report the batch at this offset as unreadable.
       const detail = found.isCut ? 'the broker sent only a part of it' : 'the broker sent only records before it';
       found = { ...found, fault: { reason: 'format', offset: fromOffset, detail } };
     }

@@ -26,15 +26,18 @@ export interface GapOptions {
   /** Sends a Fetch of uncommitted records at the range's offset. Returns the offset at which its first batch begins, if it brings one. */
   readonly nextBatchOffset: () => Promise<number | undefined>;
   /**
-   * Whether Fetches of the range have been empty for a long time. Only then can the range count as a gap in a topic that is neither compacted nor tiered.
-   * Such a topic may have been compacted in the past.
+   * Whether Fetches of the offset range have returned nothing for a long time. A topic that is neither compacted nor tiered should have no gaps, but it may
+   * have old ones if it was compacted in the past. In such a topic, `isGap` accepts a gap only after this wait.
    */
   readonly hasWaited?: boolean;
 }
 
 /**
- * Whether the range is a real gap that the reader may skip, and not records that Kafka has yet to send. Providers store old records in different ways, so
- * this checks three signs that records exist: the topic's settings, the first offset on the broker's own disk, and the offset of the newest record.
+ * Whether an offset range for which a Fetch returned nothing really has no records, so that the reader may skip it. With tiered storage, a Fetch can also be
+ * empty because the records are still in the remote store. So the range does not count as a gap if any of these holds:
+ * - The topic is not compacted, so nothing should have removed records. `hasWaited` overrides this if the topic is not tiered either.
+ * - The range begins before the first offset on the broker's own disk, so its records may be in the remote store.
+ * - The partition's newest record lies in the range.
  */
 export async function isGap(
   brokers: Brokers,
@@ -52,8 +55,8 @@ export async function isGap(
   if (offset < (await offsetOf('earliestLocal'))) return false;
   const newest = await offsetOf('newest');
   if (newest < end) return newest < offset;
-  // The newest record lies after the range, because it has just arrived or is in an open transaction. So a Fetch must return a batch. The range is a gap if
-  // that batch begins at or after the range's end.
+  // The partition has a record at or after `end`, which has just arrived or is in an open transaction. A Fetch of uncommitted records from `offset` should
+  // therefore return some batch. If that batch begins at or after `end`, the offsets from `offset` up to `end` hold no records.
   return ((await nextBatchOffset()) ?? offset) >= end;
 }
 

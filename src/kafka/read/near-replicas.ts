@@ -10,7 +10,10 @@ export interface NearReplicasOptions {
   readonly brokers: Brokers;
   readonly topic: string;
   readonly rack: string | undefined;
-  /** The `Purpose` that labels the reader's connections. The labels of connections that check followers begin with it, so that both kinds close together. */
+  /**
+   * The label (`Purpose`) of the reader's connections to brokers. This class labels its own connections by appending " checks". `Brokers.end` closes
+   * connections by the prefix of their label, so closing the reader's connections closes these too.
+   */
   readonly connection: `fetch ${string}`;
   readonly cursors: readonly PartitionCursor[];
   /** Called when a partition has to be fetched from another broker. */
@@ -21,7 +24,10 @@ export interface NearReplicasOptions {
   readonly signal: AbortSignal;
 }
 
-/** The offset that a healthy follower must reach by the next check: the partition's `end` at its leader. `position` is where the reader was at that time. */
+/**
+ * A target that a follower replica must reach by the next health check. `end` is the partition's end as its leader reported it. `position` is how far the
+ * partition had been read when that report arrived.
+ */
 interface Mark {
   readonly cursor: PartitionCursor;
   readonly leaderEpoch: number;
@@ -100,7 +106,10 @@ export class NearReplicas {
     moved();
   }
 
-  /** Checks the followers until the reader ends. Never rejects. */
+  /**
+   * Checks every second that the follower replicas from which partitions are read keep up with their leaders, and whether failed ones have recovered. Runs
+   * until `signal` is aborted. Never rejects.
+   */
   async run(): Promise<void> {
     const { clock, signal, rack } = this.#options;
     const cancelAdvice = rack ? clock.after(adviseAfterMs, () => void this.#advise(rack)) : undefined;
@@ -132,7 +141,8 @@ export class NearReplicas {
     if (leaderEpoch !== cursor.leaderEpoch) return undefined;
     if (cursor.follower !== undefined && cursor.position < end) return cursor.follower;
     const failure = this.#failures.get(cursor);
-    // Do not retry a failed follower while the next batch is unreadable at the leader too. The reader would only alternate between the two brokers.
+    // Do not go back to a failed follower while the leader returns an unreadable batch for this partition. The follower probably has the same batch, so the
+    // reader would only alternate between the two brokers.
     if (failure === undefined || cursor.unreadable !== undefined) return undefined;
     return failure.retryAtMs <= this.#options.clock.monotonicMs() ? failure.nodeId : undefined;
   }
@@ -152,13 +162,17 @@ export class NearReplicas {
     logger.info(`reading topic "${topic}" from the nearest replicas again`);
   }
 
-  /** Collects the offsets that followers must reach by the next check. It asks the leaders for the end of each partition with a healthy or failed follower. */
+  /**
+   * Asks the leaders for the partitions' current ends. The next health check tests whether the follower replicas have reached those offsets. It covers only the
+   * partitions that are read from a follower, or whose follower has failed.
+   */
   async #mark(): Promise<Mark[]> {
     const { cursors, clock, seekLeaders } = this.#options;
     const watched = cursors.filter((cursor) => cursor.follower !== undefined || this.#failures.has(cursor));
     const asked = [...byBroker(watched, ({ leader }) => leader)].map(async ([leader, led]) => {
       const marks = await withDeadline(this.#marksAt(leader, led), answerWithinMs, clock).catch(() => undefined);
-      // A leader that did not answer may have been replaced. Look up the leaders again, because a disconnected follower would not report the election.
+      // If the leader did not return an end for each of its partitions, it may have been replaced, so look up the leaders again. The node would not notice an
+      // election otherwise: it fetches from a follower, which may be cut off from the cluster and know nothing of the election.
       if (marks?.length !== led.length) seekLeaders();
       return marks ?? [];
     });
@@ -190,8 +204,8 @@ export class NearReplicas {
       if (answered === undefined) throw new Error(`it did not answer within ${answerWithinMs} ms`);
       faults = answered;
     } catch (error) {
-      // The check got no result. Count that as the follower's fault only for partitions in which the reader has made no progress. Do not count it at all while
-      // Kafka throttles reads, because reading from the leader would be just as slow.
+      // The request for the follower's high watermark failed or timed out. Ignore that while Kafka throttles reads, because reading from the leader would be
+      // just as slow. Otherwise, blame the follower only for the partitions in which reading has made no progress.
       if (this.#options.brokers.throttles.current(['reads']) !== undefined) return;
       const stalled = marks.filter(({ cursor, position }) => cursor.position === position);
       faults = new Map(stalled.map((mark) => [mark, (error as Error).message]));
@@ -225,7 +239,8 @@ export class NearReplicas {
     const faults = new Map<Mark, string | undefined>();
     for (const mark of marks) {
       const answer = answers.get(mark.cursor.partition);
-      // An election is no fault of the follower.
+      // Leave the partition unjudged if the response omits it, as a throttled response does, or if FENCED_LEADER_EPOCH shows that a new leader was elected.
+      // Neither is a reason to stop reading from this follower.
       if (answer === undefined || answer.errorCode === kafkaErrors.FENCED_LEADER_EPOCH.code) continue;
       faults.set(mark, faultOf(answer, mark.end));
     }

@@ -11,7 +11,7 @@ export class PartitionCursor {
    * written while reading went on.
    */
   knownTo: number;
-  /** The leader epoch of the last record below `knownTo`, or -1 if it is unknown. */
+  /** The leader epoch of the newest record that has been read, or -1 if it is unknown. After an election, it is used to detect that the log was truncated. */
   readEpoch: number;
   /** The next offset to fetch. It is ahead of the position while an answer is being delivered. */
   fetchOffset: number;

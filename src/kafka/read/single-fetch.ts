@@ -58,7 +58,10 @@ export function endOf(
   return isolation === 'read_committed' && lastStableOffset >= 0 ? lastStableOffset : highWatermark;
 }
 
-/** Sends one Fetch and returns its batches. The result may be empty although records exist. `nextBatches` can tell the two cases apart. */
+/**
+ * Sends one Fetch and returns its batches. An empty result may mean that there are no records, or that the broker has not sent them yet, as happens with tiered
+ * storage. Use `nextBatches` if the difference matters.
+ */
 export async function batchesAt(
   brokers: Brokers,
   { topic, partition, offset }: Place,
@@ -118,8 +121,9 @@ export async function nextBatchOffset(brokers: Brokers, place: Place): Promise<n
 }
 
 /**
- * Fetches the batches from the offset on, and retries for a while if Kafka withholds them. If the result has no batches, the partition really has
- * none between the offset and the result's `end`. Returns undefined if the offset is outside the partition.
+ * Fetches the batches from the offset on. With tiered storage, a Fetch may be empty although records exist. This function then retries for a while, and finally
+ * rejects with `log_unavailable`. So a result without batches means that the partition really has none between the offset and the result's `end`. Returns
+ * undefined if the offset is outside the partition.
  */
 export async function nextBatches(
   brokers: Brokers,
@@ -183,7 +187,10 @@ export async function fingerprintAt(brokers: Brokers, place: Place): Promise<str
   return fingerprint;
 }
 
-/** Returns the headers of one record, with repeated names and nulls. Returns undefined if the offset has no record, or one with another key. */
+/**
+ * Returns all headers of one record, in their order. Duplicate names and null values are preserved. Returns undefined if the offset has no record, or if `key`
+ * is given and the record has a different key.
+ */
 export async function headersAt(brokers: Brokers, place: Place, key?: Buffer): Promise<HeaderList | undefined> {
   const batch = await batchAt(brokers, place);
   if (batch === undefined) return undefined;

@@ -66,7 +66,8 @@ export class Stalls {
           logger.debug(`could not find out why partition ${cursor.partition} sends nothing: ${rootMessage(error)}`);
           return undefined;
         });
-        // Stop checking for now at the first partition that has no gap. In a long replay, many partitions get nothing only because others fill the responses.
+        // If no gap was found, leave the remaining partitions for the next round. Each check costs a request, and they probably have no gap either: in a long
+        // replay, many partitions get nothing only because other partitions fill the responses.
         if (end === undefined) break;
         await this.#options.delivery.skip(cursor, stall.offset, end);
       }

@@ -154,7 +154,10 @@ export class GroupCommit {
     this.#isPumping = false;
   }
 
-  /** Fills the batch from the head of the queue, and stops at a write that belongs to another composer. Returns the writes that added records to the batch. */
+  /**
+   * Fills the batch with writes from the head of the queue, and returns those that added records to it. Each kind of write has its own `Composer`, which turns
+   * such writes into records. One composer builds the whole batch, so filling stops at the first write of another kind.
+   */
   #fill(batch: Batch, composer: Composer): readonly QueuedWrite[] {
     const { queue } = this.#writes;
     const countMax = this.#splitSizes.shift() ?? Number.POSITIVE_INFINITY;
@@ -185,8 +188,8 @@ export class GroupCommit {
   }
 
   /**
-   * Keeps writes that cannot go into a batch yet from blocking the queue. It moves all writes that do not belong to `composer` to the front. If there are no
-   * such writes, it pauses briefly.
+   * Called when no write of one kind, identified by its `composer`, can go into a batch yet. Moves the writes of all other kinds to the front of the queue, so
+   * that they are not blocked. If there are none, it pauses briefly.
    */
   async #letOthersPass(composer: Composer): Promise<void> {
     const { queue } = this.#writes;

@@ -22,8 +22,9 @@ const leaseMs = 1_000;
 export const successorWaitMs = 2 * leaseMs;
 
 /**
- * Sends an owner's batches only while its lease is valid. Kafka's fencing is not enough: the coordinator eventually forgets a transactional id that only
- * writes plain batches. The next owner then gets another producer id, which does not fence the old owner. See docs/adr/0018-conditional-writes.md.
+ * Sends an owner's batches only while its lease is valid, because Kafka's fencing alone is not enough. An owner uses its transactional id only to take over,
+ * and then writes outside of transactions. The coordinator therefore sees the id as unused, and eventually forgets it. The next owner then gets a new producer
+ * id, which does not fence the old owner. See docs/adr/0018-conditional-writes.md.
  */
 export class Lease implements BatchSender {
   readonly #options: LeaseOptions;

@@ -47,8 +47,9 @@ const laneCount = 6;
  */
 const stuckLanesMax = 3;
 /**
- * Limits the requests in flight to a broker, so that batches collect into fewer, larger requests, which cost less for each record. A new batch waits while
- * this many are in flight. Only requests that are younger than `overdueMs`, and that the batch could have joined, count.
+ * A batch waits while this many recent Produce requests of its kind are in flight to the broker, each on its own connection (lane). Batches thus collect into
+ * fewer, larger requests, which cost less for each record. A request is recent for `overdueMs`. Its kind is its transactional id, its timeout, and whether its
+ * partitions are stuck waiting for replicas.
  */
 const promptLanesMax = 2;
 /** A request is overdue after this long, and later batches no longer wait for it. */
@@ -79,12 +80,13 @@ export function batchRoomBytes(brokers: Brokers, maxMessageBytes = Number.POSITI
 }
 
 /**
- * The connections, called lanes, on which all topics write to one broker. Batches that are ready at the same time share a Produce request. A broker
- * answers that request only when the replicas of all its partitions have the records, and later requests on the connection wait meanwhile. So each
- * lane carries one request at a time. Later batches overtake an overdue request on another lane. Partitions that are known to be stuck do not share a
- * request with healthy ones.
+ * Sends the batches of all topics to one broker, over several connections called lanes. Batches that are ready at the same time share a Produce request.
  *
- * A quota covers all connections to a broker. While one lane is throttled, all waiting parcels fail with `Throttled` without being sent.
+ * A broker answers a request only when the replicas of all its partitions have the records, and later requests on that connection wait meanwhile. So each lane
+ * carries one request at a time. If a request is slow, later batches use a free lane instead of waiting for it. A partition whose last batch timed out waiting
+ * for replicas does not share a request with healthy partitions.
+ *
+ * A quota covers all connections to a broker. While the broker throttles one lane, all queued batches fail with `Throttled` without being sent.
  */
 export class ProduceLanes {
   readonly #brokers: Brokers;

@@ -157,7 +157,10 @@ export class TransactionalWriter {
     await this.#send(writer, batch.slice(middle));
   }
 
-  /** Sends a batch, and waits out every throttle. Giving up would not help, because a new transaction would be throttled at the same place. */
+  /**
+   * Sends a batch. If Kafka throttles the client, it waits and tries again, without a time limit. Failing the transaction would not help: the next transaction
+   * would send the same records, and so exceed the quota again.
+   */
   async #sendWithinQuota(writer: PartitionWriter, batch: readonly EncodableRecord[]): Promise<SendOutcome> {
     const { clock } = this.#options;
     for (;;) {

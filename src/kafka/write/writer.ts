@@ -122,8 +122,8 @@ export class PartitionWriter implements PlainSender {
       for (;;) {
         const prepared = await withDeadline(preparing, checkQuotaEveryMs, clock);
         if (prepared !== undefined) return this.#produce(...prepared, batch);
-        // If Kafka throttles the client, stop waiting and report that the batch was not sent. Otherwise its writes could time out during this call, and the
-        // caller would have to report an unknown outcome.
+        // The batch is still waiting for a producer id or for the partition's leader. If Kafka is throttling the client, that wait may be long, so return
+        // `not-sent` now. If a write timed out while `send` was pending, the caller could not tell that it was never sent, and would report an unknown outcome.
         const throttled = throttles.current(['requests']);
         if (throttled !== undefined) return { kind: 'not-sent', error: throttled };
       }

@@ -5,7 +5,10 @@ import { highestLimits } from '../user-limits.ts';
 /** Matches the first UTF-8 character in a string of bytes, or the first byte if they are not valid UTF-8. */
 const firstCharacter = /^(?:[\xc2-\xdf][\x80-\xbf]|[\xe0-\xef][\x80-\xbf]{2}|[\xf0-\xf4][\x80-\xbf]{3}|.)/s;
 
-/** Returns the entry of a JWT, which has the rights of all lines that its claims match. */
+/**
+ * Returns the name, rights and limits of a client that has logged in with a JWT. `lines` are the access file's rules for JWTs. The client gets the rights of
+ * every rule that matches the JWT's claims.
+ */
 export function entryOfLogin(key: string, login: Login, lines: readonly JwtLine[]): Entry {
   const { issuer, claims } = login;
   const matching = lines.filter(({ condition }) => condition.issuer === issuer && matches(claims, condition));
@@ -28,7 +31,10 @@ export function entryOfLogin(key: string, login: Login, lines: readonly JwtLine[
   return { name: `${issuer}/${user}`, key, grants, limits: highestLimits(matching), login, lack };
 }
 
-/** Returns a warning for each issuer, table or view that the lines name and the configuration lacks. A broker has no `names` of tables. */
+/**
+ * Checks the access file's rules for JWTs (`lines`), and returns a warning for each issuer, table or view that they name but that is not configured. `names`
+ * lists the configured tables and views. The embedded broker omits `names`, and only the issuers are checked then.
+ */
 export function warningsOf(
   lines: readonly JwtLine[],
   issuers: readonly { readonly name: string }[],
@@ -65,6 +71,7 @@ function prefixPartOf(value: unknown, after: string): string | undefined {
   if (typeof text !== 'string' || text === '' || /\p{Cs}/u.test(text)) return undefined;
   const bytes = Buffer.from(text).toString('latin1');
   const [separator] = firstCharacter.exec(after)!;
-  // If the separator is a quote, as in a JSON key, also refuse a backslash. It could escape that quote, and the prefix would then match other users' keys.
+  // The claim's value goes into a key prefix, where the character `separator` marks its end. Refuse a value that contains the separator. If the separator is a
+  // quote, as in a JSON key, refuse a backslash too: it could escape the quote, and the prefix would then match other users' keys.
   return bytes.includes(separator) || (separator === '"' && bytes.includes('\\')) ? undefined : bytes + after;
 }

@@ -9,16 +9,16 @@ import { type IssuerSettings, maySupplyKeys } from './settings.ts';
 
 export type PublicKey = Readonly<JsonWebKey & { kid?: string }>;
 
-/** The keys are fetched this often. So a withdrawn key is accepted for at most this long, provided that the issuer is reachable. */
+/** An issuer's signing keys are fetched this often. So a withdrawn key is accepted for at most this long, provided that the issuer is reachable. */
 const refreshEveryMs = 5 * 60_000;
-/** Tokens with unknown keys cause at most one fetch in this time. */
+/** JWTs whose signing key is unknown cause at most one fetch of the issuer's keys in this time. */
 const cooldownMs = 5_000;
 const fetchTimeoutMs = 5_000;
 const responseBytesMax = 256 * 1024;
 
 /** The public keys of one issuer, from its file or by OIDC discovery. The known keys remain in use while the issuer is down. */
 export class IssuerKeys {
-  /** The keys, indexed by their JSON text. That text still identifies a key after the keys are reloaded. */
+  /** The issuer's signing keys, indexed by their JSON text. That text still identifies a key after the keys are reloaded. */
   all: ReadonlyMap<string, PublicKey> = new Map();
   /** Whether the last fetch has failed. The issuer may then have keys that `all` lacks. */
   hasFailed = false;
@@ -76,9 +76,11 @@ export class IssuerKeys {
   }
 
   /**
-   * Fetches the issuer's keys again, because no known key verifies a token. To limit such fetches, a cooldown follows each one. A call during the cooldown
-   * normally returns without fetching. But if `mayBeNew` is true and the last fetch succeeded, it waits for the cooldown to end, and then fetches. Never
-   * rejects.
+   * Fetches the issuer's signing keys again, after no known key has verified a JWT. Never rejects. Each such fetch starts a cooldown, during which calls
+   * normally return without fetching.
+   *
+   * Pass `mayBeNew` if the JWT may be signed with a newly published key: it was issued recently, and its key id is unknown. Such a call waits for the cooldown
+   * to end and then fetches, unless the last fetch failed.
    */
   async lookForNew(mayBeNew: boolean): Promise<void> {
     const cooling = this.#cooling.running;
@@ -101,7 +103,7 @@ export class IssuerKeys {
     });
   }
 
-  /** Returns the address of the keys. */
+  /** Fetches the issuer's OIDC discovery document, and returns the URL of its signing keys (JWKS). Also sets `tokenUrl`. */
   async #discover(): Promise<string> {
     const { url } = this.#settings;
     const found = JSON.parse(await this.#get(`${url.replace(/\/$/, '')}/.well-known/openid-configuration`));

@@ -10,13 +10,13 @@ import { expiredToken, type Issuer, invalidToken, jwtBytesMax, type Signed, veri
 
 /** A token or certificate that a client has presented. A connection keeps this object, so it also keeps the result of `verify`. */
 export interface Token {
-  /** The key of the token's entry in the access file, if it has one. */
+  /** The id by which the client is looked up in the access file: the token's hash, or the `certificateKey` of the certificate. */
   readonly key: string;
-  /** The user name that the client gave, if any. The token's entry must then have this name. A JWT is accepted with any name. */
+  /** The user name that the client gave, if any. It must match the name on the token's line in the access file. A JWT is accepted with any name. */
   readonly name?: string | undefined;
-  /** Holds the token itself, if it may be a JWT. */
+  /** The token's text, if it looks like a JWT. For any other token, only the hash is kept. */
   readonly jwt?: string;
-  /** The result of verifying the JWT, which only `Logins` uses. It keeps a connection or stream logged in even if the JWT is evicted from the cache. */
+  /** The result of verifying the JWT. It keeps a connection or stream logged in even if the JWT is evicted from the cache. Only `Logins` uses this field. */
   outcome?: Verified | BitacoraError | undefined;
 }
 
@@ -33,7 +33,8 @@ export interface LoginsOptions {
 interface Verified extends Signed {
   readonly bytes: number;
   /**
-   * Caches the `entry` with this JWT's rights, and the `lines` of the access file from which it was computed. It is computed again when those lines change.
+   * Caches the client's name and rights (`entry`), as computed from this JWT's claims and from the access file's rules for JWTs (`lines`). They are computed
+   * again when the rules change.
    */
   made?: { readonly lines: readonly JwtLine[]; readonly entry: Entry };
 }
@@ -52,7 +53,7 @@ export function tokenOf(secret: string | Buffer, name?: string): Token {
   return text.startsWith('e') && text.includes('.') ? { key, name, jwt: text, outcome: undefined } : { key, name };
 }
 
-/** Finds the entry of a token: its own line of the access file, or else the lines that match it as a JWT. */
+/** Finds a client's rights by its token. They come from the token's own line in the access file or, for a JWT, from all lines that match its claims. */
 export class Logins {
   readonly #options: LoginsOptions;
   #issuers: readonly Issuer[];
@@ -123,7 +124,10 @@ export class Logins {
     });
   }
 
-  /** Returns the token's entry, or undefined if the token is not valid. Rights can change, so call this for each request, even on an open connection. */
+  /**
+   * Returns the name and rights of the client that has this token, or undefined if the token is not valid. Rights can change, so call this for each request,
+   * even on an open connection.
+   */
   find(token: Token): Entry | undefined {
     const { list } = this.#options;
     const listed = list.find(token.key, token.name);

@@ -10,7 +10,9 @@ export interface OptionType<T> {
   readonly placeholder: string;
   /** Returns undefined if the text is not valid. */
   parse(text: string): T | undefined;
-  /** Says why an invalid text is ambiguous, and what to write instead. Returns undefined if the label says enough. */
+  /**
+   * Returns a specific error message for an invalid text, such as what to write instead. If it returns undefined, the error only describes the valid values.
+   */
   explain?(text: string): string | undefined;
   readonly isPath?: true;
   /** The words from which a value is chosen. */
@@ -27,9 +29,11 @@ export interface Option<T = unknown> {
    */
   readonly env?: string;
   /**
-   * Set this if other programs use a variable of the same name, and an earlier release of bitacora ignored it. An invalid value in the variable without the
-   * prefix `BITACORA_` then only causes a warning, and counts as unset. Do not set this for an option that guards access or data, because a typo would turn
-   * the guard off. It is safe if the option's type has `choices`, because a value that is one typo away from a choice is still an error.
+   * Set this if other programs use an environment variable of the same name, and an earlier release of bitacora ignored that variable. An invalid value then
+   * counts as unset, and only causes a warning. It is still an error if the variable has the prefix `BITACORA_`, or if the value is one typo away from one of
+   * the type's `choices`.
+   *
+   * For an option that guards access or data, set this only if its type has `choices`. Otherwise a typo would turn the guard off.
    */
   readonly hasCommonName?: true;
   /** The flag without its dashes, if it is not the option's name in kebab case. */
@@ -48,14 +52,14 @@ export interface Option<T = unknown> {
   readonly mayBeginWithDash?: true;
   /** The value comes from the variable, or from the file that NAME_FILE names. A flag is refused, because everybody on the machine can see it. */
   readonly secret?: true;
-  /** Errors do not show the value, because it may contain a password by mistake. They never show a `secret` either. */
+  /** Keeps the option's value out of error messages, because it may contain a password by mistake. Options that are marked `secret` are hidden anyway. */
   readonly hidden?: true;
   /** Set if the option names a file with settings for other options. It reads that file, or throws a `FatalError`. Flags and variables override the file. */
   readonly readSettings?: (path: string) => SettingsFile;
 }
 
 export interface SettingsFile {
-  /** The file's settings, by the variables of their options. */
+  /** The file's settings. Each is keyed by the name of the environment variable of the option that it sets. */
   readonly settings: ReadonlyMap<string, FileSetting>;
   /** The names of the file's settings that correspond to no option. */
   readonly ignored: readonly string[];
@@ -85,7 +89,10 @@ export const filePath: OptionType<string> = {
   parse: (value) => (isEmptyAsTyped(value) ? undefined : existingPath(value)),
 };
 
-/** The path of a folder, used exactly as typed. A file's path is tried without its quotes if it does not exist, but a folder need not exist yet. */
+/**
+ * The path of a folder, used exactly as typed. `filePath` removes stray quotes around a path if only the unquoted path exists. That test would not work for a
+ * folder, which may not have been created yet.
+ */
 export const folderPath: OptionType<string> = { ...text(/^.+$/s, 'path of a folder', 'FOLDER'), isPath: true };
 
 /** A password: any text without NUL. No server accepts that character, and it usually means that the password's file is in UTF-16. */

@@ -109,8 +109,8 @@ export function readOptions<const O extends Options>(
       throw new UsageError(`${flag} would show the secret to everybody on this machine: set ${secretPlaces(option)}`);
     }
     const flagged = texts.map((text) => parseValue(option, { source: flag, texts: [text] }, warnings));
-    // A repeated flag is an error, except for an option that takes many values or also has a variable. With a variable, the last flag wins, because scripts
-    // append a flag to override a setting.
+    // A repeated flag is an error, with two exceptions. An option may take many values. And if an option can also be set by an environment variable, its last
+    // flag wins, because scripts append a flag to override such a setting.
     if (flagged.length > 1 && !option.many && !option.env)
       throw new UsageError(`${flag} is given ${flagged.length} times`);
     if (option.env) dropPrefix(option.env, option, environment, variables);
@@ -190,7 +190,10 @@ interface Setting {
   readonly texts: readonly [string, ...string[]];
 }
 
-/** Moves the prefixed variables of an option to their plain names, so that readers of `variables` need to know one name only. */
+/**
+ * If an option is set as `BITACORA_NAME`, renames that variable to `NAME` in `variables`, so that later code has to check only one name. For a secret, it also
+ * renames `BITACORA_NAME_FILE` to `NAME_FILE`.
+ */
 function dropPrefix(env: string, option: Option, environment: NodeJS.ProcessEnv, variables: NodeJS.ProcessEnv): void {
   if (nameIn(environment, env, option) === env) return;
   for (const name of variablesOf(env, option)) {
@@ -249,8 +252,9 @@ function secretIn(source: string, path: string, warnings: string[]): Setting {
   const bytes = readOptionBytes(source, found);
   warnings.push(...warningsAbout(source, found, true));
   const decoded = optionText(source, found, bytes).replace(/^[\r\n]+|[\r\n]+$/g, '');
-  // Prefer the file's exact text, minus its last line break, to the decoded and trimmed text. Other nodes may sign their requests with the secret in the same
-  // file, so all nodes must read the same secret from it.
+  // Return two candidates for the secret, of which the first valid one is used. The first is the file's exact text without its last line break. The second is
+  // decoded (from UTF-16, for example) and has no blank lines around it. The exact text comes first because other nodes may sign their requests with it, and a
+  // cleaned-up secret would not match theirs.
   return { source: `the text in ${source}`, texts: [bytes.toString('utf8').replace(/\r?\n$/, ''), decoded] };
 }
 
@@ -300,7 +304,10 @@ export function withoutDashedValues(options: Options, argv: readonly string[]): 
   return argv.filter((word, at) => word.startsWith('--') || !flags.includes(argv[at - 1] ?? ''));
 }
 
-/** Parses a setting, or throws if it is invalid. It tries the literal text before the tidied one, so a value that is valid as typed is never changed. */
+/**
+ * Parses an option's value, or throws if it is invalid. It first tries the text as typed, and then without surrounding white space and quotes. So a value that
+ * is valid as typed is never changed.
+ */
 export function parseValue(
   { type, env, secret, hidden }: Option,
   { source, texts }: Setting,

@@ -6,7 +6,7 @@ import { Logins, type LoginsOptions, type Token } from '../../runtime/logins/log
 import { limitOf, UserLimits } from '../../runtime/user-limits.ts';
 import type { ClientTables, Need, Tables } from '../tables.ts';
 
-/** The source of the access entries: a file, or a single entry whose token is accepted with any user name. */
+/** Says where the clients and their rights come from: an access file, or a single client whose token is accepted with any user name. */
 type Entries = { readonly path: string } | { readonly only: Entry };
 
 export type AccessOptions = Entries & NodeParts;
@@ -85,8 +85,9 @@ export class Access implements Service {
   }
 
   /**
-   * Authenticates a request, and returns the tables with the client's current rights. Rights can change, so call it for each request, even on a
-   * connection that stays open. Throws `login_required`, `issuer_unavailable`, `too_many_requests`, or `access_denied` for a status page.
+   * Authenticates a request, and returns the tables with the client's current rights. Rights can change, so call it for each request, even on a connection that
+   * stays open. Throws `login_required`, `issuer_unavailable` or `too_many_requests`. If the request needs the right `status` and the client's JWT does not
+   * grant it, throws `access_denied`.
    */
   enter({ credentials, latest, need, address, isFree }: Entrance): ClientTables {
     const { tables, logger } = this.#options;

@@ -75,12 +75,15 @@ const overheadBytesPerValue = 512;
 /** The memory that is reserved for a call that keeps a page of changes or entries until it is sent. */
 const pageBytes = 256 * 1024;
 /**
- * A connection yields to the event loop after this many units of work. A failed call counts as 1 unit, because it costs ten times as much as a
- * successful one. A successful call counts only if it is costly or has a large response.
+ * A connection yields to the event loop after this many units of work. An ordinary successful call is too cheap to count, and a failed call counts as 1 unit.
+ * Scans, queries, watches and large responses count as the constants below say.
  */
 const turnWorkMax = 200;
 const costlyCallWork = 12;
-/** A call whose handler has `isCostly` counts one more unit toward `turnWorkMax` for this many request bytes, because its filter has to be parsed. */
+/**
+ * The request of a scan, query or watch counts as one extra unit of work for every this many bytes, because its filter has to be parsed. The units decide when
+ * the connection yields to the event loop.
+ */
 const requestBytesPerWorkUnit = 256;
 const responseBytesPerWorkUnit = 16 * 1024;
 /**

@@ -45,7 +45,8 @@ export function explorerParts(options: PartsOptions) {
   const open = new OpenTables<Opening>({ open: opener, memory, logger });
   const topics = new Topics({ ...parts, open, wishesFor, recordsBytesMax: Math.floor(memory.bytesMax / 2) });
   open.tables.unopened = unopenedTopics({ topics, open, kafka, clock });
-  // `explore` has only one set of rights, so a single SQL process is enough, and gets all of SQL's memory.
+  // A node runs a separate SQL process for each set of rights, and divides SQL's memory among them. All clients of `explore` have the same rights, so it needs
+  // only one process, which gets all of that memory.
   const sql = sqlServiceOf({ ...parts, config: { ...config, sqlProcessesMax: 1 } });
   /** Lists Kafka's topics, or rejects with a `FatalError`. If no Kafka responds, the message ends with `usage`, an example of how to name a broker. */
   const topicNames = (usage: string): Promise<readonly string[]> =>

@@ -14,7 +14,10 @@ export interface RouteParts {
   readonly topics: Topics;
   readonly open: OpenTables<Opening>;
   readonly command: SharedCommand;
-  /** Returns the console's address. The address includes the token if the ticket is valid. A ticket is valid only once. */
+  /**
+   * Exchanges a one-time code (`ticket`) for a login to the console. The code is in the link that `explore` opens in the browser. Returns the console's URL,
+   * which includes the access token only if the code is right and has not been used before.
+   */
   redeem(ticket: string | undefined): string;
 }
 

@@ -3,7 +3,7 @@ import type { Config } from '../config.ts';
 
 export interface SharedCommand {
   readonly words: readonly string[];
-  /** Whether the running command has a login or TLS settings that `words` leaves out. */
+  /** Whether a colleague must add a login or TLS settings to the shared command line. The running `explore` has some, but they are never shared. */
   readonly needsLogin: boolean;
 }
 

@@ -98,7 +98,8 @@ export async function guessTopic({
   const notes = [
     records.length === 0 && whyNoRecords(await kafka.hiddenOffsets(topic)),
     problem !== undefined && `Not all of the newest records could be read: ${problem}.`,
-    // If the user has named a type from the schema files as the format, omit the advice from guessing it, which would only explain how to find that type.
+    // Include the notes from guessing the key format and the value format. Omit them if the user has already chosen a type from the schema files as that
+    // format, because they would only explain how to find such a type.
     ...(isFileFormatName(given.keyFormat ?? '') ? [] : key.notes),
     ...(isFileFormatName(given.valueFormat ?? '') ? [] : value.notes),
     isPolicyUnknown &&

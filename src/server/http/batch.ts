@@ -45,7 +45,8 @@ export async function runBatch(call: Call<BatchValues>): Promise<void> {
   else if (writes.length > 0 && keys.length > 0) await table.reads.checkKeys(keys);
   const written = dryRun || writes.length === 0 ? [] : await write(table, writes, values);
   const found = await table.reads.getMany(keys, consistency, batchValueBytesMax).catch((error: unknown) => {
-    // After writes, report a failed read for each key. An error for the whole request would tell the client that nothing was written.
+    // The whole read has failed. If the batch has already performed writes, return the error as the result of every key to be read, instead of throwing it. An
+    // error for the whole request would tell the client that nothing was written.
     if (written.length === 0 || !(error instanceof BitacoraError)) throw error;
     const reading = explained(error, request, table);
     return keys.map((): EachFound => ({ key: undefined, reading }));

@@ -4,7 +4,10 @@ import type { Condition } from '../../table/table.ts';
 import { foreignVersion, isOtherTopic, type TableNames } from '../other-topic.ts';
 import { topicSuffix } from './session-position.ts';
 
-/** Matches an ETag: `"PARTITION-OFFSET-…@TOPIC"`. The middle part is ignored, since it differs between forms of one value, such as JSON and text. */
+/**
+ * Matches an ETag, `"PARTITION-OFFSET-SUFFIX@TOPIC"`, and captures the partition, the offset and the topic. `-SUFFIX` and `@TOPIC` are optional. The suffix is
+ * ignored, because it differs between forms of one value, such as JSON and text.
+ */
 const versions = /^ *"(\d{1,9})-(\d{1,16})(?:-[^"@]*)?(?:@([\w.-]{1,249}))?" *$/;
 
 /** Returns the condition in the request's headers. Throws for an unsupported condition, because ignoring it could overwrite a value. */

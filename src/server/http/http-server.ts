@@ -173,7 +173,7 @@ export class HttpServer implements Service {
       keepAliveTimeout: keepAliveTimeoutMs,
       connectionsCheckingInterval: 1_000,
       noDelay: true,
-      // `checkTarget` checks the Host header instead of node:http, so that the error response is a problem document.
+      // Turn off node:http's check for a missing Host header. `checkTarget` makes that check, so that the error response is a problem document.
       requireHostHeader: false,
     };
     this.#server =
@@ -347,7 +347,7 @@ export class HttpServer implements Service {
     return table && responseAtOnce(table, values, body);
   }
 
-  /** Returns the table for a plain read or query, or undefined if the request must take the normal path through node:http. */
+  /** Returns the table for a simple read or query that is answered straight on the socket. Returns undefined if node:http must handle the request. */
   #plainTable(name: string | undefined, credentials: PlainRead['credentials']): TableApi | undefined {
     const { tables, access, explore } = this.#options;
     return this.#draining || isTracing() || explore !== undefined
@@ -437,7 +437,7 @@ export class HttpServer implements Service {
     const values = operation.query.read(url, path.length);
     const api = this.#api;
     const { explore } = this.#options;
-    // The pages of `explore` work without any table, and its one token has all rights.
+    // Skip looking up a table and checking the right to it. The operation finds its own tables, or is a page of `explore`, whose only token has all rights.
     if (operation.findsTables || (explore !== undefined && !('table' in values))) {
       return this.#call(operation, { api, table: undefined!, tables, values, body: undefined, request, response });
     }

@@ -111,7 +111,10 @@ export function inflates({ names }: TableFormat): boolean {
 /** A `LongList` converts its text to a buffer whenever it has this many characters, so that the strings can be freed early. */
 const pieceLength = 64 * 1024;
 
-/** Builds the text of a long list in steps, because one item may take long to decode, and be far larger than its stored bytes. */
+/**
+ * Builds the text of a long list without blocking the event loop. Decoding one item may be slow, so the class yields between items. An item's text may be far
+ * larger than its stored bytes, so the class collects the text in pieces, which a subclass can send early.
+ */
 export class LongList {
   readonly #separator: string;
   readonly #pieces: Buffer[] = [];

@@ -145,8 +145,9 @@ export class LiveSocket {
     }
     this.body = message.subarray(lineEnd + 1);
     if (this.body.length > queryBodyLimit.bytesMax) throw new BodyTooLargeError(queryBodyLimit);
-    // The first line of the message replaces the header `Authorization`. For a page of another origin, it does so even if it is empty. Browsers add a saved
-    // password or a certificate to every WebSocket handshake, and such a page must not log in with those. For plain HTTP, CORS prevents that.
+    // A WebSocket client sends its token as the first line of its first message. Use that line as the header `Authorization`, unless the line is empty.
+    // For a web page of another origin, overwrite the header even with an empty line. Browsers add a saved password or a certificate to every WebSocket
+    // handshake, and such a page must not log in with those. CORS prevents that for ordinary requests, but does not apply to WebSockets.
     const isOtherOrigin = this.#response.hasHeader('Access-Control-Allow-Origin');
     if (lineEnd > 0 || isOtherOrigin) request.headers.authorization = message.toString('utf8', 0, lineEnd);
     request.method = 'POST';

@@ -46,8 +46,8 @@ interface Feed {
   /** The beginning of each line for this query, including the query's name. */
   readonly head: string;
   /**
-   * The key under which this query's encoded lines are cached. It combines the framing (HTTP or WebSocket) with `head`, so all clients with the same key can
-   * be sent the same bytes for a result.
+   * The cache key for this query's encoded output lines. It consists of the transport (HTTP or WebSocket) and the text that begins each line, which includes
+   * the query's name. Clients with the same key can be sent the same bytes for a result.
    */
   readonly framingKey: string;
   readonly table: TableApi;
@@ -61,8 +61,8 @@ interface Encoded {
   /** The JSON member `result` or `error`. */
   readonly member: Chunk;
   /**
-   * Caches the complete lines with this result, by `framingKey`, so that clients can share them. The cache is cleared in the next microtask, because its
-   * memory does not count toward the limit on results.
+   * Caches this result as a complete output line, ready to send, so that clients can share the bytes. The line depends on the transport and on the query's
+   * name, so the key is `Feed.framingKey`. The cache is cleared in the next microtask, because its memory does not count toward the limit on results.
    */
   readonly lines: Map<string, Chunk>;
 }

@@ -69,7 +69,8 @@ export const pages = {
       statuses: { 200: 'Ready.', 503: 'Not ready, and why.' },
     },
   ),
-  // This page needs no login, so that "bitacora doctor" need not send a token. It finds the addresses of nodes in Kafka, and cannot trust them with one.
+  // This page needs no login, because "bitacora doctor" must read it without a token. That command gets the addresses of nodes from Kafka. Such an address
+  // could be forged, so sending a token there would be unsafe.
   ...page(
     '/health/node',
     'nodeFacts',
@@ -161,7 +162,7 @@ function showReady({ tables, cluster, identity, mode, isShuttingDown }: ApiConte
   sendJson(response, shown, serves ? 200 : 503);
 }
 
-/** Returns a table's entry in `/health/ready`. Other nodes learn of a swap from it. */
+/** Returns the part of `/health/ready` that describes one table. Other nodes learn of a swap from it. */
 function readinessOf(table: Table, { changes }: ApiContext['tables']) {
   const { name } = table;
   const swapping = changes.swapOf(name) && 'swap_in_progress';
@@ -173,8 +174,8 @@ function readinessOf(table: Table, { changes }: ApiContext['tables']) {
       next: changes.nextOf(name),
       refuses: table.writes.isReadOnly ? 'read_only' : swapping,
     },
-    // `skipped` and `empty` are on this public page because "bitacora status" reads them without a login. With SHARD, they are sent even if this node has
-    // skipped no records, because another node may have.
+    // "bitacora status" reads this page without a login, and reports a table that is empty because nodes have skipped records, such as those without a key.
+    // With SHARD, the table is empty only if all shards are. So every node sends `empty` then, even if it has skipped nothing itself.
     ...((skipped || table.shard) && { skipped, empty: ready && values + tombstones === 0 }),
   };
 }
@@ -288,7 +289,7 @@ async function showTables({ tables, mode }: ApiContext, response: ServerResponse
   sendJson(response, `{${head}"tables":[${described}]}`);
 }
 
-/** Returns a view's entry in `/tables`, which looks like that of a read-only table. It reveals nothing about rows or fields that the view hides. */
+/** Returns the description of a view in `/tables`, which looks like that of a read-only table. It reveals nothing about rows or fields that the view hides. */
 async function viewJson(own: TableApi, table: Table): Promise<string> {
   const { view, format, queries } = own;
   const { state, ready } = table.status();

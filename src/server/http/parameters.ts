@@ -107,7 +107,7 @@ export const removeOldRecords = flag(
   'Write tombstones for the records that nodes have written for each other into the topic.',
 );
 
-/** The optional parameter `key` of a watch, which takes either a key or a prefix. */
+/** The parameter `key` of a watch. It is optional, because a watch may name a `prefix` instead. */
 export const watchedKey = bytes('Only this key.');
 export const initial = flag('Begin with the entries that exist.');
 

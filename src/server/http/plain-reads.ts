@@ -35,7 +35,7 @@ export interface Answered {
   readonly statusCode: number;
 }
 
-/** The result of looking up a plain read's key in memory. `key` has the stored bytes of the key. */
+/** The result of looking up a key in memory, for a `GET /rpc?key=` that is answered without node:http. `key` is the key as it is stored. */
 export interface Recalled {
   readonly key: Buffer;
   readonly reading: Reading | undefined;
@@ -89,7 +89,10 @@ export class PlainReads {
     this.#options = options;
   }
 
-  /** Returns a function to call with each chunk from the socket. The function answers the chunk if it is one plain request, or else returns undefined. */
+  /**
+   * Returns a function to call with each chunk from the socket. That function answers the chunk if it is exactly one request that needs no node:http. Otherwise
+   * it returns undefined.
+   */
   responder(socket: Socket): (bytes: Buffer) => Answered | undefined {
     /** Caches the last parsed header fields, because a client sends the same ones again and again. */
     let last: Fields | undefined;
@@ -187,13 +190,16 @@ export class PlainReads {
   }
 }
 
-/** The most responses that are held back together. More would keep the first client waiting too long. */
+/**
+ * Responses to queries are collected during a turn of the event loop, and then sent together, which is cheaper. They are sent early once this many have been
+ * collected, so that the oldest does not wait too long.
+ */
 const heldMax = 8;
 const held: Socket[] = [];
 
 /**
- * Corks the socket until the end of this event loop turn, so that the turn's responses are sent together. That wakes a client with many connections
- * less often, and keeps the query code in the processor's cache.
+ * Holds back the socket's output until the end of this turn of the event loop, when all held sockets are flushed together. The turn's queries thus run back to
+ * back, which keeps their code in the processor's cache. And a client with many connections wakes up once for several responses.
  */
 function holdUntilTurnEnds(socket: Socket): void {
   if (held.length === heldMax) release();

@@ -151,7 +151,7 @@ export function responseOf(
     if (shown !== '') shown += ',';
     shown += jsonEntry(table.format, key, stored, { topic, valueJson, more: includedMembers(included) });
   }
-  // Neither a position nor `after` needs escapes.
+  // `position` and `after` go into the JSON below without escaping, because neither can contain a character that needs it.
   const position = formatAllPositions(positions, topic);
   const body =
     `{"entries":[${shown}]` +

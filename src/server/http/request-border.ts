@@ -9,8 +9,11 @@ const blankLine = '\r\n\r\n';
 const pieceBytesMin = 8 * 1024;
 
 /**
- * Tracks whether node:http is between two requests of a connection: the last request is complete and answered, and no byte of the next has arrived.
- * Only then may `PlainReads` answer the next request. In doubt, `isReached` is false until the next request without a body.
+ * Tracks whether node:http is between two requests of a connection: the last request is complete and answered, and no byte of the next has arrived. Only then
+ * may `PlainReads` answer the next request without node:http.
+ *
+ * The class cannot always tell where a request ends, for example if its body is chunked or arrives in pieces. `isReached` then stays false until a request
+ * without a body arrives, because a blank line marks the end of such a request.
  */
 export class RequestBorder {
   readonly #socket: Socket;
@@ -41,11 +44,15 @@ export class RequestBorder {
     this.#begun += 1;
   }
 
-  /** Hands the bytes to node:http through `parse`, in pieces. */
+  /**
+   * Passes received bytes to node:http's parser, `parse`. Long input is cut into pieces of at least `pieceBytesMin`, each ending in a blank line. node:http can
+   * then pause the connection between pieces, instead of parsing all pipelined requests at once.
+   */
   pass(bytes: Buffer, parse: (piece: Buffer) => void): void {
     const socket = this.#socket;
     for (let at = 0; at < bytes.length && socket.writable; ) {
-      // Split the input only after a blank line. If the connection is paused at the split, a request with half of its headers would time out.
+      // End the piece after a blank line, which is where a request's headers end. node:http may pause the connection after any piece, if many requests are
+      // waiting. A request that was cut in the middle of its headers would time out during that pause.
       const blankAt = bytes.indexOf(blankLine, at + pieceBytesMin);
       const end = blankAt < 0 ? bytes.length : blankAt + blankLine.length;
       this.#passPiece(bytes.subarray(at, end), parse);

@@ -54,7 +54,10 @@ export class RequestMetrics {
     });
   }
 
-  /** Adds a reader thread's histogram to the metrics. Its responses count as `GET /rpc` with status 200. */
+  /**
+   * Adds a reader thread's histogram of response times to the metrics. A reader thread answers only successful reads of one key, so all of its responses count
+   * as `GET /rpc` with status 200.
+   */
   include(durations: Durations): void {
     this.#others.push(durations);
   }

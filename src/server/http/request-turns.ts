@@ -9,7 +9,10 @@ import { nextTurn, turnMs } from '../../runtime/turns.ts';
  */
 const waitingBytes = 1_024;
 
-/** An undocumented method of node:http's responses. It changes the count of bytes that wait behind the current response. */
+/**
+ * A node:http response that is queued behind earlier ones on a pipelined connection. Its undocumented method `_onPendingData` adds to the connection's count of
+ * buffered response bytes. node:http stops reading requests while that count is high.
+ */
 interface QueuedResponse {
   _onPendingData?(bytes: number): void;
 }
@@ -21,8 +24,8 @@ interface QueuedResponse {
 export class RequestTurns {
   readonly #clock: Clock;
   /**
-   * The connection whose request was started last, and in `#sinceMs` when its current run of requests began. After `turnMs`, the connection has to yield, so
-   * that it cannot block the others.
+   * The connection whose request was started last. A connection that has started requests for `turnMs` in a row must yield, so that it cannot block the others.
+   * `#sinceMs` is the start of that period.
    */
   #socket: Socket | undefined;
   #sinceMs = 0;

@@ -36,20 +36,19 @@ const lengthMax = 16 * 1024;
 const statusLines = new Map<number, string>();
 
 /**
- * Sends responses in one write to the connection.
+ * Sends a response with a single write to the socket, bypassing node:http where that is safe.
  *
- * `writeHead` and `end` of node:http check every field and write in three pieces, which is a quarter of the processor time of a read
- * from memory (`npm run bench -- http`). This class writes the same bytes as one string to the response's socket and then emits
- * `finish` on the response. That event tells node:http that the request is done, that the connection is idle, and that the next
- * response may have it.
+ * node:http's `writeHead` and `end` check every field and write in three pieces. That takes a quarter of the processor time of a read from memory (`npm run
+ * bench -- http`). This class writes the same bytes as one string, and then emits `finish` on the response, so that node:http goes on to the next request. It
+ * emits `finish` only when the operating system has all the bytes, because node:http may close the connection as idle from then on.
  *
- * Clients cannot tell the two ways apart, because node:http still sends a response
- * - that must wait for earlier ones on a pipelined connection (it has no socket yet);
- * - that already has a `Connection` or CORS header, set with `setHeader`;
- * - after which the connection must close (`Connection: close`, HTTP/1.0, shutdown);
- * - whose request has a body that was not read, which node:http then discards;
- * - to a client that has not taken all of the previous one. `finish` always waits until the operating system has everything, because
- *   node:http may close the connection as idle from then on.
+ * The class leaves a response to node:http if:
+ * - the response must wait for earlier ones on a pipelined connection (it has no socket yet);
+ * - a `Connection` or CORS header has been set with `setHeader`;
+ * - the connection must close afterwards (`Connection: close`, HTTP/1.0, shutdown);
+ * - the request has an unread body, which node:http then discards;
+ * - the client has not taken all of the previous response;
+ * - the body is longer than `lengthMax`.
  */
 export class ResponseWriter {
   readonly #clock: Clock;
@@ -125,7 +124,8 @@ function freeSocket(request: IncomingMessage, response: ServerResponse): Socket 
   if (!socket?.writable || socket.writableLength > 0) return undefined;
   const isFree =
     response.shouldKeepAlive &&
-    // Only node:http can send headers from `setHeader`: `Connection` during shutdown, and the CORS header for web pages of allowed origins.
+    // A direct write to the socket would omit headers that were set with `setHeader`, so leave such a response to node:http. There are two such headers:
+    // `Connection` during shutdown, and the CORS header for web pages of allowed origins.
     !response.hasHeader('Connection') &&
     !response.hasHeader('Access-Control-Allow-Origin') &&
     // Leave HTTP/1.0 to node:http, because the connection has to be closed there to end a response without a length.

@@ -77,7 +77,8 @@ const serverSentEvents: EventFormat = {
   // The delay is random, because ten thousand clients may reconnect when a node stops.
   opening: () => `retry: ${retryMsMin + Math.floor(Math.random() * retryMsMin)}\n\n`,
   write: (name, id, json) => `event: ${name}\nid: ${id}\ndata: ${json}\n\n`,
-  // Only make `EventSource` reconnect soon. It then gets the `reset` event together with the new entries, so a web page is never empty in between.
+  // When the changes after the watcher's position are gone, send no `reset` event yet, only a short delay for reconnecting. After `EventSource` has
+  // reconnected, it gets `reset` together with the new entries, so a web page is never empty in between.
   lost: () => `retry: ${Math.floor(Math.random() * retryMsMin)}\n\n`,
   written: new WeakMap(),
 };

@@ -160,8 +160,8 @@ export class Conversation {
     const { prepared } = portal;
     this.session.checkUsable(prepared.parsed);
     const columns = (await this.session.open(portal, signal))?.columns;
-    // A table's column types can widen as rows arrive. If the client has had the statement described, it relies on the old types, so a change is an error.
-    // A client that only has each portal described simply gets the new types. PostgreSQL would return an error in that case too.
+    // A table's column types can widen as rows arrive. A client that has sent Describe for the prepared statement relies on the old types, so a change is an
+    // error. A client that sends Describe only for each portal gets the new types. PostgreSQL is stricter, and returns an error to both kinds of client.
     if (prepared.isDescribed) checkColumns(prepared, columns);
     else prepared.told = columns;
     portal.isDescribed = true;

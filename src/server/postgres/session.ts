@@ -63,7 +63,7 @@ const textColumn = { typeOid: 25, typeSize: -1, typeModifier: -1 };
 /** The description of a column takes about this much memory. */
 const columnBytes = 200;
 
-/** Holds the prepared statements, portals and transaction of one client, and runs its statements. Its methods throw a `SqlError`. */
+/** Holds the prepared statements, portals and transaction of one client, and runs its statements. Its methods report failures by throwing a `SqlError`. */
 export class Session {
   readonly transaction: Transaction;
   /** Whether a Query message with several statements is running. Its statements form a transaction, even without BEGIN. */
@@ -240,7 +240,8 @@ export class Session {
         const { name, query, isScroll, isHeld, isBinary } = parsed;
         if (isScroll) throw unsupported('A cursor with SCROLL', 'Cursors only go forward. Leave SCROLL out.');
         if (!isHeld && !this.isInText) this.#requireBlock('DECLARE CURSOR');
-        // The cursor holds its rows as text, because each FETCH chooses between text and binary form.
+        // Run the cursor's query as an ordinary portal, with all columns in text form (`binary: []` below). The form that the client wants is not known yet,
+        // because each FETCH chooses its own. A FETCH that asks for binary form converts the text.
         const prepared: Prepared = { ...portal.prepared, parsed: { ...query, kind: 'query' } };
         const cursor = { isHeld, isBinary };
         await this.open(this.bind(name, { prepared, parameters: portal.parameters, binary: [], cursor }), signal);

@@ -62,7 +62,7 @@ export const ownSettings: ReadonlyMap<string, OwnSetting> = new Map<string, OwnS
     {
       initial: 'UTF8',
       read(value) {
-        // Accept SQL_ASCII as well as UTF-8. It asks the server to send text without any conversion, in PostgreSQL too, and this server never converts text.
+        // SQL_ASCII asks a PostgreSQL server to send text without converting its encoding. Accept it, because this server never converts text anyway.
         if (/^sql_ascii$/i.test(value)) return 'SQL_ASCII';
         if (/^(utf8|unicode)$/i.test(value.replace(/\W/g, ''))) return 'UTF8';
         throw unsupported(`The encoding "${value}"`, 'Set client_encoding, or PGCLIENTENCODING, to UTF8.');

@@ -86,8 +86,10 @@ export function fits({ arity }: Command, { length }: readonly Buffer[]): boolean
 }
 
 /**
- * Returns whether a command outside a transaction counts toward the user's request limit before it runs. WATCH and EXEC count themselves later.
- * MULTI and CLIENT never count. Clients pipeline MULTI and CLIENT CACHING with later commands, which would run incorrectly if these two were refused.
+ * Returns whether the connection counts a command toward the user's request limit before running it outside a transaction.
+ * - WATCH and EXEC are not counted here, because their handlers count them.
+ * - MULTI and CLIENT are never counted, so the limit never refuses them. Clients send further commands without awaiting the reply, and those would run
+ * incorrectly after a refused MULTI or CLIENT CACHING.
  */
 export function isCounted({ name, needs, isAtOnce }: Command): boolean {
   return needs !== 'nothing' && !isAtOnce && name !== 'client';

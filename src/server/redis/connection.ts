@@ -146,7 +146,8 @@ export class Connection implements Session {
     if (isOver(this.#endedMs, lingerMs) && socket.writableLength === 0) socket.destroy();
     else if (this.#isBusy || this.#changes.length > 0 || socket.writableLength > 0) this.#activeMs = nowMs;
     else if (isOver(this.#requestBeganMs, messageTimeoutMs)) socket.destroy();
-    // Close an idle connection, but not if a reader thread may be answering its reads. We do not see those reads, so that thread checks for idleness.
+    // Close an idle connection. The exception is one that comes through a reader thread (`#tunnel`) and whose reads that thread may answer itself (`#isPlain`).
+    // The main thread does not see those reads, so it leaves the idle check to the reader thread.
     else if (isOver(this.#activeMs, idleTimeoutMs) && !(this.#tunnel && this.#isPlain)) this.drain();
   }
 
@@ -286,7 +287,8 @@ export class Connection implements Session {
       this.#refuse(error);
     }
     if (this.#sets !== undefined) void this.#writeSets();
-    // Replies that go through a reader thread must not be delayed, because `settled` below tells that thread how many bytes have been sent.
+    // `sendSoon` delays the replies to send them with those of other connections, whereas `notify` sends them now. Do not delay them if the client comes
+    // through a reader thread (`#tunnel`). `settled` below lets that thread answer reads itself, and its replies could then overtake the delayed ones.
     if (this.tracking === undefined && this.#tunnel === undefined && !this.#isEnding) this.#replies.sendSoon();
     else this.notify();
     this.#hold(this.#reader.heldBytes + this.#changes.bytes + this.pending.bytes);
@@ -417,7 +419,8 @@ export class Connection implements Session {
     try {
       if (counts) this.countRequest();
       const table = this.#tableFor(command.needs);
-      // `begins` uses up a preceding CLIENT CACHING. MULTI and similar commands skip it, so a CLIENT CACHING before MULTI applies to the whole transaction.
+      // Track the keys that the command reads. CLIENT CACHING applies only to the next command, so `begins` also resets it. MULTI, WATCH and other `isAtOnce`
+      // commands do not call `begins`, so a CLIENT CACHING before MULTI applies to the whole transaction.
       if (!command.isAtOnce) tracking?.begins(keysReadBy({ command, args }));
       const call = { args, table, session: this, shared: this.#options.shared };
       return isTracing() ? tracedCall(`redis ${command.name}`, () => run(call)) : run(call);

@@ -17,7 +17,10 @@ export class Status extends Encoded {
   }
 }
 
-/** An error reply. The first word of its text is the error code, such as ERR. It is no `Error`, because a stack trace takes longer than a whole command. */
+/**
+ * An error reply. The first word of its text is the error code, such as ERR. The class does not extend `Error`, because creating an `Error` captures a stack
+ * trace, which takes longer than running a whole command.
+ */
 export class ErrorReply {
   readonly text: string;
 

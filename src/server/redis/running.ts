@@ -93,7 +93,7 @@ async function readTogether(call: Call, requests: readonly Request[]): Promise<r
       readsRows(call, each.command) ? keysOf(each).map((key) => key.toString('latin1')) : [],
     ),
   );
-  // EXISTS and TOUCH need no values. With a size limit of 0, the values come back empty.
+  // EXISTS and TOUCH need no values. If there is no other command, pass a size limit of 0 to `readMany` below, which then returns empty values.
   const needsValues = requests.some(({ command }) => command.name !== 'exists' && command.name !== 'touch');
   const readings = await call.table.reads.readMany(keys, levelOf(call), needsValues ? resultBytesMax : 0);
   const items = new Map<Buffer, Item | undefined>();
@@ -170,8 +170,9 @@ async function byValue(call: Call, text: Buffer): Promise<Item | undefined> {
   try {
     ({ found } = (await table.reads.get(text, levelOf(call))).reading);
   } catch (error) {
-    // Treat the key as missing if its text is not valid in the table's key format, or if it names a row that the client may not read.
-    // The client's right to the key as it was sent has been checked already, so these two errors can only come from decoding the key.
+    // The read above converts the client's text to the key's stored bytes, and checks the client's rights again for those bytes. Treat the key as missing if
+    // the text is not valid in the table's key format, or if the client may not read the converted key. This hides no error about the key as it was sent,
+    // because the right to that key has been checked already.
     const isNoRow =
       error instanceof BitacoraError && (error.code === 'parameter_invalid' || error.code === 'access_denied');
     if (!isNoRow) throw error;

@@ -9,7 +9,7 @@ import { Tracker } from './tracking.ts';
 export interface SharedOptions {
   /** Whether a transaction may have keys in several partitions. It is then atomic within each partition. */
   readonly splitsTransactions: boolean;
-  /** Whether FLUSHDB is allowed on any topic, and not only on the default one. */
+  /** Whether FLUSHDB may delete all keys of any topic (REDIS_ALLOW_FLUSH). Otherwise it works only on `bitacora`, the topic that a node serves by default. */
   readonly allowsFlush: boolean;
   /** The time limit of a transaction, from REDIS_TRANSACTION_MAX_MS. */
   readonly transactionMsMax?: number | undefined;

@@ -34,8 +34,8 @@ const notTogether: ReadonlySet<ErrorCode> = new Set([
 ]);
 
 /**
- * Faster implementations of some commands, used outside transactions in place of `runAlone`.
- * For a write, `runAlone` also needs an owner and all keys in one partition, and uses an operation that nodes of earlier releases do not know.
+ * Faster implementations of some commands, used outside transactions in place of the general one, `runAlone`. They also avoid restrictions that `runAlone` has
+ * for writes: it needs an owner, all keys in one partition, and an operation that nodes of earlier releases do not know.
  */
 export const shortcuts: ReadonlyMap<string, Run> = new Map<string, Run>([
   ['get', get],

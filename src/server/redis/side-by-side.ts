@@ -5,7 +5,10 @@ const changesMax = 1_000;
 const changesBytesMax = 4 * 1024 * 1024;
 
 export interface Change {
-  /** The hash of the changed key. It is undefined if the entry is only a reply that waits for earlier ones. */
+  /**
+   * The hash of the key that this write command changes. It is undefined if this item of the queue is no running write, but a finished reply that must wait for
+   * the replies to earlier commands.
+   */
   readonly key: number | undefined;
   readonly bytes: number;
   reply: Reply | ValueView | undefined;
@@ -29,7 +32,7 @@ export class SideBySide {
     return this.#changes.length;
   }
 
-  /** Returns whether a change of this key may start now. The key must have no change in the queue, and the queue must be within its limits. */
+  /** Returns whether a write to this key may start now. The queue must have no other write to the key, and must be within its limits. */
   fits(key: number): boolean {
     return this.#changes.length < changesMax && this.bytes <= changesBytesMax && !this.#keys.has(key);
   }
@@ -56,7 +59,7 @@ export class SideBySide {
     process.nextTick(this.#onEnded);
   }
 
-  /** Removes the finished replies from the front of the queue, and calls `put` with each in order. Stops at the first change that is still running. */
+  /** Removes the finished replies from the front of the queue, and calls `put` with each in order. Stops at the first write that is still running. */
   takeReplies(put: (reply: Reply | ValueView) => void): void {
     const changes = this.#changes;
     this.#isWoken = false;
@@ -69,7 +72,10 @@ export class SideBySide {
   }
 }
 
-/** Hashes a key to a small integer, which is cheaper to keep than a string. A collision is harmless: the two writes just do not run concurrently. */
+/**
+ * Hashes a key to a small integer, which is cheaper to keep than a string. A connection compares the hashes to detect pipelined writes to the same key, which
+ * must run in order. A collision is harmless: it only makes writes to two different keys run one after the other.
+ */
 export function keyHashOf(key: Buffer): number {
   let hash = 0;
   for (let i = 0; i < key.length; i += 1) hash = (Math.imul(hash, 31) + key[i]!) | 0;

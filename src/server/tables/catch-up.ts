@@ -25,8 +25,9 @@ export class CatchUp {
   }
 
   /**
-   * Checks whether the node may have missed a swap, because it has just started or was frozen, and if so calls `learn`. Call this several times a second.
-   * Returns undefined if the node is up to date. Otherwise returns the promise of `learn`, which is a rejected one if the last attempt has failed.
+   * Returns undefined if the node's knowledge of swaps is up to date. If the node has just started or was frozen, this method starts an update, and returns a
+   * promise for its end. If an update fails, the next call starts a retry. Until a retry succeeds, calls return the rejected promise of the failed update.
+   * Call this several times a second, because a longer gap between calls is taken for a freeze.
    */
   pending(): Promise<void> | undefined {
     this.#notice();

@@ -20,7 +20,7 @@ export interface ChangeoverOptions {
   publish(): void;
 }
 
-/** A table that a relation reads, with the name of the index that the relation needs in that table, if any. */
+/** A table that a relation reads, and the index that the relation needs there, if any. A relation is a configured link from rows to rows of another table. */
 interface Use {
   readonly table: string;
   readonly index: string | undefined;
@@ -45,8 +45,8 @@ type View = (table: string) => Includable | undefined;
 const none = new Relations();
 
 /**
- * Decides when swaps and changed relations take effect. Until then, it keeps open the old tables and indexes that the current relations read.
- * See docs/adr/0026-swaps.md.
+ * Decides when swaps and changed relations take effect. A relation is a configured link from a table's rows to rows of another table. Until a change takes
+ * effect, this class keeps open the old tables and indexes that the current relations read. See docs/adr/0026-swaps.md.
  */
 export class Changeover {
   readonly #options: ChangeoverOptions;
@@ -54,7 +54,7 @@ export class Changeover {
   #wanted: ReadonlyMap<string, Includable> = new Map();
   /** The relations that requests currently use, by table name. They may be older than the configuration. */
   readonly #served = new Map<string, Relations>();
-  /** The groups that still wait to switch to the new configuration. */
+  /** The sets of tables that still wait to switch to their newly configured topics or relations. The tables of one set must switch at the same moment. */
   #groups: readonly Group[] = [];
   /** The time until which reads may use each table or index. The keys come from `keyOf`. */
   readonly #usedUntilMs = new Map<string, number>();
@@ -68,7 +68,10 @@ export class Changeover {
     for (const [name, { relations }] of this.#wanted) this.#served.set(name, relations);
   }
 
-  /** Adopts a new configuration. The caller must pass it to the slots first, and call `publish` afterwards. */
+  /**
+   * Adopts a new configuration of the tables. The caller must first pass each table's new settings to its `Slot`, the object that holds the table's loaded
+   * topics. Afterwards it must call `publish`, which makes the changes visible to requests.
+   */
   want(list: TableList): void {
     this.#wanted = wantedIn(list);
     for (const name of this.#served.keys()) if (!this.#options.slots().has(name)) this.#served.delete(name);
@@ -80,13 +83,19 @@ export class Changeover {
     return this.#served.get(table) ?? none;
   }
 
-  /** Returns why the table's group cannot switch yet, such as another table that is not ready. Returns undefined if nothing holds the table back. */
+  /**
+   * Returns why the table cannot switch to its newly configured topic or relations yet. For example, another table must switch at the same moment, and is not
+   * ready. Returns undefined if nothing holds the table back.
+   */
   whyHeld(table: string): string | undefined {
     const group = this.#groups.find(({ names }) => names.includes(table));
     return group && this.#whyWait(group);
   }
 
-  /** Switches the groups that are ready, and frees the tables and indexes that are no longer used. Call this several times a second. */
+  /**
+   * Switches the tables that are ready to their newly configured topics and relations, and frees the tables and indexes that are no longer used. Call this
+   * several times a second.
+   */
   advance(): void {
     const slots = [...this.#options.slots().values()];
     const hasSpare = slots.some(({ name, serving }) => !this.#wanted.has(name) || serving.spareIndexes.length > 0);
@@ -154,7 +163,8 @@ export class Changeover {
       // Do not wait for an index whose build has failed. It may fit into memory once the swap has freed the old topic.
       if (incoming !== undefined && indexOf(incoming, index)?.failure !== undefined) continue;
       const why = whyUnusable(incoming ?? serving, index);
-      // The table or index is not usable yet. Delay the switch only if the relation works at present, because the table refuses writes during the delay.
+      // If `why` is set, switching to the new configuration now would leave this relation without a table or index that it needs. Waiting has a cost, because a
+      // table refuses writes until its swap is done. So wait only if the relation works at present, and the switch would break it.
       if (why !== undefined && this.#works(parent, relation)) return why;
     }
     return undefined;
@@ -173,12 +183,15 @@ export class Changeover {
     const areWhole = await Promise.all(incoming.map((reading) => reading.isWhole())).finally(() => {
       for (const reading of incoming) this.#checking.delete(reading);
     });
-    // Check again that the group still exists and is ready, because the configuration may have changed during the `await`.
+    // Check again that these tables are still due and ready to switch together, because the configuration may have changed during the `await`.
     if (areWhole.every(Boolean) && this.#groups.includes(group) && this.#whyWait(group) === undefined)
       this.#commit(group);
   }
 
-  /** Switches the relations and topics of a group. The method is synchronous, so no request sees only a part of the change. */
+  /**
+   * Makes a set of tables switch together: requests now use each table's newly configured topic and relations (its links to other tables). The method is
+   * synchronous, so no request sees only a part of the change.
+   */
   #commit(group: Group): void {
     this.#groups = this.#groups.filter((each) => each !== group);
     for (const name of group.names) if (this.#changes(name)) this.#served.set(name, this.#wanted.get(name)!.relations);
@@ -203,7 +216,10 @@ export class Changeover {
     };
   }
 
-  /** Protects the tables and indexes that relations read from being freed for the next `graceMs`. Only relations that `isChosen` accepts are considered. */
+  /**
+   * Marks tables and indexes as in use for the next `graceMs`, so that they are not freed. It marks those that are needed by a relation (a configured link from
+   * one table to another) for which `isChosen` returns true.
+   */
   #noteUses(isChosen: (table: string, relation: string) => boolean): void {
     const untilMs = this.#options.clock.monotonicMs() + this.#options.graceMs;
     const usesAt = (table: string, relation: string): Use[] => {
@@ -214,7 +230,8 @@ export class Changeover {
     const uses = [...this.#wanted.keys()].flatMap((table) =>
       namesAt(table).flatMap((relation) => (isChosen(table, relation) ? usesAt(table, relation) : [])),
     );
-    // A relation may lead to a table that is no longer configured. A nested include can follow that table's relations too, so keep what they read.
+    // A relation may lead to a table that has been removed from the configuration. From there, a request can follow the removed table's own relations. So find
+    // the removed tables, and mark the tables and indexes that their relations need as in use too.
     const removed = new Set(uses.map(({ table }) => table).filter((table) => !this.#wanted.has(table)));
     for (const table of removed) uses.push(...namesAt(table).flatMap((relation) => usesAt(table, relation)));
     for (const { table, index } of uses) this.#usedUntilMs.set(keyOf(table), untilMs).set(keyOf(table, index), untilMs);
@@ -265,7 +282,10 @@ function textsOf({ json }: Relations): ReadonlyMap<string, string> {
   return new Map(json === undefined ? [] : membersOf(json));
 }
 
-/** Returns the tables and indexes that a relation reads. The list is empty if the relation does not exist, or does not work with `view`. */
+/**
+ * Returns the tables and indexes that are read to follow `relation`, a configured link from `table` to another table. `view` looks up tables by name. The list
+ * is empty if the relation does not exist or cannot be followed, for example because `view` lacks a table that it needs.
+ */
 function usesOf(table: string, relation: string, view: View): Use[] {
   const find = (name: string): Includable => {
     const found = view(name);

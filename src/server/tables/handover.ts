@@ -21,21 +21,21 @@ export interface Situation {
   isLoaded(): boolean;
 }
 
-/** The progress of this node's announcement, in the register, that the table will switch to the wanted topic. */
+/** The progress of announcing a swap. This node announces it by writing a record to the register that names the table's newly configured topic. */
 interface Move {
   /** The time at which this node found its announcement of the swap in the register. It is undefined until the swap has been announced. */
   atMs?: number;
   /** Whether this node has asked all other nodes which topic they serve. It asks only after they have had time to read its announcement of the swap. */
   isHeard?: boolean;
-  /** Whether the announcement is this cluster's first record for the table, so that any earlier records belong to other clusters. */
+  /** Whether the record that this node wrote to the register is its cluster's first for the table. Any earlier records then belong to other clusters. */
   isFirst?: boolean;
 }
 
 /** A running node reads a new record of the register well within this time. A node that was frozen or down reads it before its next write. */
 export const noticeMs = 2_000;
 /**
- * A swap is abandoned if no running node has served its topic for this long. The wait is long because a changed configuration file may take
- * a minute to reach all nodes. During that time, the only node that has switched may just be restarting.
+ * A swap is abandoned if no running node has served the new topic for this long. The wait is long because a changed configuration file may take a minute to
+ * reach all nodes. Until then, a single node may have the new topic, and a restart of that node must not cancel the swap.
  */
 export const abandonedAfterMs = 120_000;
 /** When a node starts with a different topic for a table, the other nodes of its cluster notice that and stop their writes within this time. */
@@ -79,7 +79,10 @@ export class Handover {
     return this.#entry.choice;
   }
 
-  /** Returns whether the register has a new record for the table, since the last call, that names only nodes which this node has not met. */
+  /**
+   * Returns whether the register has gained a record for the table, since the last call, that seems to come from another cluster. Each record lists the nodes
+   * of its cluster, and such a record lists none that this node knows.
+   */
   noteForeignRecords(): boolean {
     return this.#entry.noteForeignRecords();
   }
@@ -89,7 +92,7 @@ export class Handover {
     if (topic !== this.#topic) [this.#topic, this.#move] = [topic, {}];
   }
 
-  /** Records that the node serves the wanted topic from now on. */
+  /** Records that the node now serves the topic that its configuration names for the table. */
   begin(): void {
     this.#served = this.#topic;
   }
@@ -109,8 +112,8 @@ export class Handover {
   }
 
   /**
-   * Checks whether a node that serves no topic for the table yet may open or create the wanted topic.
-   * Returns the reason to wait, or undefined if the node may go ahead. Rejects with `log_unavailable`.
+   * Checks whether a node that serves no topic for the table yet may open or create the configured topic. Returns the reason to wait, or undefined if the node
+   * may go ahead. Rejects with `log_unavailable`.
    */
   async whyNotOpen(exists: boolean): Promise<string | undefined> {
     const { cluster, register, catchUp } = this.#options;
@@ -120,17 +123,20 @@ export class Handover {
     // Ask the peers once which topic they serve if the register does not confirm this topic.
     // Also ask if the register has several records for the table, because the confirming one may be outdated or belong to another cluster.
     const mustAsk = !this.#hasAsked && (!this.#isSettledOn(topic) || register.of(this.#name).length > 1);
-    // Also learn of any swaps now. Writes have to wait for that, so the table can then take writes as soon as it is ready.
+    // `catchUp` finds out whether the node has missed a swap, and writes are held back until it is done. Run it now, so that it does not delay the first writes
+    // once the table is ready.
     await Promise.all([catchUp.attempted(), mustAsk && cluster.askAll()]);
     this.#hasAsked ||= mustAsk;
     const { choice } = this;
     if (this.#isSettledOn(topic) && !this.#move?.isFirst && !this.#awaitsNotice()) return undefined;
     this.isSwap ||= choice?.from !== undefined || this.#others.some((other) => other.topic !== topic);
-    // Another node may have announced a swap away from this topic. This node's configuration file is then probably just out of date, so the node opens the old
-    // topic and leaves the swap alone. Restarting with the old topic cancels a swap only at the node that announced it.
+    // Check whether another node has announced a swap away from the topic that this node's configuration names. This node's file is then probably just out of
+    // date, so the node opens its configured topic and lets the swap go on. If this node announced the swap itself, it has been restarted with the old topic,
+    // which cancels the swap.
     const isBehind = choice?.from === topic && choice.topic !== topic && choice.node !== cluster.ownId;
     if (isBehind && this.#move === undefined) return exists ? undefined : missingTopic(topic);
-    // If this cluster has no record in the register, use the latest record of any cluster. It may be ours after all, if its nodes were only slow to respond.
+    // If no record in the register is known to be this cluster's, use the latest record of any cluster. A record is recognized by the nodes that it lists, so
+    // this cluster's own record goes unrecognized while those nodes are slow to respond.
     const last = choice ?? register.of(this.#name).at(-1);
     if (!this.isSwap && last === undefined) return undefined;
     if (!this.isSwap && !exists) return this.#whyNotCreate(last!);
@@ -142,16 +148,20 @@ export class Handover {
   whyNotServe(): string | undefined {
     const isKnown = this.#move?.isHeard === true && !this.#isWithdrawn && this.#unnamed === undefined;
     if (!isKnown || this.#options.catchUp.pending() !== undefined) return 'the other nodes are learning of the swap';
-    // If the registry refuses to list this node, the other nodes can never learn of it, so waiting for them is pointless.
-    // A starting node then goes ahead, because it has no old topic to serve in the meantime.
+    // `isUnlisted` means that this node was refused when it tried to join the list of members. The other nodes then never learn of it, so waiting for them is
+    // pointless. A starting node serves its configured topic anyway, because it has no old topic to serve in the meantime.
     if (this.#served === undefined && this.#options.cluster.isUnlisted) return undefined;
-    // Wait until no other node takes writes to another topic. Such a node would acknowledge writes that readers of the new topic here would never see.
+    // Wait until no other node takes writes to another topic, because this node's readers would never see those writes. Normally, check all nodes that have the
+    // table. But a starting node gives them only `noticedWithinMs` to stop. After that, it checks only the nodes known to be in its own cluster (`colleagues`).
     const counted = this.#served !== undefined || this.#awaitsNotice() ? this.#others : this.#entry.colleagues;
     const unaware = counted.find(({ topic, takesWrites }) => takesWrites && topic !== this.#topic);
     return unaware && `node ${unaware.id} has not learned of the swap yet`;
   }
 
-  /** Checks whether the register allows writes to the topic. Returns undefined if it does, and otherwise the record that names a swap or another topic. */
+  /**
+   * Returns this cluster's record in the register if that record forbids writes to the topic, and otherwise undefined. A record forbids them if it says that a
+   * swap is in progress, or that the table has another topic.
+   */
   objection(topic: string): TopicChoice | undefined {
     return this.#isSettledOn(topic) ? undefined : this.choice;
   }
@@ -161,7 +171,8 @@ export class Handover {
     const { catchUp, clock } = this.#options;
     const isCurrent = catchUp.pending() === undefined;
     const isAgreed = isCurrent && this.#served === this.#topic && this.#situation.isAgreed();
-    // A topic is orphaned if the register names it but no node serves it. Do not conclude that while a node fails to respond, because it may serve the topic.
+    // Detect an abandoned swap. All known nodes serve this node's topic (`isAgreed`), but the register (`choice`) names another topic, which no node serves. Do
+    // not conclude that while a node fails to respond (`hasUnheard`), because that node may serve the other topic.
     const isOrphaned = isAgreed && (this.choice?.topic ?? this.#topic) !== this.#topic && !this.#entry.hasUnheard;
     this.#orphanedSinceMs = isOrphaned ? (this.#orphanedSinceMs ?? clock.monotonicMs()) : undefined;
     const step = isCurrent && !this.#isBusy ? this.#nextStep(isAgreed) : undefined;
@@ -247,8 +258,9 @@ export class Handover {
   }
 
   /**
-   * Returns whether this starting node still waits for nodes that accept writes to another topic to notice it and stop.
-   * The wait ends after `noticedWithinMs`. A node that has not reacted by then cannot reach this one, so it belongs to another cluster and may keep writing.
+   * Returns whether this starting node must keep waiting because other nodes still accept writes to another topic for the table. Nodes of the same cluster stop
+   * those writes when they notice this node. The wait ends after `noticedWithinMs`. A node that still writes by then cannot reach this node, so it counts as
+   * part of another cluster.
    */
   #awaitsNotice(): boolean {
     const { cluster, clock } = this.#options;
@@ -259,9 +271,9 @@ export class Handover {
   }
 
   /**
-   * Finds a node that this node's announcement of the swap should list but does not, because the two nodes met only afterwards.
-   * It is a node of this cluster that serves another topic. The announcement must then be written again with that node's id, or that node would ignore it
-   * after a restart.
+   * Finds a peer that still serves another topic, and is missing from the record by which this node announced the swap in the register. That happens if the
+   * peer was discovered after the record was written. The record lists the nodes to which it applies, so the peer would ignore it after a restart. The caller
+   * must therefore write the record again with the peer's id.
    */
   get #unnamed(): Standing | undefined {
     const { choice } = this;
@@ -279,7 +291,7 @@ export class Handover {
     return choice?.topic === topic && choice.from === undefined;
   }
 
-  /** Whether the register lets nodes write to another topic than the wanted one. */
+  /** Whether the register allows writes to another topic than the one that this node's configuration names for the table. */
   get #isWrittenElsewhere(): boolean {
     const { choice } = this;
     return choice !== undefined && choice.from === undefined && choice.topic !== this.#topic;

@@ -54,7 +54,10 @@ export class TableKeeper implements Service {
   readonly #host: SlotHost;
   readonly #catchUp: CatchUp | undefined;
   readonly #changeover: Changeover;
-  /** The slots by table name. The configured tables come first, followed by removed tables that relations still read. */
+  /**
+   * The `Slot` of each table, which holds its loaded topics, by table name. The configured tables come first. Removed tables follow, as long as relations
+   * (configured links from other tables) still read them.
+   */
   #slots: Map<string, Slot>;
   /**
    * The tables that were opened after the start and are not ready yet.
@@ -143,8 +146,8 @@ export class TableKeeper implements Service {
       if (user === name) continue;
       throw new FatalError(`table "${user}" still serves topic "${topic}": give it to table "${name}" after that swap`);
     }
-    // A removed table stays open while relations read it. Rights are granted by name, so the clients of a new view with the same name
-    // would get access to that whole table.
+    // Refuse a view that has the name of a table that is still open. Even a removed table stays open for a while if other tables link to it. Rights are granted
+    // by name, so a client's right to the view would also give it access to that whole table.
     const taken = list.flatMap(({ views = [] }) => views).find(({ name }) => this.#slots.has(name))?.name;
     if (taken !== undefined)
       throw new FatalError(`table "${taken}" is still open: remove it first, and add the view when it has closed`);
@@ -166,7 +169,7 @@ export class TableKeeper implements Service {
     this.#publish();
   }
 
-  /** Closes a table and removes its slot. The caller must call `#publish` afterwards. */
+  /** Closes a table and forgets it. The caller must call `#publish` afterwards. */
   #remove(slot: Slot): void {
     this.#slots.delete(slot.name);
     slot.close();
@@ -186,7 +189,10 @@ export class TableKeeper implements Service {
     return [...this.#slots.values()].some(({ isLoading }) => isLoading);
   }
 
-  /** Learns which topics the other nodes have. Rejects with a `BitacoraError`. */
+  /**
+   * Finds out whether any table has been swapped to another topic. It reads the register, and asks the other nodes if the register leaves doubt. It then
+   * updates which tables refuse writes. Rejects with a `BitacoraError`.
+   */
   async #learn(register: Register): Promise<void> {
     const { cluster, clock, logger } = this.#options;
     await register.refresh().catch((error: unknown) => {

@@ -17,18 +17,22 @@ interface Topics {
   readonly served: string | undefined;
 }
 
-/** A node that has not been seen for this long no longer counts as part of this cluster. A node of another cluster may have its address, and so its id. */
+/**
+ * A node that has not been seen for this long no longer counts as part of this cluster. A node's id is its address, and by then a node of another cluster may
+ * have been given the same address.
+ */
 export const forgottenAfterMs = 600_000;
 
 /**
- * Finds the record of this node's cluster among the register's records for a table. Several clusters may share a name and thus a register.
- * A cluster is therefore defined as the nodes that have met each other. See docs/adr/0038-clusters-that-share-a-name.md.
+ * Finds the record of this node's cluster among the register's records for a table. Several clusters may share a name and thus a register. So each record lists
+ * the nodes of its cluster, and a node recognizes its record by the nodes that it has *met*. It has met a node that responds, and that either serves the same
+ * topic for the table or takes no writes to the table. See docs/adr/0038-clusters-that-share-a-name.md.
  */
 export class OwnEntry {
   readonly #name: string;
   readonly #options: OwnEntryOptions;
   readonly #topics: () => Topics;
-  /** The nodes that this node has met, each with the time at which it was last seen. */
+  /** The nodes that this node has recognized as part of its own cluster, each with the time at which it was last seen. */
   readonly #metAtMs = new Map<string, number>();
   /** The register's records that are known to be this cluster's, because they list this node or another node of its cluster. */
   readonly #own = new WeakSet<TopicChoice>();
@@ -43,7 +47,7 @@ export class OwnEntry {
     [this.#name, this.#options, this.#topics] = [name, options, topics];
   }
 
-  /** The record that this node follows, or undefined if its cluster has none. */
+  /** The register's latest record that names the table's topic for this node's cluster, or undefined if the cluster has none. */
   get choice(): TopicChoice | undefined {
     return this.#survey().choice;
   }
@@ -60,8 +64,8 @@ export class OwnEntry {
   }
 
   /**
-   * Returns whether the register has gained a record, since the last call, that is newer than this cluster's (`choice`) and lists only unknown nodes.
-   * Such a record may turn out to be this cluster's: it becomes `choice` if this node meets one of those nodes.
+   * Returns whether the register has gained a record for the table, since the last call, that seems to come from another cluster. Such a record lists no node
+   * that this node knows, and is newer than this cluster's record. It may still turn out to be this cluster's, once one of the listed nodes responds.
    */
   noteForeignRecords(): boolean {
     const { choice } = this.#survey();
@@ -72,7 +76,7 @@ export class OwnEntry {
     return unnoted.length > 0;
   }
 
-  /** Returns a new record that gives the table the wanted topic. `from` is the former topic while a swap is under way. */
+  /** Builds a record for the register that gives the table the topic from this node's configuration. While a swap is under way, `from` is the old topic. */
   next(from: string | undefined): TopicChoice {
     const { register, cluster } = this.#options;
     const { choice, known, colleagues } = this.#survey();
@@ -82,8 +86,8 @@ export class OwnEntry {
     let entry = 0;
     if (choice !== undefined && isFree(choice)) entry = choice.entry;
     else while (used.has(entry)) entry += 1;
-    // Choose the nodes that the record lists. At the start of a swap, these include known nodes that are down.
-    // The record that ends the swap omits those, so that the list does not keep growing.
+    // A record of the register lists the nodes to which it applies. If it starts a swap (`from` is set), list all nodes known to be in this cluster, so that it
+    // also binds those that are down. Otherwise list only those that are still members (`present`), so that the list does not keep growing.
     const bound = from === undefined ? present.filter((id) => known.has(id)) : known;
     const nodes = [...new Set([cluster.ownId, ...colleagues.map(({ id }) => id), ...bound])].slice(0, choiceNodesMax);
     return { topic: this.#topics().wanted, from, node: cluster.ownId, nodes, entry };
@@ -103,8 +107,9 @@ export class OwnEntry {
       for (const id of record.nodes) known.add(id);
     }
     const colleagues = standings.filter(({ id }) => known.has(id));
-    // Guess this cluster's record by its topics only until the node begins to serve.
-    // After that, a new record whose nodes have never met this one must belong to another cluster.
+    // If all nodes of the cluster have been replaced, no record in the register lists a known node. So a starting node also guesses its cluster's record from
+    // the topics that the records name. It stops guessing once it serves the table, because a later record that lists only unknown nodes must be another
+    // cluster's.
     if (this.#topics().served === undefined) this.#presumed = this.#presume(records, colleagues);
     return { choice: own ?? records.find((record) => record === this.#presumed), known, colleagues };
   }
@@ -113,8 +118,8 @@ export class OwnEntry {
     const { cluster, clock } = this.#options;
     const { wanted, served = wanted } = this.#topics();
     const nowMs = clock.monotonicMs();
-    // Count a node as met if it has stopped its writes, or serves the same topic as this node.
-    // A node that still takes writes to another topic cannot have met this node, or it would have stopped its writes.
+    // Record which nodes belong to this cluster: those that take no writes to the table, and those that serve the same topic as this node. A node that still
+    // takes writes to another topic is left out. It would have stopped them if it could reach this node, so it counts as part of another cluster.
     for (const { id, takesWrites } of standings) if (!takesWrites) this.#metAtMs.set(id, nowMs);
     for (const id of cluster.serving(this.#name, served)) this.#metAtMs.set(id, nowMs);
     for (const [id, atMs] of this.#metAtMs) if (nowMs - atMs > forgottenAfterMs) this.#metAtMs.delete(id);
@@ -123,13 +128,15 @@ export class OwnEntry {
   #presume(records: readonly TopicChoice[], colleagues: readonly Standing[]): TopicChoice | undefined {
     const { wanted } = this.#topics();
     const topics = new Set([wanted, ...colleagues.map(({ topic }) => topic)]);
-    // Nodes stop their writes during a swap. So if a node of this cluster takes writes, a record of a running swap cannot be this cluster's.
+    // The register may hold the records of several clusters. Nodes stop their writes during a swap. So if a node of this cluster takes writes, any record that
+    // says that a swap is in progress belongs to another cluster.
     const maySwap = !colleagues.some(({ takesWrites }) => takesWrites);
     const fitting = records.filter(({ topic, from }) =>
       from === undefined ? topics.has(topic) : maySwap && (topics.has(topic) || topics.has(from)),
     );
-    // If a node of this cluster still serves another topic, this cluster has probably not finished a swap to the wanted topic.
-    // For this reason, a record that names the wanted topic with no swap under way is chosen only if no other record fits.
+    // `fitting` has the register's records that name a topic of this cluster's nodes. If some node serves another topic than this node's configured one
+    // (`wanted`), the cluster has probably not finished a swap to `wanted`. A record that names `wanted` with no swap in progress is then probably outdated or
+    // another cluster's, so choose it only as a last resort.
     const likely = fitting.filter(({ topic, from }) => topics.size === 1 || from !== undefined || topic !== wanted);
     return likely.at(-1) ?? fitting.at(-1);
   }

@@ -14,11 +14,11 @@ export interface ReadingOptions {
   readonly logger: Logger;
 }
 
-/** One topic that is loaded into memory for a table. A reading exists from before its first record until its memory is freed. A swap uses two. */
+/** One topic that is loaded into memory for a table. The object exists from before the first record is read until the memory is freed. A swap uses two. */
 export class Reading {
   settings: TableSettings;
   readonly table: Table;
-  /** Whether the reading has failed. It is not tried again until the node restarts. */
+  /** Whether loading this topic into memory has ended in a fatal error. It is not tried again until the node restarts. */
   hasFailed = false;
   readonly #options: ReadingOptions;
   readonly #ending = new AbortController();
@@ -39,7 +39,10 @@ export class Reading {
     );
   }
 
-  /** Applies new settings. An index that the settings no longer list is kept until `dropIndexes`, because includes may still need it. */
+  /**
+   * Applies new settings. An index that the settings no longer list is kept until `dropIndexes` is called. Requests to other tables may still use that index to
+   * fetch related rows from this table (the parameter `include`).
+   */
   adopt(settings: TableSettings): void {
     const { indexes, columns } = this.table;
     this.settings = settings;
@@ -69,7 +72,10 @@ export class Reading {
       indexes?.set(indexes.all.filter(({ name }) => !names.includes(name)).map(({ fields }) => fields));
   }
 
-  /** Shows or hides the table's metrics. Only one reading of a table may show them, or their values would add up. */
+  /**
+   * Shows or hides the table's metrics for this topic. During a swap, a table has two topics in memory. Only one may show its metrics, or their values would
+   * add up.
+   */
   set hasMetrics(isShown: boolean) {
     this.#options.opened.metrics.isHidden = !isShown;
   }

@@ -14,7 +14,10 @@ export interface RegisterOptions {
   readonly clusterName: Promise<string | undefined>;
   /** The value of CLUSTER_SECRET. Nodes with a different secret belong to another cluster. */
   readonly secret: string | undefined;
-  /** This node's identity, for `checkId`. It is undefined if no check is needed, because the registry already ensures that node ids are unique. */
+  /**
+   * This node's identity, with which `checkId` detects another process that has the same node id. It is undefined if the nodes find each other through a Kafka
+   * topic, which already ensures that ids are unique. With PEERS or ZooKeeper, it is set.
+   */
   readonly self: Pick<Self, 'id' | 'instance'> | undefined;
   readonly timeoutMs: number;
   readonly clock: Clock;
@@ -83,19 +86,23 @@ export class Register {
   }
 
   /**
-   * Checks whether another running node has this node's id, which happens if two clusters start from copies of one Compose file.
-   * If so, this node stops using the register (`isKept` becomes false). If it went on, the other cluster would mistake this node's records for its own, and
-   * stop its writes. Rejects with a `BitacoraError`.
+   * Checks whether a running node of another cluster has this node's id. That happens if two clusters start from copies of one Compose file. If so, this node
+   * stops using the register (`isKept` becomes false). Otherwise the other cluster would take a swap that this node records for a swap of its own, and would
+   * refuse writes to the table. Rejects with a `BitacoraError`.
    */
   checkId(): Promise<void> {
-    // Concurrent calls share one check. Each check writes a record under the same key, so a second check would overwrite the reply to the first.
+    // Concurrent calls share one check. A check writes the question "is this id taken?" as a record, and a node with the same id replies under the same record
+    // key. A second question would therefore overwrite the reply to the first.
     this.#asking ??= this.#askForId().finally(() => {
       this.#asking = undefined;
     });
     return this.#asking;
   }
 
-  /** Answers the `checkId` of another process with this node's id. Call this several times a second. */
+  /**
+   * Replies if another process has written a record to the register's topic that asks whether this node's id is in use (see `checkId`). The reply is a record
+   * that says that the id is taken. Call this several times a second, because the other process waits only `answeredWithinMs`.
+   */
   answer(): void {
     const { self } = this.#options;
     const check = this.#idCheck;

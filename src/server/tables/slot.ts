@@ -14,7 +14,7 @@ import type { Reading } from './reading.ts';
  */
 export type Occasion = 'start' | 'added' | 'again' | 'retry' | 'swap';
 
-/** The services that a slot needs from the node. */
+/** The services of the node that a `Slot` uses. A `Slot` holds the topics that are loaded under one table name. */
 export interface SlotHost {
   readonly ownId: string;
   /** How long the old topic stays in memory after a swap, counted from when the last node stops serving it. This lets running reads finish. */
@@ -31,7 +31,7 @@ export interface SlotHost {
   isLoading(): boolean;
   /** Returns why the table waits for another table before it switches, or undefined if it does not wait. */
   whyHeld(name: string): string | undefined;
-  /** Makes changes of the tables visible: from now on, each request goes to the topic that its table's slot serves at this moment. */
+  /** Makes changes of the tables visible: from now on, each request goes to the topic that its table serves at this moment. */
   publish(): void;
 }
 
@@ -84,7 +84,10 @@ export class Slot {
     return this.serving.isLoading || this.#ahead.length > 0;
   }
 
-  /** Returns why one of the slot's readings must not open or create its topic yet, or undefined if it may. Rejects with `log_unavailable`. */
+  /**
+   * Returns why the node must not yet open or create a topic of this table, or undefined if it may. `reading` stands for that topic, which is either the one to
+   * serve or the target of a swap. Rejects with `log_unavailable`.
+   */
   async whyWait(reading: Reading, exists: boolean): Promise<string | undefined> {
     const { topic } = reading.table;
     if (reading !== this.serving) return exists ? reading.whyNotLoaded() : missingTopic(topic);
@@ -102,7 +105,10 @@ export class Slot {
       : 'the table has just been given another topic, here or at another node';
   }
 
-  /** Frees the table's memory, and reads its topic again after the tables in `ahead`. The caller must call `publish` afterwards. */
+  /**
+   * Frees the table's memory, and reads its topic again once the tables in `ahead` have finished loading. Those tables thus get memory first when it is short.
+   * The caller must call `SlotHost.publish` afterwards, so that requests see the change.
+   */
   retryAfter(ahead: readonly Slot[]): void {
     this.#ahead = ahead;
     this.#reopen(this.serving.settings, 'retry', 'The table is read again, because memory is short.');
@@ -127,7 +133,10 @@ export class Slot {
     return this.#incoming?.table.topic;
   }
 
-  /** Applies new settings to the table, and begins a swap if the topic differs. The caller must call `publish` afterwards. */
+  /**
+   * Applies new settings to the table, and begins a swap if the topic differs. The caller must call `SlotHost.publish` afterwards, so that requests see the
+   * change.
+   */
   want(settings: TableSettings): void {
     const host = this.#host;
     const { serving, name } = this;
@@ -149,7 +158,10 @@ export class Slot {
     this.judge();
   }
 
-  /** Closes all readings of the table. The caller must call `publish` afterwards. */
+  /**
+   * Closes all topics that are loaded for the table: the one that it serves, and any that a swap keeps in memory. The caller must call `SlotHost.publish`
+   * afterwards, so that requests no longer find the table.
+   */
   close(): void {
     this.serving.table.replica.withdraw(new BitacoraError('table_unknown', `The table "${this.name}" was closed.`));
     this.#host.close(this.serving, 'keep');

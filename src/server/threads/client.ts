@@ -39,7 +39,8 @@ export class Client {
     socket.on('end', () => (this.#tunnel ?? socket).end());
     socket.on('error', () => socket.destroy());
     socket.on('close', () => this.#tunnel?.destroy());
-    // The timeout does not fire while the client is still reading a response, because Node.js counts that as activity.
+    // Close the connection if it is idle, or if the client has stopped reading. Node.js counts progress in sending as activity, so unsent bytes at the timeout
+    // mean that the client reads nothing. A connection that only waits for the main thread's response stays open.
     socket.setTimeout(idleTimeoutMs, () => {
       if (this.#isSettled || socket.writableLength > 0) socket.destroy();
     });

@@ -59,9 +59,12 @@ export class Tunnel {
     return tunnels.get(socket);
   }
 
-  /** Tells the reader thread that every request so far has been answered, and which credentials the client has now. */
+  /**
+   * Reports to the worker thread that holds the client's connection (the reader thread) that every forwarded request has been answered. That thread may then
+   * answer reads by itself again. Also passes on the client's current credentials.
+   */
   settled(credentials?: Credentials): void {
-    // Report nothing while the socket has unread bytes, because they belong to requests that have not been answered yet.
+    // Unread bytes belong to requests that have not been answered yet. So do not tell the thread that holds the client's connection that all are answered.
     if (this.#socket.readableLength > 0) return;
     if (credentials !== this.#credentials) {
       this.#credentials = credentials;

@@ -79,8 +79,9 @@ export class Catalogue {
   }
 
   /**
-   * Selects the tables whose columns must be defined in PGlite before a catalogue statement runs. These are all open tables, and any unopened topic whose name
-   * or OID appears in one of the statement's constants or parameters.
+   * Selects the tables whose columns must be defined in PGlite before a catalogue statement runs. All tables that the node has in memory (`isOpen`) are
+   * selected. `explore` also lists topics as tables before it has read them. Such a table is selected only if its name or OID appears in the statement's
+   * constants or parameters.
    */
   concerned(tables: readonly ListedTable[], { constants }: Route, { parameters = [] }: Statement): ListedTable[] {
     if (tables.every(({ isOpen }) => isOpen)) return [...tables];

@@ -77,8 +77,9 @@ export class Duck {
         if (isOutOfMemory(error)) this.#options.onUnwell('full');
         return this.#fail(error);
       });
-    // Tables may be copied while the dialect is still starting. But a transaction cannot see functions that the dialect registers after the
-    // transaction began. So the tables are closed here, and opened again once the dialect has started.
+    // Opening the tables copies their rows into DuckDB, and begins a transaction. The copying need not wait for the translator from PostgreSQL's SQL
+    // (`Dialect`) to start. But the translator registers functions in DuckDB when it starts, and an earlier transaction cannot see them. So copy the rows now,
+    // end that transaction, and open the tables again once the translator has started.
     if (!this.#hasStarted) {
       (await openTables()).close();
       await this.started;

@@ -98,7 +98,8 @@ export class Engine {
         throw new SqlError({ state: '42P01', message, hint, position: positionOf(route, relation) });
       });
     };
-    // Ask the node for the list of tables only if necessary, because that costs a round trip. Most statements can use their table names as written.
+    // Most statements can use their table names as written, which saves a round trip to the node for its list of tables. The list is needed to expand a
+    // shortened name, which contains `~`. It is also needed to choose the error for a statement that names another schema than `public`, or a system table.
     const areNamesFinal = system === undefined && own.every((each) => isPublic(each) && !each.name.includes('~'));
     const tables = areNamesFinal || own.length === 0 ? own.map(({ name }) => name) : await fullNames();
     if (system !== undefined && own.length > 0) {
@@ -153,8 +154,8 @@ export class Engine {
   }
 
   async #runInPostgres(statement: Statement, route: Route, task: Task): Promise<Replies['run']> {
-    // Wait until this process has sent `ready`, because the node starts a statement's timer only after that message. A statement that blocked in
-    // PGlite earlier would delay the message, and so run without a time limit.
+    // Do not run the statement before this process has sent `ready` to the node, because the node starts the statement's timer only after that message. PGlite
+    // blocks the process, so a statement that began sooner would hold up the message, and run without a time limit.
     await this.started;
     const { catalogue } = await this.#parts;
     const needs = catalogue.needsOf(route);

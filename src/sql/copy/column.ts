@@ -55,7 +55,10 @@ const uuidText = /^[\da-f]{8}(-[\da-f]{4}){3}-[\da-f]{12}$/i;
 const base64Text = /^[A-Za-z\d+/]*={0,2}$/;
 const notFinite = /^(?:"(NaN|-?Infinity)"|(-?)1e99999)$/;
 
-/** A `Column` calls this listener when it finds a value of a kind that few rows have, and when its type changes so that rows must be copied again. */
+/**
+ * Receives two events from a `Column`. One says that a row has a kind of value (number, text and so on) that is rare in the column. The listener remembers such
+ * rows, so that the column's SQL type can narrow again when they are gone. The other says that the type has changed, and all rows must be copied again.
+ */
 export interface ColumnListener {
   /** Reports that the current row has a kind of value that few rows have in this column. The listener must call `column.forget(kind)` when the row is gone. */
   foundRare(column: Column, kind: number): void;
@@ -103,7 +106,7 @@ export class Column {
     this.#retype();
   }
 
-  /** Returns why the column has a wider type than users expect, or undefined if it has the expected type. */
+  /** Returns why the column has fallen back to the SQL type `text` or `json`, or undefined if it has the type that users expect. */
   get whyWidened(): string | undefined {
     const has = (some: number): boolean => (this.#kinds & some) !== 0;
     if (this.type !== 'text' && this.type !== 'json') return undefined;
@@ -119,8 +122,9 @@ export class Column {
   }
 
   /**
-   * Describes why the column has widened and which kind of value is usual in it. `oddKinds` is the bit set of the other kinds. Returns undefined if
-   * the column has not widened.
+   * Explains, for the hint of an error, why the column has fallen back to the SQL type `text` or `json`. `usual` is the kind of value that the column normally
+   * has, such as `number`, and `oddKinds` is the bit set of all other kinds. The result is defined only for a `json` column, or for a `text` column in which
+   * times or numbers are expected.
    */
   get widening(): (Pick<WidenedColumn, 'why' | 'usual'> & { readonly oddKinds: number }) | undefined {
     const why = this.whyWidened ?? (this.type === 'json' ? 'its values are of several kinds' : undefined);

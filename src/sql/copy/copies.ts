@@ -7,7 +7,7 @@ import type { Ask } from './messages.ts';
 import type { CopiedTable, TableShape } from './shape.ts';
 import { disconnect, type Snapshot, Snapshots } from './snapshots.ts';
 
-/** The tables that one statement has opened. Its connection sees them as they were at that time, even if later statements update the copies. */
+/** The tables that one statement has opened in DuckDB. Its connection sees them as they were at that time, even if later statements update them. */
 export interface OpenTables extends Snapshot {
   readonly tables: readonly CopiedTable[];
   readonly positions: Readonly<Record<string, readonly number[]>>;
@@ -16,7 +16,10 @@ export interface OpenTables extends Snapshot {
 
 const noticesMax = 20;
 
-/** Keeps the table copies that all statements of one SQL process share. The `signal` of a method aborts its wait while another statement is copying. */
+/**
+ * Keeps DuckDB's copies of the node's tables, which all statements of one SQL process share. The `signal` of a method aborts its wait while another statement
+ * is copying.
+ */
 export class Copies {
   readonly #snapshots: Snapshots;
   readonly #copies = new Map<string, Copy>();
@@ -63,8 +66,8 @@ export class Copies {
   }
 
   /**
-   * Opens the tables. If memory runs out, it drops the idle copies of other tables and tries once more. The retry also rebuilds the copy that failed,
-   * which frees that copy's deleted rows.
+   * Brings DuckDB's copies of the tables up to date, and opens them for one statement. If memory runs out, it drops the idle copies of other tables from
+   * DuckDB, and tries once more. The table that ran out of memory is then copied afresh, which also frees the space of its deleted rows.
    */
   async #openAll(names: readonly string[], ask: Ask, signal: AbortSignal | undefined): Promise<OpenTables> {
     const hadRows = names.some((name) => this.#copies.get(name)?.relation !== undefined);

@@ -24,8 +24,8 @@ const earlyBatches = 4;
 const examplesMax = 20;
 
 /**
- * A copy of one table, shared by all statements of a SQL process. It always reads every row to infer the columns, but it stores the rows in DuckDB
- * only once a statement needs them. Callers of its methods must hold its lock.
+ * DuckDB's copy of one of the node's tables, shared by all statements of a SQL process. It always reads every row to infer the columns, but it stores the rows
+ * in DuckDB only once a statement needs them. Callers of its methods must hold its lock.
  */
 export class Copy {
   readonly name: string;
@@ -148,15 +148,16 @@ export class Copy {
   }
 
   /**
-   * Fetches the rows with this key from the node into a temporary view named `relation`. Returns the positions and the time at which they were read.
-   * Returns undefined if the node has ended the table's feed, so that the caller must open a new one.
+   * Fetches the rows with this key from the node into a temporary view named `relation`. Returns the positions and the time at which they were read. Returns
+   * undefined if the node has ended its stream of the table's rows (the feed), so that the caller must open a new one.
    */
   async find(key: string, ask: Ask, connection: DuckDBConnection, relation: string): Promise<Moment | undefined> {
     const { found } = await ask({ kind: 'find', table: this.name, feed: this.#opened!.feed, key });
     if (found === undefined) return undefined;
     const reader = this.#reader;
     const bytes = bufferOf(found.rows);
-    // First read the rows only to update the column types. They may be newer than the copy, and so may need a wider type.
+    // Parse the fetched rows once without buffering their values, only to update the column types. The rows may be newer than DuckDB's copy of the table, and
+    // so may need a wider type.
     const rows = [...found.rows.ids.keys()].filter((i) => {
       reader.forget(found.rows.ids[i]!);
       return reader.read(found.rows, bytes, i, -1);
@@ -218,9 +219,11 @@ export class Copy {
   }
 
   /**
-   * Fetches batches of rows from the node and applies them, until the copy is up to date. Returns false if the node has ended the feed.
-   * If a column's change of type invalidates the stored rows within the first `earlyBatches` batches, it stops early so that the caller can start over.
-   * It then returns true, but leaves `moment` undefined.
+   * Fetches batches of rows from the node and applies them, until DuckDB's copy of the table is up to date. Returns false if the node has ended its stream of
+   * the table's rows, and otherwise true.
+   *
+   * It also returns true if it stops early, so that the caller can start over. That happens if a change of a column's type invalidates the stored rows within
+   * the first `earlyBatches` batches. `this.moment`, the positions that the copy has reached, is set only if the update is complete.
    */
   async #pass(ask: Ask, needsRows: boolean): Promise<boolean> {
     const pull = (received: number, beginsPass: boolean): Promise<FeedReply> => {
@@ -233,7 +236,7 @@ export class Copy {
     for (let reply = pull(this.#received, true); ; ) {
       const { pulled } = await reply;
       if (pulled === undefined) return false;
-      // Request the next batch now, so that the node builds it while this one is applied.
+      // Only the last batch has a `moment`. If more batches follow, request the next one now, so that the node builds it while this one is applied.
       if (pulled.moment === undefined) reply = pull(pulled.serial, false);
       await this.#apply(pulled);
       if (needsRows && this.#stored === undefined && this.#batchCount <= earlyBatches) return true;

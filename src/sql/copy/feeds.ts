@@ -11,7 +11,10 @@ export interface Reach {
 interface OpenFeed {
   readonly number: number;
   readonly rows: RowFeed;
-  /** The feed's latest call. The next call waits for it, because the call of a cancelled statement may still be running. */
+  /**
+   * Resolves when the SQL process's latest request for rows of this table has been handled. The next request waits for that, because the request of a cancelled
+   * statement may still be running.
+   */
   lastCall: Promise<unknown>;
 }
 

@@ -199,7 +199,10 @@ export class RowReader implements ColumnListener {
     this.lostCells();
   }
 
-  /** Stops counting this row's unusual values, which may have widened the type of a column. Call it when the row is gone, or is about to be read again. */
+  /**
+   * Removes a row from each column's counts of rare kinds of value, such as a text among numbers. When such a count reaches zero, the column's SQL type can
+   * narrow again. Call this when the row is gone, or is about to be read again.
+   */
   forget(id: number): void {
     const found = this.#rareKinds.get(id);
     if (found === undefined) return;
@@ -284,8 +287,9 @@ export class RowReader implements ColumnListener {
     const fields = this.#fields;
     const hasRoom = this.#rest ? fields.size < fieldsMax && this.#schema?.has(field) : fields.size < candidatesMax;
     if (!hasRoom || fields.has(field)) return fields.get(field);
-    // Adding this column forces the rows to be copied again in two cases. If the column `_rest` exists, earlier rows may have stored this field in it.
-    // If there are too many columns, buffering values for all of them until the batch ends would take too much memory.
+    // In two cases, adding this column means discarding the buffered values and copying all rows again. If the catch-all column `_rest` exists, earlier rows
+    // may have stored this field there. If there are already `fieldsMax` columns, buffering values for still more would take too much memory, so the rest of
+    // the batch is parsed without buffering.
     if (this.#rest || fields.size >= fieldsMax) this.lostCells();
     return getOrAdd(fields, field, () => this.#newColumn(field, field));
   }

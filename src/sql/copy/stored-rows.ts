@@ -25,7 +25,10 @@ export class StoredRows {
   #types: Map<string, ColumnType> | undefined;
   /** The ids of the rows that wait to be written to DuckDB, in the order of their buffered values. An entry is -1 if that row was changed or removed since. */
   #addedIds: number[] = [];
-  /** Maps each id to its latest row number in `#addedIds`. */
+  /**
+   * For each row id, the index in `#addedIds` at which the row was last added. `remove` uses it to find a row that is not written to DuckDB yet. The index is
+   * stale after a flush.
+   */
   #addedRows = new Int32Array(0);
   #removedIds: number[] = [];
   /** The size in bytes for each row id, or 0 if no row has the id. */
@@ -166,7 +169,8 @@ export class StoredRows {
       const { storedName: name, type } = column;
       const before = types.get(name);
       if (before === undefined) return `alter table ${table} add column ${definition(column)}`;
-      // Cast a decimal to a double through text, because DuckDB's direct cast may not give the nearest double.
+      // Choose the column's values under its new type. If the old type is no integer or decimal, the column holds only NULLs. Between integers and decimals,
+      // cast directly. To any other type, such as double, cast through text, because DuckDB's direct cast of a decimal may not give the nearest double.
       const value = !isExact(before) ? 'null' : isExact(type) ? name : `${name}::text`;
       return `alter table ${table} alter ${name} type ${storedType(type)} using (${value})::${storedType(type)}`;
     };

@@ -140,7 +140,8 @@ function ordered(call: Aggregation, value: Value, rest = ''): string | undefined
     const sorts = [...call.order, ...call.inputOrder];
     return sorts.every((sort) => sortKey(sort.value)) ? `${value.sql}${rest}${orderBy(sorts)}` : undefined;
   }
-  // With DISTINCT, PostgreSQL aggregates the values in sorted order, because it sorts to find duplicates. Sort here too, to get the same result.
+  // With DISTINCT, PostgreSQL aggregates the values in sorted order, so the SQL below sorts them too. But with DISTINCT, DuckDB can sort only by the
+  // aggregate's arguments. So give up if the value needs a separate sort key, or if the call sorts by several expressions.
   if (sortKey(value) !== value.sql || call.order.length > 1) return undefined;
   return `distinct ${value.sql}${rest} order by ${value.sql} ${call.order[0]?.direction ?? 'asc nulls last'}`;
 }

@@ -195,7 +195,9 @@ export function hasVolatile({ sql }: Value): boolean {
 
 const coalesce: Translator = (scope, node) => {
   const args = expressions(scope, node);
-  // DuckDB evaluates a repeated subexpression for all rows, even rows that do not need it and on which it may fail. A CASE prevents that.
+  // Wrap the later arguments of COALESCE in a CASE, unless they are only columns or constants. If a subexpression occurs twice in a query, DuckDB computes it
+  // in advance for all rows, and may fail on a row that does not need it. DuckDB does not do that inside a CASE. The CASE repeats the first argument, so it
+  // cannot be used if that argument is volatile.
   const needsCase = !args.slice(1).every(isSimple) && !hasVolatile(args[0]!);
   return oneOf(args, ([first, ...rest]) =>
     needsCase

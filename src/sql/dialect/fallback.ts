@@ -29,7 +29,10 @@ interface Task {
   readonly settings: Settings;
   /** The types of the statement's columns. */
   readonly types: readonly string[];
-  /** Whether the statement may return any number of rows for each input. If so, an extra last column has the number of the input. */
+  /**
+   * Whether PostgreSQL calls a set-returning function, which may yield any number of result rows for each row of arguments from DuckDB. One statement handles
+   * many rows of arguments, so an extra last column then says to which of them a result row belongs, counted from 1.
+   */
   readonly isSet?: boolean;
   /** Set if the task only applies this operator to two numerics. `calculate` can then usually compute the result without PostgreSQL. */
   readonly operator?: Operator | undefined;

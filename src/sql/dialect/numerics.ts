@@ -33,8 +33,8 @@ export function widened({ sql, digits, constant }: Value, to: Digits): string {
 }
 
 /**
- * Translates exact arithmetic on two numerics. DuckDB computes the result itself if both are DECIMALs and the result's scale is known. Otherwise the
- * numbers go to the fallback function as texts.
+ * Translates exact arithmetic on two values of PostgreSQL's type numeric. DuckDB computes the result itself if it holds both as DECIMALs and the result's scale
+ * is known. Otherwise DuckDB passes the numbers as texts to our function `postgres`, which computes the result in JavaScript or, failing that, in PGlite.
  */
 export function arithmetic(session: Session, operator: Operator, a: Value, b: Value): Value {
   const operands = [at(spelled(a), numericText(a)), operator, at(spelled(b), numericText(b))];
@@ -115,7 +115,10 @@ export function rounding(name: string): Native {
   };
 }
 
-/** Returns the SQL for a DECIMAL that can replace the numeric in a cast to `scale` places. Both round to the same result. */
+/**
+ * Returns SQL for a DuckDB DECIMAL that stands in for `value`, a PostgreSQL numeric. Casting that DECIMAL to `scale` decimal places gives the same result as
+ * casting `value`.
+ */
 export function castable(value: Value, scale: number): string {
   return (value.digits ? value : cut(value, scale + 1)).sql;
 }

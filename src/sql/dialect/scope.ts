@@ -10,9 +10,9 @@ export interface Sort {
   readonly direction: string;
 }
 
-/** An item of FROM. */
+/** An item of a query's FROM clause, such as a table or a subquery. */
 export interface Source {
-  /** The item in DuckDB's SQL, with its alias. */
+  /** DuckDB's SQL for this item of the FROM clause, including its alias. */
   readonly sql: string;
   readonly columns: readonly Value[];
   /** The order in which PostgreSQL would return the rows. Aggregates such as `json_agg` depend on it. */

@@ -33,7 +33,7 @@ export function elementTexts(text: string): (string | null)[] {
   });
 }
 
-/** Rewrites a value as PostgreSQL prints it into a text that DuckDB can parse with the SQL from `fromText`. For example, an array becomes JSON. */
+/** Converts PostgreSQL's text form of a value to a text that DuckDB can parse with the SQL from `fromText`. For example, an array becomes JSON. */
 export function duckText(type: string, text: string | null): string | null {
   if (text === null) return null;
   const element = elementType(type);
@@ -74,7 +74,7 @@ export function constantInPostgres(type: string, text: string | null): string {
   return `(${text === null ? 'null' : quoted(text)}::${typeName(type)})`;
 }
 
-/** Returns the SQL for PostgreSQL's text of a numeric. */
+/** Returns DuckDB SQL that prints a value of the type numeric as PostgreSQL would print it. */
 export function numericText({ sql, digits, spelling, constant }: Value): string {
   if (digits === undefined) return sql;
   if (typeof constant === 'string') return `${quoted(constant)}::varchar`;
@@ -83,7 +83,10 @@ export function numericText({ sql, digits, spelling, constant }: Value): string 
   return spelling ?? (digits.precision > digits.scale ? text : `regexp_replace(${text}, '^(-?)\\.', '\\10.')`);
 }
 
-/** Turns a DECIMAL into a numeric that is held as its text. Other values stay as they are. */
+/**
+ * DuckDB holds a value of PostgreSQL's type numeric either as a DECIMAL or as a VARCHAR with PostgreSQL's text for it. This function converts the first form to
+ * the second. Other values stay as they are.
+ */
 export function spelled(value: Value): Value {
   return value.digits ? { type: value.type, sql: numericText(value) } : value;
 }

@@ -135,7 +135,8 @@ export class Translation {
     };
     const tree = hole(node) ?? node.print(hole);
     const text = getOrAdd(this.#remembered.deparsed, node, () => this.#postgres.deparse(tree, this.session.settings));
-    // Add the cast explicitly, because PostgreSQL omits an implicit cast at the top of an expression.
+    // Add a cast to the expression's type, because PostgreSQL leaves out an outermost implicit cast when it prints an expression. Then split the text at the
+    // placeholders (`$1`), so that the next line can insert the substitutes. Quoted texts and names are matched too, so that a `$1` inside them is left alone.
     const pieces = `(${text})::${typeName(this.typeOf(node))}`.split(/('[^']*'|"[^"]*"|\$\d+)/);
     return pieces.map((piece) => (/^\$\d+$/.test(piece) ? holes[Number(piece.slice(1)) - 1]! : piece));
   }

@@ -15,7 +15,10 @@ export interface Value {
   readonly type: string;
   /** The expression's SQL, which needs no parentheses around it. */
   readonly sql: string;
-  /** Set if a numeric is held as a DECIMAL. Every other numeric is held as its text, also in arrays and rows. */
+  /**
+   * The precision and scale, if this value has PostgreSQL's type numeric and DuckDB holds it as a DECIMAL. If this is unset, DuckDB holds a numeric as text.
+   * Numerics inside arrays and rows are always held as text.
+   */
   readonly digits?: Digits | undefined;
   /**
    * SQL that prints this DECIMAL as PostgreSQL would. A DECIMAL has a fixed scale, whereas each numeric in PostgreSQL has its own, as in 1.5 and 1.50.

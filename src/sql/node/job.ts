@@ -35,7 +35,7 @@ export interface RunOptions {
 /** Tells how current a table was when a statement read it. */
 export interface ReadTable {
   readonly name: string;
-  /** For a view, this names the table to which the positions belong. */
+  /** If the statement read a view, the name of the view's underlying table. A view has no positions of its own, so `positions` are those of that table. */
   readonly tableName?: string;
   readonly topic: string;
   /** For each partition, the offset below which the statement saw all records. */

@@ -57,7 +57,10 @@ export class SqlProcess {
   readonly #jobs = new Map<number, JobEvents>();
   /** The calls that are queued to be sent to the child, by job, the oldest first. */
   readonly #waiting = new Map<number, Call>();
-  /** The calls that the child is working on, by job. If a job is closed, a timer kills the child unless the call stops in time. */
+  /**
+   * The requests that the child process is working on, by the id of their job. A job is one SQL statement, and has one request at a time. If the statement is
+   * cancelled or times out, and its request does not stop within `graceMs`, a timer kills the child. `cancelKill` stops that timer.
+   */
   readonly #sent = new Map<number, { readonly takesTurn: boolean; cancelKill?: () => void }>();
   #lastJob = 0;
   /** The job whose statement PGlite is running, or 0. The child handles no messages meanwhile. */

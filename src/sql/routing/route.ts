@@ -52,7 +52,8 @@ export function routeOf(text: string): Route {
   const shortened = withShortNames(text, relations);
   if (shortened !== text) return routeOf(shortened);
   const key = 'SelectStmt' in node && relations.length === 1 ? keyIn(node.SelectStmt) : undefined;
-  // A parameter counts as the statement's `_key` only if it is used once. A second use could give it another type than text, and so change its value's text.
+  // With `WHERE _key = $1`, only the row with that key is fetched, by the parameter's text. Allow that only if the statement uses the parameter once. A second
+  // use could give it another type than text. As an integer, for example, `007` would stand for the key `7`.
   return {
     text,
     relations,
@@ -67,7 +68,8 @@ export function routeOf(text: string): Route {
 export function keyOf({ key }: Route, { parameters = [], parameterTypes = [] }: Statement): string | undefined {
   if (typeof key !== 'number') return key;
   if (!textTypes.includes(parameterTypes[key - 1] ?? 0)) return undefined;
-  // For a NULL parameter, look up the empty key. It does not matter which row that finds, because `_key = NULL` matches no row.
+  // Enters a put in the row's queue of writes, so that later writes cannot overtake it. Use it for a put that the caller sends itself instead of calling
+  // `write`. Call the returned function when the put has ended.
   return Buffer.from(parameters[key - 1] ?? '').toString();
 }
 

@@ -43,7 +43,7 @@ export interface SnapshotHeader {
   /** Says which partitions the node kept. It is absent if the node kept all. */
   readonly coverage?: string | undefined;
   readonly deleteRetentionMs: number;
-  /** Whether entries have ids. */
+  /** Whether the store kept its keys in order, for scans. Only then do the entries in the file have ids. */
   readonly ordered: boolean;
   /** The seed of the key hashes. Keep it secret: whoever knows it can choose keys that collide. */
   readonly seed: readonly [number, number];
@@ -61,7 +61,10 @@ export interface SnapshotHeader {
   readonly headersKnownFrom?: readonly number[] | undefined;
   /** The number of records before `positions` that the node has skipped, by reason. It is absent if there were none, or the node did not count them. */
   readonly skipped?: Readonly<Partial<Record<string, number>>> | undefined;
-  /** The number of records before `positions` that had Debezium's placeholder, by column. It is absent if there were none, or the node did not count them. */
+  /**
+   * For each column, the number of records before `positions` in which Debezium sent a placeholder instead of the value. Debezium does so for a large column
+   * that an update left unchanged. The field is absent if there were no such records, or the node did not count them.
+   */
   readonly unavailable?: Readonly<Record<string, number>> | undefined;
 }
 
@@ -83,13 +86,16 @@ export interface SnapshotSummary {
   readonly splitKeys: number;
   readonly keyBytes: number;
   readonly valueBytes: number;
-  /** All ids are below this. It is absent if the entries are numbered from 0, or have no ids. */
+  /** All ids of entries are below this. It is absent if the entries have no ids, or were renumbered 0, 1, 2 and so on for the file. */
   readonly idEnd?: number | undefined;
-  /** The parts in the order of the file. They are present only together with `idEnd`. */
+  /**
+   * Describes the optional sections that follow the entries, such as the key order and indexes, in the order of the file. They refer to entries by their
+   * original ids, so they are present only if `idEnd` is.
+   */
   readonly parts?: readonly PartRow[] | undefined;
 }
 
-/** Describes a `DumpPart` in the file. */
+/** Describes one optional section of the file (a `DumpPart`), such as a saved index. */
 export interface PartRow extends PartName {
   /** The length of each piece. `checksums` has the checksum of each. */
   readonly lengths: readonly number[];
@@ -292,13 +298,16 @@ function decodeParts(fields: Fields, byte: number): Pick<SnapshotSummary, 'idEnd
   return { idEnd, parts };
 }
 
-/** Returns whether the row describes a possible block. Only a block with a single entry may exceed `blockBytesMax`. */
+/**
+ * Returns whether a block's entry count and size, as listed in the file's index of blocks, are plausible. Only a block with a single entry may exceed
+ * `blockBytesMax`.
+ */
 function isBlock({ count, entryBytes }: BlockRow): boolean {
   if (count === 1) return entryBytes > 0;
   return count > 0 && count <= blockEntriesMax && entryBytes >= count * entryBytesMin && entryBytes <= blockBytesMax;
 }
 
-/** The sums of all blocks. */
+/** Adds up the entries, tombstones, key bytes and value bytes of all blocks in a snapshot. */
 export function totalsOf(
   rows: readonly BlockRow[],
 ): Pick<SnapshotSummary, 'entries' | 'tombstones' | 'keyBytes' | 'valueBytes'> {

@@ -28,7 +28,7 @@ export interface SnapshotWriting {
   readonly path: string;
   readonly header: SnapshotHeader;
   readonly dump: StoreDump;
-  /** Further parts, which are written after the dump's own. */
+  /** Extra sections of the snapshot, such as indexes of fields. They are written after the store's entries and its key order. */
   readonly parts?: readonly DumpPart[] | undefined;
   /** Returns the fields of the snapshot's summary that are known only at the end. The writer calls it after taking the last entry from the store. */
   readonly reach: () => SnapshotReach;

@@ -1,15 +1,18 @@
-/** The size of a slot, which holds the start of a fence. A search seldom needs more of a fence than fits there. */
+/**
+ * The bytes per leaf in the compact search array, which holds the start of each leaf's lower bound. (A leaf is a block of sorted texts.) A search seldom needs
+ * more of a bound than fits there.
+ */
 const slotBytes = 24;
 
 /**
- * Holds the lower bound, or *fence*, of each leaf. No text of a leaf sorts before its fence, and all texts of the previous leaf do. The first fence
- * is not used.
+ * Holds the lower bound of each leaf, which is a block of sorted texts. This file calls such a bound a *fence*. No text of a leaf sorts before the leaf's
+ * bound, and all texts of the previous leaf do. The bound of the first leaf is not used.
  */
 export class Fences {
   readonly texts: string[] = [];
   /**
-   * Has a slot for each fence: one byte with its length, capped at `slotBytes`, and then its first bytes. Searching here causes fewer cache misses
-   * than reading `texts`.
+   * A compact copy of the start of each leaf's lower bound, in `slotBytes` bytes per leaf. The first byte is the bound's length, capped at `slotBytes`, and the
+   * bound's first bytes follow. Searching this buffer causes fewer cache misses than reading the strings in `texts`.
    */
   #slots = Buffer.alloc(0);
 
@@ -29,8 +32,8 @@ export class Fences {
   }
 
   /**
-   * Returns the number of the leaf in which a text belongs, by binary search. The search skips the prefix that the text shares with both current
-   * bounds, because all fences between those bounds have that prefix too.
+   * Returns the index of the leaf (block of sorted texts) in which a text belongs, by binary search over the leaves' lower bounds. Each comparison skips the
+   * prefix that the text shares with both ends of the remaining range, because everything between them has that prefix too.
    */
   leafOf(text: Buffer, start: number, length: number): number {
     const slots = this.#slots;

@@ -12,17 +12,20 @@ export function headBytes(shared: number, rest: number): number {
   return (shared < longLength ? 1 : 5) + (rest < longLength ? 1 : 5);
 }
 
-/** The size of the entry for a text of this length. */
+/** Returns the encoded size of a text of `length` bytes. Its first `shared` bytes equal those of the previous text, and are not stored. */
 export function entryBytes(shared: number, length: number): number {
   return headBytes(shared, length - shared) + length - shared;
 }
 
-/** Writes an entry's head, which is the shared length and the length of the rest. Returns the offset at which the rest begins. */
+/**
+ * Writes the header of a prefix-compressed text. `shared` is the length of the prefix that it has in common with the previous text, and `rest` is the number of
+ * bytes after that prefix. Returns the position at which those bytes go.
+ */
 export function writeHead(to: Buffer, at: number, shared: number, rest: number): number {
   return writeLength(to, writeLength(to, at, shared), rest);
 }
 
-/** Writes the entry for `text[start, end)`, and returns its end. */
+/** Encodes `text[start, end)` without its first `shared` bytes, which it has in common with the previous text. Returns the position after the written bytes. */
 export function writeEntry(to: Buffer, at: number, shared: number, text: Buffer, start: number, end: number): number {
   return copyText(to, writeHead(to, at, shared, end - start - shared), text, start + shared, end);
 }
@@ -32,7 +35,7 @@ function writeLength(to: Buffer, at: number, length: number): number {
   return length < longLength ? at + 1 : to.writeUInt32BE(length, at + 1);
 }
 
-/** Decodes the entries of a leaf, one at a time. */
+/** Decodes the prefix-compressed texts of a leaf, one at a time. */
 export class LeafReader {
   shared = 0;
   restStart = 0;
@@ -57,7 +60,10 @@ export class LeafReader {
     this.restEnd = this.restStart + (rest === longLength ? leaf.readUInt32BE(at + 1) : rest);
   }
 
-  /** Reads an entry into `text`, which must already hold the prefix that the entry shares. Throws if the entry ends after the leaf. */
+  /**
+   * Decodes the text at `start` into `this.text`. A text is stored without the prefix that it has in common with the previous one, so `this.text` must already
+   * begin with that prefix. Throws if the encoded text runs past the end of `leaf`.
+   */
   readText(leaf: Buffer, start: number): void {
     this.readHead(leaf, start);
     if (!(this.restEnd <= leaf.length && this.shared <= this.text.length)) throw new Error('a text is cut short');
@@ -66,8 +72,8 @@ export class LeafReader {
   }
 
   /**
-   * Reads the entry at `starts[i]` while iterating backwards. Only the first `known` bytes of `text` are valid for this entry, so the rest of its
-   * prefix is copied from earlier entries.
+   * Decodes the prefix-compressed text at `starts[i]` while iterating backwards. Only the first `known` bytes of `this.text` are valid for it, so the rest of
+   * its prefix is copied from earlier texts.
    */
   readBackwards(leaf: Buffer, starts: readonly number[], i: number, known: number): void {
     this.readHead(leaf, starts[i]!);

@@ -1,13 +1,16 @@
 import { entryBytes, LeafReader, writeEntry } from './leaf-format.ts';
 import { copyText, sharedLength } from './text-list.ts';
 
-/** A sequence of sorted texts, encoded as one long leaf and cut into blocks. No entry spans two blocks. */
+/** A sequence of sorted texts, prefix-compressed as leaf-format.ts describes and cut into blocks. No text spans two blocks. */
 export type Run = Buffer[];
 
 const ended = -1;
 const byteBits = 9;
 
-/** Merges sorted runs into leaves. The runs' state is kept in a few flat arrays, because one object per run would not fit into the processor's cache. */
+/**
+ * Merges sorted runs of texts into leaves, which are prefix-compressed blocks. The runs' state is kept in a few flat arrays, because one object per run would
+ * not fit into the processor's cache.
+ */
 export class RunMerge {
   /** The total size of the blocks that the merge has read and released. */
   freedBytes = 0;
@@ -25,8 +28,9 @@ export class RunMerge {
    */
   readonly #losers: Int32Array;
   /**
-   * For each run, a code that speeds up comparisons of its current text (see `#codeOf`). The code is relative to the text that it last lost to in `#losers`.
-   * For the run with the lowest text, it is relative to the text that was merged last.
+   * For each run, a number that lets most comparisons skip reading its current text. The number says where that text first differs from a base text, and by
+   * which byte (see `#codeOf`). For a run that lost a comparison in the merge's tournament tree, the base is the text that beat it. For the overall winner, the
+   * base is the text that was output last.
    */
   readonly #codes: Int32Array;
   readonly #reader = new LeafReader();
@@ -54,8 +58,8 @@ export class RunMerge {
   }
 
   /**
-   * Merges the next texts into a leaf, or returns undefined if none is left. The leaf has up to `bytesMax` bytes, or more if its first text takes
-   * over three quarters of that. The buffer is valid until the next call.
+   * Returns the next merged texts as a leaf (a prefix-compressed block), or undefined if none is left. The leaf is limited to `bytesMax` bytes. After a long
+   * first text, the limit is raised to leave a quarter of `bytesMax` for further texts. The buffer is valid until the next call.
    */
   nextLeaf(bytesMax: number): Buffer | undefined {
     const losers = this.#losers;
@@ -91,7 +95,10 @@ export class RunMerge {
     return leaf.subarray(0, size);
   }
 
-  /** Reads the next text of the run, and returns its code. */
+  /**
+   * Reads the next text of the run. Returns a number that says where this text first differs from the run's previous text (see `#codeOf`), or `ended` if the
+   * run has no more texts.
+   */
   #advance(run: number): number {
     let block: Buffer | undefined = this.#blocks[run]!;
     let at = this.#places[run]!;
@@ -111,8 +118,8 @@ export class RunMerge {
   }
 
   /**
-   * Returns whether the current text of run `a` sorts before that of run `b`, or equals it. Their `#codes` must be relative to the same text. After the call,
-   * the code of the later text is relative to the earlier text.
+   * Returns whether the current text of run `a` sorts before that of run `b`, or equals it. It first compares the runs' `#codes`, which say where each text
+   * first differs from a base text. Both runs must have the same base. After the call, the code of the greater text is valid with the smaller text as its base.
    */
   #beats(a: number, b: number): boolean {
     const codes = this.#codes;
@@ -131,8 +138,9 @@ export class RunMerge {
   }
 
   /**
-   * Returns a code for how many bytes the run's text shares with a lower text, and which byte follows. If two codes are relative to the same text,
-   * the higher code belongs to the lower text, so most comparisons read no text. This is known as offset-value coding.
+   * Encodes how the run's current text differs from a base text that does not sort after it. The code combines `shared`, the length of their common prefix,
+   * with the current text's first byte after that prefix. Of two texts with the same base, the one with the higher code sorts first, so most comparisons read
+   * no text. This is known as offset-value coding.
    */
   #codeOf(run: number, shared: number): number {
     return (

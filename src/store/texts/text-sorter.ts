@@ -26,7 +26,7 @@ export class TextSorter {
     this.#runBytes = runBytes;
   }
 
-  /** The memory of the runs. */
+  /** The bytes taken by the sorted runs of texts that have not been merged yet. */
   get bytes(): number {
     return this.#storedBytes - (this.#merge?.freedBytes ?? 0);
   }
@@ -69,8 +69,8 @@ export class TextSorter {
   }
 
   /**
-   * Returns the next sorted texts as a leaf, or undefined if none is left. The leaf has up to `bytesMax` bytes, or more if its first text takes over
-   * three quarters of that. The buffer is valid until the next call.
+   * Returns the next sorted texts as a leaf (a prefix-compressed block), or undefined if none is left. The leaf is limited to `bytesMax` bytes. After a long
+   * first text, the limit is raised to leave a quarter of `bytesMax` for further texts. The buffer is valid until the next call.
    */
   nextLeaf(bytesMax: number): Buffer | undefined {
     return this.#merge!.nextLeaf(bytesMax);

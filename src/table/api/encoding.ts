@@ -49,7 +49,7 @@ export function encode(rights: Rights, write: Write): EncodedWrite | Promise<Enc
   if (kind.refusesRequests) checkTakesWrites(kind);
   const text = value === null || Buffer.isBuffer(value) ? undefined : value;
   const given = text?.text ?? (value as Buffer | null);
-  // A read-only table refuses the write later, so the value need not be encoded.
+  // A read-only table refuses the write later, so skip the format and pass on the client's bytes (`given`) unchanged.
   if (kind.whyReadOnly !== undefined) return encoded(rights, write, given);
   if (text?.recordName !== undefined && format.value.jsonOf === undefined) throw noRecordNames();
   const mayNeedHeaders = !Buffer.isBuffer(key) && format.key.keyHeaders !== undefined;
@@ -77,7 +77,10 @@ function encodeSlice(rights: Rights, writes: readonly Write[]): EncodedWrites {
   return all.some((each) => each instanceof Promise) ? Promise.all(all) : (all as EncodedWrite[]);
 }
 
-/** Returns the size of a write's text. The key counts too, because a format may look up the key's stored value. */
+/**
+ * Estimates the work of encoding a write, so that large batches can be spread over several turns of the event loop. The estimate is the number of bytes given
+ * as text. A key text counts too, because it may have to be parsed to look up the key's stored value.
+ */
 function textBytesOf({ key, value }: Write): number {
   return (
     (Buffer.isBuffer(key) ? 0 : key.text.length) + (value === null || Buffer.isBuffer(value) ? 0 : value.text.length)
@@ -112,7 +115,10 @@ async function encodeLikeStored(rights: Rights, write: Write, text: ValueText | 
   return encoded(rights, write, bytes, keyHeaders);
 }
 
-/** Returns the stored values from which the format infers the type of the key's new value. Returns undefined if the client may not write the key. */
+/**
+ * Returns the key's current value and some sample values of the table. The JSON of a new value may fit several record types, and the format chooses the type by
+ * these examples. Returns undefined if the client may not write the key.
+ */
 async function likenessOf(rights: Rights, key: Key): Promise<Likeness | undefined> {
   const { table } = rights;
   const look = async () => {
@@ -122,7 +128,7 @@ async function likenessOf(rights: Rights, key: Key): Promise<Likeness | undefine
     return (table.shard === undefined ? table.recall(row!.key) : await table.read(row!.key))?.found;
   };
   const found = await errorAsAnswer(look);
-  // An error from the look-up is ignored here, because the write itself will report it.
+  // If reading the key's current value failed, `found` is a `BitacoraError`. Treat that as no stored value, because the write itself will report the error.
   return found === 'refused'
     ? undefined
     : { stored: found instanceof BitacoraError ? undefined : found, others: table.samples.values };

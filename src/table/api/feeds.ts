@@ -17,18 +17,21 @@ import type { View } from '../view.ts';
 import { ApiGroup } from './api-group.ts';
 import { BatchWriter, type Lacking, type RowBatch, type StoredRow, shownKey } from './row-batch.ts';
 
-/** The metadata of a table that the reader of a feed needs besides the rows. */
+/** The metadata of a table that a reader with its own copy of the rows, such as the SQL engine, needs besides the rows. */
 export interface FeedFacts {
   readonly hasRecords: boolean;
   readonly types: TypeList;
-  /** The fields of the latest schema. They are given only if the table is empty and the client's view is not private. */
+  /**
+   * The fields of the latest schema, which stand in for the rows of an empty table. They are undefined if the table has rows, or if the client is limited to
+   * key prefixes or a named view.
+   */
   readonly expectedFields: DeclaredFields | undefined;
   /** Lists the members of a named view's rows. SQL makes a column for each, in this order, even if no row has the member. */
   readonly members?: readonly string[] | undefined;
   /** For a table of records, the time since which it has all records. */
   readonly completeSince: string | undefined;
   readonly isCutByAge: boolean;
-  /** Lists the fields that have had Debezium's placeholder. */
+  /** Lists the fields in which Debezium has sent a placeholder instead of a large, unchanged value. */
   readonly unavailable: readonly string[];
 }
 
@@ -48,7 +51,10 @@ export interface FeedBatch {
   readonly moment: Moment | undefined;
 }
 
-/** A row as it was when the pass began, saved before it changed. `row` is undefined if the id had no row then. */
+/**
+ * The old state of a row that changed while a feed was sending the table, before the row's turn came. The feed sends this state, so that its reader gets one
+ * point in time. `row` is undefined if the id had no row at that time.
+ */
 type Saved = readonly [id: number, row?: StoredRow, contentType?: string | undefined];
 
 const sliceMs = 4;
@@ -83,14 +89,14 @@ export class FeedApi extends ApiGroup {
   open(earlier: RowFeed | undefined): RowFeed {
     const { table } = this;
     const view = this.#view();
-    // Throws if the table's memory has been cleared since `reach` was called.
+    // Throws unless the node has caught up and sorted its keys. The caller has waited for that, but a rebuild may have begun since.
     table.keys.scan().check();
     return earlier?.serves(table, view) ? earlier : new RowFeed(table, view);
   }
 
   async facts(): Promise<FeedFacts> {
     const { kind, format, completeSince, isCutByAge, replica, rowCount } = this.table;
-    // A client with prefixes must learn nothing of other rows.
+    // `isPrivate` is true if the client is limited to key prefixes or a named view. It then gets no facts that depend on rows which it may not read.
     const { isPrivate, named } = this.#view();
     const types = Object.entries(typeListOf(format.value.types) ?? {});
     return {
@@ -107,7 +113,10 @@ export class FeedApi extends ApiGroup {
     };
   }
 
-  /** Returns the client's view. It refuses a view with claims, because clients with equal rights share one copy of the rows. */
+  /**
+   * Returns the rows that the client may read. Throws for a named view that depends on the claims of the client's JWT. The SQL engine shares one copy of the
+   * rows among all clients with equal rights, but such a view may show each of them different rows.
+   */
   #view(): View {
     if (!this.rights.named?.hasClaims) return this.rights.readable;
     const detail = `The view "${this.rights.name}" depends on the claims of a token, so SQL cannot read it. Use a query, or a view without claims.`;
@@ -116,27 +125,33 @@ export class FeedApi extends ApiGroup {
 }
 
 /**
- * Sends a table's rows to a reader in passes. The first pass sends all rows, and later passes send the changed ones. A write only marks its
- * row id as changed. A pass shows the table as it was when the pass began: if a row changes before it is sent, the feed saves its old state.
- * Calls must not overlap.
+ * Sends a table's rows to a reader that keeps its own copy, such as the SQL engine. It works in *passes*, each of one or more batches. The first pass sends all
+ * rows, and each later pass sends the rows that have changed. A write only marks its row id as changed. A pass shows the table as it was when the pass began:
+ * if a row changes before it is sent, the feed saves its old state. Calls must not overlap.
  */
 export class RowFeed {
-  /** The table, or undefined once the feed has ended. A feed ends when any row may have changed unnoticed. */
+  /**
+   * The table whose rows this feed sends, or undefined once the feed is closed. The feed closes itself when it can no longer tell which rows have changed, for
+   * example in a rebuild.
+   */
   #table: Table | undefined;
   readonly #view: View;
   readonly #stopListening: () => void;
   readonly #hadMixedKeys: boolean | undefined;
-  /** The ids that have changed since the pass began. */
+  /** The ids of the rows that have changed since the feed began its current pass (round of sending rows). The next pass sends them. */
   readonly #changed = new IdSet();
   #hasChanged = false;
-  /** The row ids that the current pass has yet to process. None is below `#next`. */
+  /** The ids of the rows that the current pass (round of sending rows) has yet to process. None is below `#next`. */
   readonly #due = new IdSet();
   #next = 0;
   /** The ids that the reader may have received. Removals of other ids are not sent. */
   #sent = new IdSet();
   #saved: Saved[] = [];
   #savedBytes = 0;
-  /** The point in time that the current pass shows. It is undefined if the pass can no longer show one point in time. Another pass follows then. */
+  /**
+   * The positions and the time at which the current pass (round of sending rows) began. The pass sends the rows as they were then, by saving the old values of
+   * rows that change. If those values take too much memory, they are dropped, this field becomes undefined, and another pass follows.
+   */
   #moment: Moment | undefined;
   /** The last batch that was sent. Its ids are kept in case the reader did not receive it. `after` is the serial of the batch before it. */
   #last = { serial: 0, after: 0, ids: [] as number[] };
@@ -152,7 +167,8 @@ export class RowFeed {
       rowChanged: (id) => {
         this.#changed.add(id);
         this.#hasChanged = true;
-        // For an existing key, `rowChanging` has already removed the id from `#due`. So this key is new: record that the id had no row when the pass began.
+        // `#due` holds the ids that are still to be sent. If the row existed before, `rowChanging` has already removed its id. So an id that is still there
+        // belongs to a new key. Record that it had no row at the point in time that is being sent.
         if (this.#due.delete(id)) this.#save(id, undefined);
       },
       // End the feed if the key index is being rebuilt, which happens when the schemas of the keys change.
@@ -165,7 +181,10 @@ export class RowFeed {
     return this.#isOpen() && table === this.#table && view.name === this.#view.name;
   }
 
-  /** Checks whether anything has changed since the last batch. If not, returns that batch's serial and the current moment. Otherwise returns undefined. */
+  /**
+   * Checks whether the reader's copy is up to date. If so, returns the serial number of the last batch of rows sent to the reader, with the table's current
+   * positions and time. Otherwise returns undefined.
+   */
   unchanged(): { readonly serial: number; readonly moment: Moment } | undefined {
     const isCurrent = this.#moment !== undefined && !this.#hasChanged && this.#isDone() && !this.#lacksKeys;
     return isCurrent ? { serial: this.#last.serial, moment: this.#now() } : undefined;
@@ -179,8 +198,9 @@ export class RowFeed {
   }
 
   /**
-   * Returns the next batch of rows. `received` is the `serial` of the last batch that the reader got, or 0 to start over with all rows. Set `beginsPass` to
-   * bring the reader up to the table's present state. Returns undefined if the feed has ended. Rejects with `schema_unavailable` or `not_caught_up`.
+   * Returns the next batch of rows. `received` is the `serial` of the last batch that the reader got, or 0 to start over with all rows. A series of batches,
+   * called a pass, brings the reader's copy to the state that the table had when the pass began. Set `beginsPass` to start a new pass now; otherwise the call
+   * continues the current one. Returns undefined if the feed has ended. Rejects with `schema_unavailable` or `not_caught_up`.
    */
   async pull(received: number, beginsPass: boolean): Promise<FeedBatch | undefined> {
     const last = this.#last;
@@ -244,7 +264,8 @@ export class RowFeed {
     const { finder } = keys;
     const bytes = Buffer.from(text);
     const asShown = [bytes, Buffer.from(text, 'base64')];
-    // A text above the key limit is not parsed, because that would take long. Reads refuse such a text too.
+    // If `text` is longer than any key may be, try only its own bytes and its base64 decoding. Parsing it in the table's key format would take long, and reads
+    // refuse such a text too.
     if (bytes.length > keyBytesMax) return asShown;
     if (finder === undefined || finder.values.areUnique)
       return [...asShown, attempt(() => keys.bytesOf({ text: bytes })) ?? bytes];
@@ -299,7 +320,8 @@ export class RowFeed {
   }
 
   /**
-   * Stops showing the table at one point in time, and frees the old values that were saved for that. Their rows have changed, so they are sent again later.
+   * Gives up sending the reader the table as of one point in time, and frees the old row values that were saved for that purpose. No change is lost: the
+   * affected rows are marked as changed, so the feed sends their current values later.
    */
   #giveUpMoment(): void {
     [this.#moment, this.#saved, this.#savedBytes] = [undefined, [], 0];
@@ -331,7 +353,10 @@ export class RowFeed {
     if (this.#savedBytes > savedBytesMax && this.#saved.length > 1) this.#giveUpMoment();
   }
 
-  /** Adds one row or removal to the batch. The saved old values of changed rows go first, so that they do not pile up in memory. */
+  /**
+   * Adds one row, or the removal of one, to the batch. If a row changed before its turn, the feed has saved its old value, so that the reader gets one point in
+   * time. Such saved values are sent first, so that they do not pile up in memory.
+   */
   #step(writer: BatchWriter, removedIds: number[]): Lacking | undefined {
     const saved = this.#saved.at(-1);
     const id = saved?.[0] ?? this.#next;
@@ -339,7 +364,7 @@ export class RowFeed {
     const row = entry ?? saved?.[1];
     const added = row !== undefined && writer.add(id, row, entry ? typeOf(entry) : saved![2]);
     if (typeof added === 'object') return added;
-    // Decoding ends the feed if it shows that a schema has changed.
+    // `writer.add` decodes the row, and may discover that a schema has changed. That closes this feed, which clears `#table`.
     if (this.#table === undefined) return undefined;
     if (saved === undefined) this.#due.delete(id);
     else this.#savedBytes -= bytesOf(this.#saved.pop()!);

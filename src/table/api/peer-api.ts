@@ -13,7 +13,8 @@ export class PeerApi extends ApiGroup {
     const rights = this.rights;
     const { keys, meant, query, orders, range } = question;
     for (const key of keys) rights.check('read', key);
-    // These questions look at all keys, or reveal their fields, so they need the right to the whole table.
+    // Some requests search all keys or reveal the fields of keys, so they need the right to read the whole table. These are a search for a key's spellings
+    // (`meant`), a query, and a scan in the order of decoded keys (`orders`, `byValue`).
     if (meant !== undefined || query !== undefined || orders !== undefined || range?.byValue) rights.check('read');
     if (range !== undefined) rights.check('read', range.prefix);
     return rights.table.hold(question);

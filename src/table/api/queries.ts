@@ -67,19 +67,23 @@ export class QueryApi extends ApiGroup {
     const { isPrivate, named } = this.rights.readable;
     const schemas = new Set<DeclaredFields | undefined>();
     const pace = paced(this.table.clock);
-    // The rows of a named view are JSON by now, and no longer name their schema.
+    // Collect the schema that each row's stored bytes refer to. Skip the rows of a named view, which have been converted to JSON and so refer to no schema.
     for (const { stored } of named === undefined ? entries : []) {
       schemas.add(format.value.fieldsOf?.(Buffer.from(stored.latin1, 'latin1'), stored.contentType));
       await pace();
     }
-    // Only a client that sees all rows gets the schema of an empty table. Otherwise the schema would reveal whether hidden rows exist.
+    // Add the latest schema where the rows supply none: always for a named view, and for an empty table. A client that is limited to key prefixes does not get
+    // it for an empty table, because that would tell the client whether other clients' rows exist.
     if (named !== undefined || (!isPrivate && rowCount === 0)) schemas.add(await format.value.latestFields?.());
     return [...schemas].flatMap((fields) =>
       fields === undefined ? [] : [named?.definition.declared(fields) ?? fields],
     );
   }
 
-  /** Answers a local query that takes little work and no wait. Otherwise it returns undefined; call `page` then. It logs no refusal. */
+  /**
+   * Answers a query at the consistency level `local` synchronously, if it needs little work and no waiting. Otherwise returns undefined; call `page` then. If
+   * the client lacks a right, this method writes nothing to the audit log.
+   */
   pageAtOnce(query: Query, options: PageOptions): QueryPage | undefined {
     const { table } = this;
     if (!this.rights.mayRead) return undefined;
@@ -113,12 +117,18 @@ export class QueryApi extends ApiGroup {
     }
   }
 
-  /** Returns the slowest recent queries of all clients, or undefined if this client is not an admin of the whole table. It logs no refusal. */
+  /**
+   * Returns the slowest recent queries of all clients, or undefined if this client is not an admin of the whole table. A missing right is not written to the
+   * audit log.
+   */
   get slowest(): readonly SlowQuery[] | undefined {
     return this.rights.allow('admin') ? this.table.queryLog.slowest : undefined;
   }
 
-  /** Returns the fields that queries compare as points in time, judged by a few rows that the client may read. It logs no refusal. */
+  /**
+   * Returns the fields that queries compare as points in time, judged by a few rows that the client may read. If the client may read none, that is not written
+   * to the audit log as denied access.
+   */
   get timeFields(): TimeFields {
     return timeFieldsOf(this.table, this.rights.view('read'));
   }
@@ -135,8 +145,8 @@ export class QueryApi extends ApiGroup {
   }
 
   /**
-   * Returns the table's relations as JSON, without those to tables in which the client may read nothing. Returns undefined if none is left. It logs no
-   * refusal.
+   * Returns the table's relations as JSON, or undefined if there is none to show. A relation is left out if the client may read nothing in the related table.
+   * That is not written to the audit log as denied access.
    */
   get relations(): string | undefined {
     const listed = this.rights.named?.settings.relations;
@@ -152,8 +162,8 @@ export class QueryApi extends ApiGroup {
     if (this.rights.view('read').isEmpty) return undefined;
     const usable = [...membersOf(json)].filter(([name]) => {
       const includes = orError(() => this.#includes(name, true));
-      // Keep a relation that fails with `parameter_invalid`. That error comes only after all checks of rights, and the client should be able to find out that
-      // the relation does not fit the parts of the key.
+      // Still list a relation whose error is `parameter_invalid`, as when it misnames the fields of the related table's key. The client should be able to
+      // discover that mistake. Listing it reveals nothing, because this error comes only after all checks of rights have passed.
       return !(includes instanceof BitacoraError) || includes.code === 'parameter_invalid';
     });
     return usable.length === 0 ? undefined : `{${usable.map(([name, each]) => `${JSON.stringify(name)}:${each}`)}}`;

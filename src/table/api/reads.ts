@@ -21,14 +21,17 @@ export interface Found {
   readonly reading: Reading;
 }
 
-/** A reading with its included rows. The added members are undefined if the key has no value. */
+/** The result of reading a key, with the related rows that the request's `include` asked for. The three members below are undefined if the key has no value. */
 export interface FoundIncluding extends Found {
   readonly included?: Included | undefined;
   readonly tables?: IncludedTables | undefined;
   readonly hints?: readonly Hint[] | undefined;
 }
 
-/** The result for one of many keys. `key` is undefined if the client may not know its bytes. */
+/**
+ * The result for one key of a request that reads many. `key` is the encoded key. It may be undefined if the client gave the key as text and is not allowed to
+ * read the row, because the stored bytes must not be revealed then.
+ */
 export interface EachFound {
   readonly key: Buffer | undefined;
   readonly reading: Reading | BitacoraError;
@@ -64,8 +67,8 @@ export class ReadApi extends ApiGroup {
   }
 
   /**
-   * Returns a row from memory that the client may read, with the rows that `include` asks for.
-   * Returns undefined if memory alone cannot answer; call `get` then. It logs no refusal.
+   * Reads a row synchronously from memory, with the related rows that `include` asks for. Returns undefined if memory alone cannot answer, or if the client may
+   * not read the row; call `get` then. This method writes no denied access to the audit log.
    */
   recall(text: Buffer, include?: string): FoundIncluding | undefined {
     const { table } = this;
@@ -78,7 +81,7 @@ export class ReadApi extends ApiGroup {
     return atOnce(including(found, new Inclusion(includes), [...table.replica.positions]));
   }
 
-  /** Reads many rows by key text or bytes. Each key gets its reading or its error. Rejects if a text is not a valid key for the table. */
+  /** Reads many rows by key text or bytes. Each key gets its own result or error. Rejects if a text is not a valid key for the table. */
   async getMany(keys: readonly Key[], consistency: Consistency, valueBytesMax: number): Promise<EachFound[]> {
     const { table } = this;
     const view = this.rights.view('read');
@@ -110,7 +113,7 @@ export class ReadApi extends ApiGroup {
     return this.table.read(key, consistency);
   }
 
-  /** Reads the keys with exactly these bytes. Each key gets its reading or its error. */
+  /** Reads the keys with exactly these bytes. Each key gets its own result or error. */
   async readMany(keys: readonly Buffer[], consistency: Consistency, valueBytesMax: number): Promise<Readings> {
     if (this.rights.allow('read')) return this.table.readMany(keys, consistency, valueBytesMax);
     return (await this.getMany(keys, consistency, valueBytesMax)).map(({ reading }) => reading);

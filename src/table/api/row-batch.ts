@@ -11,13 +11,13 @@ import { isUndecoded } from '../../formats/records/undecoded.ts';
 import type { EntryCursor } from '../../store/entry-layout.ts';
 
 /**
- * Says what the bytes of a row's value are:
+ * Says what a batch holds as a row's value:
  *
- * - `stored`: they should be JSON, but nobody has checked that.
- * - `typed`: they are JSON as `Documents.comparable` makes it.
- * - `partial`: they are the typed JSON of a record whose own value cannot be decoded.
- * - `text`, `bytes`: they are a value of that format which is no JSON object.
- * - `undecoded`: there are none, because the value cannot be decoded.
+ * - `stored`: the stored bytes, which should be JSON but have not been checked.
+ * - `typed`: the decoded value, as the JSON that queries compare (see `Documents.comparable`).
+ * - `partial`: JSON with only the metadata in `$record`. This occurs in a table of records, if the record's value cannot be decoded.
+ * - `text`, `bytes`: the raw value of a table with the format `string` or `bytes`, if it is not a JSON object.
+ * - `undecoded`: nothing, because the value cannot be decoded.
  */
 type RowForm = 'stored' | 'typed' | 'partial' | 'text' | 'bytes' | 'undecoded';
 

@@ -10,7 +10,7 @@ import type { Table } from '../table.ts';
 import { ApiGroup, asRunningQuery } from './api-group.ts';
 import { QueryApi } from './queries.ts';
 
-/** The range of keys that a client asks for. A client that gives no `limit` reads the range with `all`. */
+/** The range of keys that a client asks for. `limit` is optional, because a caller that reads the whole range with the method `RangeScan.all` needs none. */
 export interface Range extends Omit<KeyRange, 'limit' | 'byValue'> {
   readonly limit?: number;
 }
@@ -44,7 +44,7 @@ function rangeScan(rights: Rights, scan: Scan, range: KeyRange, deadline?: Deadl
       await asRunningQuery(rights, async () => scan.fetch(range, deadline));
       return () => scan.page(range);
     },
-    /** Returns the pages of one response. */
+    /** Yields the entries for one response to the client. They come in several small pages, one per turn of the event loop. */
     pages: () => running(scan.pages(range, deadline)),
     all: () => running(scan.all(range)),
   };

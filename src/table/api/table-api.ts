@@ -38,9 +38,10 @@ export type TableFacts = Pick<
 >;
 
 /**
- * A table as one client may use it, for one request. Every door (HTTP, Avro, Redis, the library, `load`) parses a request, makes a call
- * here, and encodes the result. Rights, keys by value, encoding, limits and pages are decided here or below, never at a door. Methods
- * throw or reject with a `BitacoraError`, as those of `Table` do, or with `access_denied`. See docs/adr/0029-one-layer-under-every-door.md.
+ * A table as one client may use it, for one request. Every door (HTTP, Avro, Redis, the library, `load`) parses a request, makes a call here, and encodes the
+ * result. This layer and those below it check rights, find keys by their decoded values, encode writes, enforce limits and cut results into pages. A door never
+ * does any of that. Methods throw or reject with a `BitacoraError`, as those of `Table` do, or with `access_denied`. See
+ * docs/adr/0029-one-layer-under-every-door.md.
  */
 export class TableApi {
   readonly name: string;

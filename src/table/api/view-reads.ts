@@ -83,7 +83,8 @@ export class ViewReadApi extends ReadApi {
       const stored = table.view(key)?.copy();
       return stored !== undefined && view.named!.has(table.format, key, stored) !== false;
     });
-    // Bytes are resolved to the row's current spelling too. A former spelling may have an old value that still matches after the row has left the view.
+    // Even if the client gave the key as exact bytes, read the row's current spelling. An older spelling may hold an outdated value that still passes the
+    // view's filter, although the current value does not.
     const rowsOf = async (key: Key): Promise<readonly Row[]> =>
       Buffer.isBuffer(key) && table.keys.finder?.haveSpellings
         ? table.keys.finder.find([key], { purpose: 'read', consistency: here, view: own })
@@ -91,8 +92,8 @@ export class ViewReadApi extends ReadApi {
     return inSlices(keys, async (key) => {
       checkKey(bytesOf(key));
       const found = await errorAsAnswer(() => rowsOf(key));
-      // Report a key text that cannot be encoded as a missing row. If keys have several spellings, a text is encoded only when no row matches it, so the
-      // error would let the client tell a missing row from a hidden one.
+      // If keys have several spellings, report a key text that cannot be encoded as a missing row. Such a text causes an error only if it matches no stored
+      // row, and a hidden row may match. So the error, or its absence, would tell the client whether a hidden row exists.
       const { haveSpellings, isWhole } = table.keys.finder ?? {};
       const isUnspelled = hasCode(found, 'parameter_invalid') || (isWhole && hasCode(found, 'schema_unavailable'));
       if (haveSpellings && isUnspelled) return undefined;

@@ -78,8 +78,8 @@ export class WatchApi extends ApiGroup {
       const before = latestView();
       const page = await table.watch(request, rows && { text: rows.text, showsBytes: rows.showsBytes, view: before });
       const view = latestView();
-      // A key text may match rows under several of the client's prefixes, and the client may have lost one of them. So the key of each change is checked
-      // too.
+      // Check the key of each change as well. The watched key text may match stored keys under several of the client's prefixes, and the client's right to one
+      // of those prefixes may have been revoked during the wait.
       if ('key' in keys && page.changes.some(({ key }) => !view.has(key))) throw rights.refusal('read');
       return page;
     };

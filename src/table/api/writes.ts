@@ -21,7 +21,7 @@ export interface Amendment {
   readonly key: Key;
   /** A JSON merge patch (RFC 7396). */
   readonly patch?: Buffer | undefined;
-  /** The new time to live. If it is undefined, a patch keeps the present expiry, and an amendment without a patch removes it. */
+  /** The new time to live. If it is undefined and `patch` is given, the value keeps its present expiry. If both are undefined, the value no longer expires. */
   readonly ttlMs: number | undefined;
   readonly onlyIf: Condition | undefined;
 }
@@ -41,7 +41,7 @@ const noKeys: readonly Buffer[] = [];
 /** How many writes may start at once if each needs a write plan, or has to ask other nodes about its key. */
 const costlyWritesMax = 32;
 
-/** Writes rows. The public methods reject, and the private ones may also throw. */
+/** Writes rows. The public methods report errors only through rejected promises, and never throw synchronously. The private methods may do either. */
 export class WriteApi extends ApiGroup {
   readonly #onWritten: OnWritten | undefined;
 
@@ -81,7 +81,10 @@ export class WriteApi extends ApiGroup {
     return this.#reportWritten(written, written);
   }
 
-  /** Returns whether `all` would start these writes synchronously, so that later writes cannot overtake them. It assumes that their keys are bytes. */
+  /**
+   * Returns whether the method `all()` would start these writes synchronously, so that later writes cannot overtake them. The answer holds only for keys that
+   * are given as bytes, not as text.
+   */
   beginsAtOnce(writes: readonly Write[]): boolean {
     return this.table.keys.beginsAtOnce(writes);
   }
@@ -153,7 +156,8 @@ export class WriteApi extends ApiGroup {
         : writes.execute(patchOperation(format), { ...args, patch, format: valueReading(format) }, wait, author));
       return writtenOf(executed.records[0]!, executed);
     };
-    // A patch needs the right to read, because the error for a value that does not fit its schema may show a part of it. A new expiry shows nothing.
+    // A patch also needs the right to read: if the patched value does not fit its schema, the error may quote part of that value. Changing only the expiry
+    // reveals nothing of the value, so it needs no such right.
     const check = ([row]: readonly Row[]): void => patch && this.rights.check('read', row!.key);
     const changes = [{ key, effect: 'change', onlyIf } as const];
     return table.keys.write(this.#withRights({ changes, wait, check, make, recordsOf: () => [] }));
@@ -244,7 +248,7 @@ export class WriteApi extends ApiGroup {
   #planDirectPut({ key, value, onlyIf, keepsHeaders }: EncodedWrite, found: Row | undefined): DirectPut | undefined {
     if (value === null || onlyIf !== undefined || keepsHeaders) return undefined;
     const direct = orError(() => this.table.keys.planDirectPut(key, this.rights.view('write'), found));
-    // The error is dropped here, because the write meets it again when it runs by itself.
+    // On an error, return undefined. The caller then runs this write separately from the batch, and the same error is reported there.
     return direct instanceof BitacoraError ? undefined : direct;
   }
 
@@ -286,15 +290,18 @@ export class WriteApi extends ApiGroup {
   }
 
   /**
-   * Returns the `Wait` mode for the writes. If keys have several spellings, a deletion always waits until it is applied. Only then does memory show all
-   * spellings that its tombstone hides.
+   * Returns how long the writes must wait. If keys have several spellings, a deletion always waits until this node has applied it. The node then writes
+   * tombstones for the row's other spellings, and it may learn of some of them only by reading the topic up to the deletion.
    */
   #waitFor(writes: readonly EncodedWrite[], wait: Wait): Wait {
     const { finder } = this.table.keys;
     return finder?.haveSpellings && writes.some(({ value }) => value === null) ? 'applied' : wait;
   }
 
-  /** Returns the record of a write that needs no further records. Throws if the client may not write it. */
+  /**
+   * Builds the record for a write that consists of just one record, with no tombstones for other spellings of its key. Throws if the client may not write the
+   * key.
+   */
   #plainRecord(write: EncodedWrite, found?: Buffer, beatsMs?: number): OwnedWrite {
     if (write.isRefused) throw this.rights.refusal('write');
     const key = found ?? this.table.keys.bytesOf(write.key);

@@ -15,7 +15,7 @@ const readerSpeed = 8;
 /** The most `Plan` objects that the decoder caches. It needs one for each combination of columns that it has to fill for a row. */
 const plansMax = 8;
 
-/** Says how to decode a row that lacks the cells of `columns`. */
+/** Says how to decode just the fields of `columns` from a row. It is used for rows whose values are not yet cached in those columns. */
 interface Plan {
   readonly bits: number;
   readonly columns: readonly Column[];
@@ -27,16 +27,19 @@ interface Plan {
  * docs/adr/0049-field-readers.md.
  */
 export class CellDecoder {
-  /** The work done since `begin`. The unit is the time that decoding a whole row takes for each byte. */
+  /** An estimate of the time spent decoding since `begin` was called. One unit is the time that the plain decoder takes for one byte. */
   work = 0;
   /** Counts the decoded rows that were stored as JSON. */
   rowsAsStored = 0;
   readonly #format: Format;
   readonly #reader: DocumentReader;
-  /** Maps the bits of a set of columns to the plan for them. */
+  /** Caches the decoding plan for each set of columns. The map's key is the set as a bit mask, with one bit per column. */
   readonly #plans = new Map<number, Plan>();
   #plan: Plan | undefined;
-  /** A bit mask of the columns that have allocated the page of the rows being decoded. It is undefined from `begin` until the first row is decoded. */
+  /**
+   * A bit mask of the columns that can store the rows now being decoded. A column allocates its storage on demand, in pages of consecutive row ids, so it may
+   * lack the page for these rows. The mask is undefined from `begin` until the first row is decoded.
+   */
   #pageBits: number | undefined;
   #contentType = '';
 
@@ -45,15 +48,18 @@ export class CellDecoder {
     this.#reader = new DocumentReader(format);
   }
 
-  /** Call this before decoding a block of rows. It resets `work`. */
+  /** Call this before decoding a series of rows from one page of row ids. It resets `work`. */
   begin(): void {
     this.work = 0;
     this.#pageBits = undefined;
   }
 
   /**
-   * Decodes a row, and writes its cells into each column of `all` that has the row's page. `known` has the bits of the columns that already have the
-   * cell. Returns the bits of all columns that have it afterwards, or the reason why the row gets no cells. All rows of a block must be in one page.
+   * Decodes a row, and caches its field values in the columns `all`. It skips columns that have not allocated the page (range of row ids) for this row. All
+   * calls between `begin` and `end` must be for the same page.
+   *
+   * `known` is a bit mask of the columns that already have the row's value. Returns that mask with the newly filled columns added. If the row cannot be cached,
+   * returns the reason instead, such as `'large'` if its JSON exceeds `rowBytesMax`.
    */
   decode(entry: EntryCursor, id: number, all: readonly Column[], known: number): number | NoDocument | 'large' {
     const page = id >>> pageBits;
@@ -78,14 +84,17 @@ export class CellDecoder {
     return bits;
   }
 
-  /** Ends a block, and releases the references to its rows' buffers. */
+  /** Call this after decoding a series of rows. It releases the references to their buffers. */
   end(): void {
     if (this.#pageBits === undefined) return;
     this.#reader.release();
     for (const { fields } of this.#plans.values()) fields.release();
   }
 
-  /** Forgets all plans. Call it when a column is dropped, because another column may get its bit. */
+  /**
+   * Clears the cache of decoding plans. Call it when a column is dropped: the plans are cached under bit masks of columns, and a new column may reuse the
+   * dropped column's bit.
+   */
   forgetColumns(): void {
     this.#plans.clear();
     this.#plan = undefined;
@@ -96,7 +105,7 @@ export class CellDecoder {
     this.#plan = getOrAdd(this.#plans, bits, () => {
       const columns = all.filter(({ bit }) => (bits & bit) !== 0);
       const paths = columns.map(({ path }) => path);
-      // A new plan counts as work, because its reader has to analyze the schema.
+      // Building a field reader for these columns means analyzing the schema. Count that as decoding time, so that the scan pauses soon enough.
       this.work += 1_024;
       return { bits, columns, fields: new RowFields(this.#format, paths) };
     });

@@ -7,13 +7,16 @@ import { type Column, pageBits, pageRows } from './column.ts';
 import { Block, type RowPages } from './row-pages.ts';
 import { ColumnTest, type Selector, selectorFor } from './selection.ts';
 
-/** Receives the matching rows from a walk over columns. */
+/** Receives the rows that a scan of columns has found to match the query's filter. */
 export interface Taker {
-  /** Consumes the rows of a block. It moves the rows that must be examined one by one to the front of `block.offsets`, and returns their number. */
+  /**
+   * Consumes a block of matching rows, using only their values in the columns. Some rows may have to be read one by one instead. It moves those to the front of
+   * `block.offsets`, and returns their number.
+   */
   take(block: Block): number;
   /** Reports how many rows of a block were handled from the columns alone, without reading the rows. */
   passed(rows: number): void;
-  /** Charges units of work to the slice's `WorkBudget`. Returns false if the walk must pause. */
+  /** Charges units of work to the query's time budget for this turn of the event loop. Returns false if the budget is used up, so that the scan must pause. */
   spend(units: number): boolean;
   nowMs(): number;
 }
@@ -25,7 +28,7 @@ interface ColumnCache {
   grown(used: readonly Column[]): void;
 }
 
-/** The values that are read for one block may have this many bytes together. */
+/** A scan handles rows in blocks. The column values that it reads for one block may have this many bytes together. */
 const blockBytesMax = 256 * 1024;
 /**
  * At most this many text searches run on whole dictionary chunks, because each needs a byte per dictionary entry. Further searches test
@@ -44,7 +47,10 @@ const block = new Block();
 export class ColumnScan {
   /** Whether the columns are far from complete: the scan has had to decode many rows, and has not finished filling them. */
   isBuilding = false;
-  /** How many more rows stored as JSON the scan may decode into columns before it stops using columns. Each matching row raises this by `rowsPerMatch`. */
+  /**
+   * How many more rows of plain JSON the scan may decode into columns. At 0, it stops using columns, because testing the stored JSON directly is faster for a
+   * query with few matches. Columns pay off for matching rows, so each match raises this budget.
+   */
   storedRowsLeft = Number.POSITIVE_INFINITY;
   readonly used: readonly Column[];
   readonly #columns: ColumnCache;
@@ -97,9 +103,11 @@ export class ColumnScan {
   }
 
   /**
-   * Returns a `Walk` over the view's ids below `idEnd`. It filters blocks of rows by the columns, and gives the matches to `taker`. It calls `examine` only
-   * for rows that the columns cannot decide, or that `taker` hands back. Pages and rows are shuffled, because ids often rise with a field. In id order, each
-   * row would then displace another from the top of a sort.
+   * Returns a resumable function that scans the view's rows with ids below `idEnd`. It filters blocks of rows by their values in the columns, and gives the
+   * matches to `taker`. A row that the filter or `taker` cannot handle from the columns alone goes to the function's callback, which reads the row itself.
+   *
+   * The scan visits rows in a shuffled order, because ids often rise with the field that a query sorts by. In id order, a query for the top N rows would have
+   * to replace one of its N candidates at every row.
    */
   walk(idEnd: number, view: View, taker: Taker): Walk {
     const pages = Math.ceil(idEnd / pageRows);
@@ -146,7 +154,10 @@ export class ColumnScan {
     return true;
   }
 
-  /** Fills the block. Returns false if the columns have been dropped, or cannot judge the filter. */
+  /**
+   * Lists the rows with ids from `from` up to `to` in the shared variable `block`, and decodes those that the columns lack. It does not apply the filter.
+   * Returns false if the scan can no longer use the columns, for example because one was dropped.
+   */
   #fill(from: number, to: number, nowMs: number, flags?: Buffer): boolean {
     if (!this.isUsable) return false;
     const rowPages = this.#rowPages;
@@ -162,11 +173,14 @@ export class ColumnScan {
     let bytes = 1;
     for (const { pages } of this.#read) bytes += pages[page]?.longest ?? 0;
     const rows = Math.ceil(blockBytesMax / bytes);
-    // A multiple of 8 rows fills whole bytes in a set of ids, which is faster.
+    // Round down to a multiple of 8 rows. Sets of row ids are bitmaps, which are faster to fill in whole bytes.
     return rows < 8 ? rows : rows - (rows % 8);
   }
 
-  /** Filters the block, and gives the matches to `taker`. Returns the ids of the rows that have to be read one by one. The caller takes them from the end. */
+  /**
+   * Applies the filter to the rows that `#fill` has put into `block`, and gives the matches to `taker`. Returns the ids of the rows that have to be read one by
+   * one, as a stack for the caller to pop.
+   */
   #take(taker: Taker): number[] {
     const { page, offsets, count, others } = block;
     // Skip an empty block. Testing numbers needs `Column.areNumbersTyped`, which a column without rows may not know yet.

@@ -7,37 +7,49 @@ import { codes, Dictionary } from './dictionary.ts';
 import { FoldedTexts } from './folded-texts.ts';
 
 export const pageBits = 12;
-/** A page holds the rows of this many consecutive ids. A row's place in its page is its *offset*. */
+/**
+ * Columns store their values in *pages*, each for this many consecutive row ids. A row's index within its page is called its *offset*, which is unrelated to
+ * Kafka's offsets.
+ */
 export const pageRows = 1 << pageBits;
 
 const noNumbers = new Float64Array(pageRows);
-/** The codes of a page that has only doubles. */
+/**
+ * A shared, all-zero placeholder for `Cells.codes`. The code 0 means that a row's value is a double, so a part of a column with only doubles needs no array of
+ * dictionary codes of its own.
+ */
 export const noCodes = new Uint32Array(pageRows);
 
-/** One page of a column. A cell holds a code of the dictionary. If the code is `codes.number`, the cell's value is the double in `numbers`. */
+/**
+ * One page of a column: the values of one field for `pageRows` consecutive row ids. A row's value, called its *cell*, is stored as a code of the column's
+ * dictionary. If the code is `codes.number`, the value is the double in `numbers` instead.
+ */
 export class Cells {
   numbers = noNumbers;
   codes = noCodes;
   /**
-   * For each cell that holds a time, that time as a number, so that ranges can be tested quickly. The cell has a dictionary code too. The number is NaN for
-   * other values. It is also NaN for dates, since many rows share a date's code.
+   * For each row whose value is a time, that time as a number, so that filters can test ranges quickly. The value is in the column's dictionary too. Other rows
+   * have NaN. So do dates without a time of day: many rows share a date, so testing each distinct date once is fast enough.
    */
   moments: Float64Array | undefined;
-  /** Whether every value that was ever written to the page has a number in `moments`. */
+  /** Whether every value that was ever written to this part of the column was a time, and was stored as a number in the array `moments`. */
   hasOnlyMoments = true;
   /** The length in bytes of the longest value that was written to the page. */
   longest = 8;
 }
 
-/** Holds the decoded values of one field, indexed by row id. `RowPages` tracks which cells are valid. */
+/** Holds the decoded values of one field, indexed by row id. `RowPages` tracks which of these values are up to date. */
 export class Column {
   readonly path: Path;
-  /** The bit that stands for this column in sets of columns, such as those that have a cell for a row. */
+  /** The bit that stands for this column in bit masks of columns, such as the mask of those that have a row's current value. */
   readonly bit: number;
   readonly pages: (Cells | undefined)[] = [];
   readonly dictionary = new Dictionary();
   readonly texts = new FoldedTexts(this.dictionary);
-  /** The `Document.isTyped` of all doubles in the column. It is undefined until the column has one. */
+  /**
+   * Whether the column's doubles were decoded with a schema, rather than read from plain JSON. Responses may show such numbers as text, so the two kinds are
+   * not mixed. The first double decides the kind, and until then this is undefined.
+   */
   areNumbersTyped: boolean | undefined;
   /** Whether any time in `Cells.moments` was parsed from a plain string. Most filters compare such strings as text, and then cannot use `moments`. */
   hasTimeTexts = false;
@@ -58,8 +70,9 @@ export class Column {
   }
 
   /**
-   * Writes a value, which must be valid JSON, into a cell. Returns false and marks the cell `unfit` if the dictionary has no room for the value, or if
-   * `isUnknown` says that the row cannot be decoded.
+   * Stores a row's value at the index `offset` of `cells`. `reached` points to the value inside the row's JSON, which must be valid. If the column's dictionary
+   * has no room for the value, or `isUnknown` says that the row cannot be decoded, it stores `codes.unfit` and returns false. Queries then have to read the row
+   * itself.
    */
   put(cells: Cells, offset: number, reached: Reached, isUnknown = false): boolean {
     const { document, at } = reached;
@@ -73,7 +86,11 @@ export class Column {
     return code !== codes.unfit;
   }
 
-  /** Writes a double into a cell. Returns false for NaN, and for a number that `put` has to add to the dictionary. */
+  /**
+   * A fast path that stores a row's value as a double, at the index `offset` of `cells`. `isTyped` says whether the number was decoded with a schema. Returns
+   * false if the number is NaN, or if `isTyped` differs from that of the column's earlier doubles. The caller must then use `put`, which stores the value as
+   * JSON.
+   */
   putNumber(cells: Cells, offset: number, number: number, isTyped: boolean): boolean {
     if (Number.isNaN(number)) return false;
     this.areNumbersTyped ??= isTyped;

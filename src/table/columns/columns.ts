@@ -29,7 +29,7 @@ const everything: Expr = { op: 'and', args: [] };
 /** The columns of a table: a cache of decoded fields, which changes the speed of queries and never a result. See docs/adr/0031-columns.md. */
 export class Columns implements Cache {
   all: readonly Column[] = [];
-  /** The fields that the table's settings name. */
+  /** The fields that the table's setting `columns` lists. Their columns are built in advance and evicted last. */
   named: readonly string[] = [];
   readonly #options: ColumnsOptions;
   #rowPages: RowPages | undefined;
@@ -58,7 +58,7 @@ export class Columns implements Cache {
     return !this.#hasPrepared && this.named.length > 0;
   }
 
-  /** Sets the fields that the settings name, and builds their columns. The fields must have passed `columnsProblem`. */
+  /** Sets the fields that the setting `columns` lists, and builds their columns. The fields must have passed `columnsProblem`. */
   set(fields: readonly string[]): void {
     this.named = fields;
     this.build(fields);
@@ -85,7 +85,8 @@ export class Columns implements Cache {
     if (new Set([...fields, ...this.named]).size > columnsMax || fields.some((field) => this.#rests.has(field)))
       return undefined;
     if (memory?.hasRoom(roomBytesMin) === false) return undefined;
-    // A dictionary keeps values that no row has any more, so a column with too many entries is built anew.
+    // A column's dictionary never removes values, so overwritten ones pile up. `misses` counts the values added to it. Drop a column once that count is far
+    // above the number of rows. It is rebuilt at its next use.
     for (const column of this.all) if (column.dictionary.misses > 2 * rows.idEnd + 4_096) this.#remove(column);
     const rowPages = this.#rowPages ?? this.#open();
     const used = fields.map((field) => this.all.find(({ path }) => path.name === field) ?? this.#add(field, fields));
@@ -100,7 +101,10 @@ export class Columns implements Cache {
     return this.#rowPages === rowPages;
   }
 
-  /** Frees memory if necessary, after a scan may have enlarged these columns or the pages of rows. */
+  /**
+   * Call this after a scan may have enlarged the columns `used`, or the bookkeeping for their rows. If memory is now short, the node evicts caches, such as the
+   * least recently used columns.
+   */
   grown(used: readonly Column[]): void {
     if (this.bytes === this.#fittedBytes) return;
     const nowMs = this.#options.clock.monotonicMs();

@@ -18,7 +18,10 @@ const chunkBits = 16;
 const chunkBytes = 1 << chunkBits;
 const chunksMax = 4_096;
 const valueBytesMax = 4_096;
-/** The size of an entry's header: two bytes for the length, and one for the depth and `typedBit`. */
+/**
+ * The size of the header before each value in the dictionary. Two bytes hold the value's length. The third holds how many parts of the field's path were
+ * followed to reach the value, and a flag (`typedBit`) for values that were decoded with a schema.
+ */
 const headBytes = 3;
 const typedBit = 0x80;
 /** Only entries with codes below this limit go into the hash table, so that resizing it stays fast. Later values get a new entry for each row. */
@@ -40,7 +43,10 @@ export class Dictionary {
   hasTimes = false;
   /** The length in bytes of the value that was last passed to `codeOf`. */
   lastLength = 0;
-  /** The place of each entry, at its code minus `firstCode`. A place combines the number of a chunk and a position in it. */
+  /**
+   * Says where each value's bytes are stored. The array is indexed by `code - firstCode`. Each element has the index of a chunk in its upper bits, and the
+   * position in that chunk in its lower 16 bits.
+   */
   readonly #places = new PagedUint32();
   /** The hash table. Each slot is a hash followed by a code. */
   #slots = new Int32Array(128);
@@ -65,7 +71,8 @@ export class Dictionary {
       at === document.start ? document.end : skipValue(bytes, at, Math.min(document.end, at + valueBytesMax + 1));
     this.lastLength = end - at;
     if (end - at > valueBytesMax) return codes.unfit;
-    // Keep the table's types, because the items of an array are converted only when they are read.
+    // Copy the table's setting `types` to the document that `read` returns. An array is stored unconverted, so the setting is needed when its items are read
+    // later.
     this.#reached.document.types ??= document.types;
     const head = document.isTyped ? depth | typedBit : depth;
     let hash = this.#seed ^ head;

@@ -2,16 +2,19 @@ import { foldedAt, isBoundary } from '../../formats/query/fold.ts';
 import { kindAt, kinds, timeMarkAt } from '../../formats/query/value-text.ts';
 import type { Dictionary } from './dictionary.ts';
 
-/** Says whether the value with a certain code passes a test. */
+/** The result of testing a value of a column's dictionary against a filter condition. `unknown` means that the value has not been tested yet. */
 export const verdicts = { unknown: 0, fails: 1, passes: 2 } as const;
 
-/** The texts of one dictionary chunk in *folded* form: normalized for searching, for example to lower case. */
+/** The texts of one chunk of a column's dictionary in *folded* form, which means normalized for searching: in lower case and without accents. */
 interface Part {
-  /** The UTF-8 of the folded texts, with `separator` after each. */
+  /** The texts in UTF-8, normalized for searching (lower case, no accents), with the byte `separator` after each. */
   readonly bytes: Buffer;
-  /** For each entry, the position in `bytes` at which the next entry begins. */
+  /** For each value of the chunk, the position in `bytes` at which the next value begins. */
   readonly ends: Uint32Array;
-  /** For each entry, its result if the search finds nothing in it: `fails` for a text, and `unknown` for any other value, since an array may still match. */
+  /**
+   * For each value of the chunk, its test result unless the text search finds a match in it. A string gets `fails`. Other values get `unknown` and are tested
+   * one by one later, because the search skips them and an array may contain a matching string.
+   */
   readonly unfound: Uint8Array;
 }
 
@@ -33,7 +36,10 @@ export class FoldedTexts {
     this.#dictionary = dictionary;
   }
 
-  /** Searches a full chunk for the folded text `sought`, and writes the verdict on each entry into `byCode`. */
+  /**
+   * Searches a full chunk of the dictionary for `sought`, which must already be normalized for searching. Writes each value's result (see `verdicts`) into
+   * `byCode`, at the value's dictionary code.
+   */
   search(chunk: number, sought: string, byCode: Uint8Array): void {
     this.#parts[chunk] ??= this.#fold(chunk);
     const { bytes, ends, unfound } = this.#parts[chunk];
@@ -54,7 +60,10 @@ export class FoldedTexts {
     }
   }
 
-  /** Prepares one more chunk for the next search. Returns false if none is left, or no query has asked for a search. */
+  /**
+   * Normalizes the texts of one more chunk of the column's dictionary (lower case, no accents), so that a later `$contains` need not. Returns false if no full
+   * chunk is left, or no query has searched this column.
+   */
   foldSome(): boolean {
     const chunk = this.#parts.length;
     if (!this.isWanted || chunk >= this.#dictionary.chunks.length - 1) return false;
@@ -67,7 +76,8 @@ export class FoldedTexts {
     const { firstCode } = dictionary.chunks[chunk]!;
     const count = dictionary.chunks[chunk + 1]!.firstCode - firstCode;
     const [ends, unfound] = [new Uint32Array(count), new Uint8Array(count)];
-    // An ASCII text keeps its length when it is folded, and each entry's header leaves room for its separator.
+    // ASCII texts fit into the size of their dictionary chunk. Lowercasing keeps their length, and the separator byte after each text is smaller than the
+    // header that the text has in the chunk.
     const roomBytes = dictionary.chunks[chunk]!.bytes.length;
     let texts = Buffer.allocUnsafe(2 * roomBytes);
     let end = 0;

@@ -11,28 +11,37 @@ import { codes, sharedCodesMax } from './dictionary.ts';
 import { countAll, lookUp, lookUpSlots } from './loops.ts';
 import type { Block } from './row-pages.ts';
 
-/** Limits the (row, group) pairs that are collected for one block of rows. A row may be in several groups. The query reads the remaining rows one by one. */
+/**
+ * Limits the (row, group) pairs that are collected from the columns for one block of rows. There can be more pairs than rows, because a row may be in several
+ * groups. Rows of the block that do not fit under the limit are read one by one instead.
+ */
 const pairsMax = 2 * pageRows;
-/** Limits the values that are aggregated for one block: its (row, group) pairs times the fields in `values`. An exact sum may take a microsecond for each. */
+/**
+ * Limits the values that are aggregated for one block of rows: its (row, group) pairs times the query's aggregates that read a field. An exact sum may take a
+ * microsecond for each value.
+ */
 const operandsMax = 8 * pageRows;
 /** Limits the calls to `Intl` for time zones while one block of rows is grouped. The block ends early at this limit. */
 const zoneAsksMax = 256;
 const pairOffsets = new Uint16Array(pairsMax + groupLimits.groupsOfRow);
 const pairGroups = new Int32Array(pairOffsets.length);
 const singleIds = new Int32Array(groupLimits.fields);
-/** `FieldCells.idOf` returns this in place of an id if the cell has no value or several. Their ids are then in `FieldCells.ids`. */
+/** `FieldCells.idOf` returns this if a row has zero or several values to group by, as with an array. The ids of those values are then in `FieldCells.ids`. */
 const several = -1;
-/** Limits the cache of group value ids for arrays and other values that do not have exactly one id. It counts the ids in all such lists of one field. */
+/**
+ * Limits the size of a cache in `FieldCells`. Grouping gives each distinct value of a field an id, so an array maps to a list of ids. The cached lists of one
+ * field may hold about this many ids in total.
+ */
 const listedMax = 1 << 19;
 
 /** Reads the column of one field that the query groups by, and maps each row's value to the id that `Groups` has for that value. */
 class FieldCells {
-  /** The ids of the last cell's values. They are valid after `idOf` has returned `several`. */
+  /** When `idOf` returns `several`, a row has zero or several values to group by. This list then holds the id that `Groups` has for each of those values. */
   ids: readonly number[] = [];
   #cells!: Cells;
   /**
-   * If the field is grouped into ranges (`every`), the page's times or numbers. A row with another kind of value has NaN. It is undefined
-   * if the page has no such array.
+   * The times or numbers of the rows now being grouped, if the query groups this field into ranges (`every`). A row with another kind of value has NaN. The
+   * array is undefined in other groupings, or if the column has no suitable array of times or numbers for these rows.
    */
   #points: Float64Array | undefined;
   readonly #column: Column;
@@ -41,7 +50,12 @@ class FieldCells {
   readonly #groups: Groups;
   readonly #field: number;
   readonly #idOfNumber = new Map<number, number>();
-  /** Caches the ids for each code. A positive number is the only id plus 1, a negative `n` refers to `#lists[-n - 1]`, and 0 means not known. */
+  /**
+   * Caches the group ids of each value in the column's dictionary, indexed by the value's dictionary code. An element `n` means:
+   * - 0: nothing is cached yet.
+   * - Positive: the value has a single id, which is `n - 1`.
+   * - Negative: the value has zero or several ids, which are in `#lists[-n - 1]`.
+   */
   #known = new Int32Array(0);
   readonly #lists: (readonly number[])[] = [];
   #listed = 0;
@@ -119,7 +133,7 @@ class FieldCells {
 export class GroupCells {
   readonly #groups: Groups;
   readonly #fields: readonly FieldCells[];
-  /** The column that each member of `values` reads. It is undefined for `$count`. */
+  /** For each aggregate of the query, such as a `$sum`, the column that it reads. `$count` reads no column, and has undefined. */
   readonly #operands: readonly (Column | undefined)[];
   readonly #pairsMax: number;
 
@@ -131,7 +145,10 @@ export class GroupCells {
     this.#pairsMax = Math.min(pairsMax, Math.floor(operandsMax / this.#operands.filter(Boolean).length));
   }
 
-  /** Adds the leading rows of the block, at least one, and returns their number. */
+  /**
+   * Adds the block's rows to the query's groups, in order, until it reaches a limit on the work per block. Returns how many rows it has added, which is at
+   * least one. The query has to read the remaining rows one by one.
+   */
   add({ page, offsets, count }: Block): number {
     const [groups, fields] = [this.#groups, this.#fields];
     for (const field of fields) field.turnTo(page);
@@ -156,8 +173,9 @@ export class GroupCells {
   }
 
   /**
-   * Returns the row's group, or `several` if a field does not have exactly one value. It checks all fields before it combines their values, so that it
-   * creates no group for a row that turns out to be in none.
+   * Returns the group of a row that has exactly one value in each grouping field. Otherwise returns `several`, and the caller uses `#addPairs` to put the row
+   * into any number of groups. All fields are checked first, because combining their values may create a group, which must not happen for a row that belongs to
+   * no group.
    */
   #groupOf(offset: number): number {
     const fields = this.#fields;

@@ -3,14 +3,20 @@ import type { View } from '../view.ts';
 import { pageBits, pageRows } from './column.ts';
 
 export const [unknown, seen, hidden] = [0, 1, 2];
-/** The cache keeps at most this many views, because each write has to mark its row in all of them. */
+/**
+ * `HiddenRows` remembers the hidden rows of at most this many views. Each write has to invalidate its row's flag in every remembered view, so more views would
+ * slow writes down.
+ */
 const viewsMax = 16;
 
 /** Caches which rows the most recent views hide, with a byte for each id. */
 export class HiddenRows {
   bytes = 0;
   readonly #rows: Rows;
-  /** The pages of each view by its name. The view that was used last comes last. */
+  /**
+   * Maps a view's name to flags that say which rows the view hides. The flags are one byte per row, in one Buffer for each page of `pageRows` row ids. The map
+   * is ordered from the least to the most recently used view.
+   */
   readonly #views = new Map<string, Map<number, Buffer>>();
 
   constructor(rows: Rows) {
@@ -26,8 +32,8 @@ export class HiddenRows {
   }
 
   /**
-   * Computes which of the ids from `from` up to `to` the view hides. The ids must be in one page. Returns that page's flags by offset, with `hidden`
-   * for each hidden row. Returns undefined if the view hides no row in the range.
+   * Computes which rows with ids from `from` up to `to` the view hides. The ids must lie in one page of `pageRows` ids. Returns one byte for each id of that
+   * page, in which the value `hidden` marks a hidden row. Returns undefined if the view hides no row in the range.
    */
   flagsOf(view: View, from: number, to: number): Buffer | undefined {
     const pages = this.#pagesOf(view.name);

@@ -1,9 +1,13 @@
 import type { RangeIds } from '../../formats/query/groups/range-ids.ts';
 
-// A scan spends most of its time in these loops. Each reads four rows before it writes, which takes half as long as going row by row.
-// The selecting loops move the rows that pass to the front of `offsets`, without a branch that depends on a verdict.
+// A scan of columns spends most of its time in the loops of this file. Each loop reads the values of four rows before it stores any result, which takes half as
+// long as going row by row. The parameter `offsets` lists the rows to process, as indexes into a column's arrays. The loops that filter move the passing rows
+// to the front of that list, without branching on whether a row passes.
 
-/** Moves the offsets whose number is between `low` and `high`, inclusive, to the front of `offsets`. Returns their count. */
+/**
+ * Filters the first `count` items of `offsets`, which are indexes into `numbers`. An index `i` passes if `low <= numbers[i] <= high`. Moves the passing indexes
+ * to the front of `offsets`, and returns how many there are.
+ */
 export function between(numbers: Float64Array, low: number, high: number, offsets: Uint16Array, count: number): number {
   let kept = 0;
   let i = 0;
@@ -27,7 +31,7 @@ export function between(numbers: Float64Array, low: number, high: number, offset
   return kept;
 }
 
-/** How far a selection has come: the next row to read, and how many have passed. */
+/** How far a filter loop has come: the next row to read, and how many rows have passed. */
 export interface Progress {
   next: number;
   kept: number;
@@ -99,9 +103,9 @@ export function lookUp(
 }
 
 /**
- * For a grouping by ranges, looks up the range that contains each row's number or time (`points`), and writes the range's id into `found`. `slots`
- * caches these ids. It handles four rows at a time, and stops early if one of the four is NaN or not cached, or fewer than four are left. Returns
- * the index at which it stopped.
+ * The fast path for a grouping by ranges. For each row, it reads from the cache `slots` the id of the range that contains the row's number or time (`points`),
+ * and writes that id into `found`. The loop handles four rows at a time. It stops early if one of the four is NaN or not in the cache, or if fewer than four
+ * are left. Returns the index at which it stopped.
  */
 export function lookUpSlots(
   points: Float64Array,

@@ -14,27 +14,38 @@ const plain = 2;
 /** The state of a row that is not cached in columns, because it is large, expired or not JSON. Each query has to read the row itself. */
 const special = 3;
 
-/** A block ends once `CellDecoder.work` exceeds this, which takes a millisecond or two. */
+/**
+ * Limits how much a scan decodes without a chance to pause, in units of `CellDecoder.work`. It equals fully decoding 16 KiB of rows, or a millisecond or two.
+ */
 const workMax = 16 * 1024;
 
 const everyOffset = Uint16Array.from({ length: pageRows }, (_, offset) => offset);
 
 class RowPage {
   readonly states = new Uint8Array(pageRows);
-  /** For each row in the state `plain`, a bit mask of the columns that hold its current value. */
+  /**
+   * For each row, a bit mask of the columns that hold its current value. The mask is valid only while the row's state is `plain`, which means decoded into
+   * columns and unchanged since.
+   */
   readonly known = new Int32Array(pageRows);
-  /** A bit mask of the columns that hold the current value of every row of the page. It is set only if all rows are known to be in the state `plain`. */
+  /**
+   * A bit mask of the columns that are up to date for all rows in this page of row ids, so that a scan need not check each row. It is undefined if any row may
+   * have changed, or cannot be cached in columns.
+   */
   knownToAll: number | undefined;
-  /** The offsets of the page's rows. They are valid while `knownToAll` is set. */
+  /** The indexes within this page at which a row exists. The list is valid only while `knownToAll` is set, which a write to any of the page's rows undoes. */
   offsets = everyOffset;
-  /** No row of the page that is in the state `plain` expires before this time. */
+  /** A lower bound for the expiry times of this page's rows. Only rows that are cached in columns count. */
   expiresAtMs = Number.POSITIVE_INFINITY;
 }
 
-/** The rows of some consecutive ids in one page. Scans reuse the block, so it is valid only until other code runs. */
+/**
+ * A batch of rows that a scan of columns handles in one step. Their ids are a consecutive range within one page of `pageRows` ids. All scans share one
+ * instance, so its contents are valid only until the next step of any scan.
+ */
 export class Block {
   page = 0;
-  /** The first `count` items are the offsets of the rows that have all needed cells. */
+  /** The first `count` items list the rows for which the columns hold all values that the query needs. Each item is a row's index within its page of ids. */
   readonly offsets = new Uint16Array(pageRows);
   count = 0;
   /** The ids of the rows for which the columns lack a needed value. The query has to read these rows one by one. */
@@ -49,7 +60,10 @@ export interface RowPagesOptions {
   readonly format: Format;
 }
 
-/** Tracks which ids have rows, and which of their cells are valid. It decodes a row when a query first needs it after a write. */
+/**
+ * Tracks for each row id whether a row exists, and which columns hold its current values. A write only marks the row as stale. The row is decoded into the
+ * columns again when a query next needs it.
+ */
 export class RowPages {
   bytes = 0;
   /** Counts the rows that have been decoded. */
@@ -139,7 +153,8 @@ export class RowPages {
       if (number < pages.length && pages[number] !== undefined) continue;
       place(pages, number, new Cells());
       if (isNew) continue;
-      // Clear the column's bit for all rows, because a dropped column may have used the same bit.
+      // The column has no values for this page yet, but a dropped column may have used the same bit in the masks of up-to-date columns. So reset the page's
+      // mask here, and clear the bit in each row's mask below.
       page.knownToAll = undefined;
       for (let offset = 0; offset < pageRows; offset += 1) page.known[offset]! &= ~bit;
     }
@@ -157,7 +172,10 @@ export class RowPages {
     }
   }
 
-  /** Puts the row into all columns that have its page. */
+  /**
+   * Decodes the row, and stores its values in the columns. Columns allocate storage on demand, in pages of row ids, and only those that already have the page
+   * for this id get a value.
+   */
   #decode(page: RowPage, id: number, all: readonly Column[], nowMs: number): void {
     const offset = id & (pageRows - 1);
     const entry = this.#options.rows.currentOf(id);

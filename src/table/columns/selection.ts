@@ -6,7 +6,10 @@ import { codes, sharedCodesMax } from './dictionary.ts';
 import { verdicts } from './folded-texts.ts';
 import { between, passing } from './loops.ts';
 
-/** Filters rows by their cells. `select` moves the offsets of the passing rows to the front of `offsets`, keeping their order, and returns their number. */
+/**
+ * Filters rows by their values in columns. `offsets` lists `count` rows by their index within the page of row ids `page`. `select` moves the passing rows to
+ * the front of `offsets`, keeping their order, and returns their number.
+ */
 export interface Selector {
   select(page: number, offsets: Uint16Array, count: number): number;
 }
@@ -40,7 +43,10 @@ function allOf(parts: readonly Selector[]): Selector {
 }
 
 function oppositeOf(inner: Selector): Selector {
-  /** Holds the offsets that pass `inner`. It is allocated at its first use, because an `$or` may list thousands of empty filters. */
+  /**
+   * Scratch space for the indexes of the rows that pass the filter being negated. It is allocated at its first use, because an `$or` may list thousands of
+   * empty filters.
+   */
   let buffer: Uint16Array | undefined;
   const select: Selector['select'] = (page, offsets, count) => {
     buffer ??= new Uint16Array(pageRows + 1);
@@ -66,7 +72,10 @@ const chunksAtOnce = 8;
 export class ColumnTest implements Selector {
   readonly column: Column;
   readonly #test: Test;
-  /** The verdict on each code of the dictionary. */
+  /**
+   * Caches whether each distinct value of the column passes this filter condition, indexed by the value's dictionary code: 0 is not tested yet, 1 fails and 2
+   * passes.
+   */
   #verdicts = new Uint8Array(0);
   /** The range of the doubles that pass. It is computed when first needed. */
   #range: { readonly low: number; readonly high: number } | undefined;
@@ -98,12 +107,18 @@ export class ColumnTest implements Selector {
     return this.#fullChunks > 0;
   }
 
-  /** Searches the next chunk of the dictionary for the test's text, in preparation for a scan of all rows. Returns false if no chunk was left. */
+  /**
+   * Prepares a `$contains` condition for a scan of all rows. Each call searches one more chunk of the column's distinct values for the sought text, and caches
+   * which of them match. Returns false if no chunk was left.
+   */
   searchSome(): boolean {
     return this.#searchNext(this.#fullChunks);
   }
 
-  /** Searches the next chunk of the dictionary for the test's text. Returns false if all chunks before `end` have been searched. */
+  /**
+   * Searches one more chunk of the column's distinct values for the text that `$contains` seeks, and caches which of them match. Returns false if all chunks
+   * before the index `end` have been searched already.
+   */
   #searchNext(end: number): boolean {
     if (this.#searchedChunks >= end) return false;
     const { dictionary, texts } = this.column;
@@ -112,7 +127,10 @@ export class ColumnTest implements Selector {
     return true;
   }
 
-  /** Searches the dictionary chunks that have filled up during the scan. This also caches their texts in searchable form, which speeds up the next search. */
+  /**
+   * Searches a few more full chunks of the column's distinct values for the text that `$contains` seeks. A scan adds such chunks as it decodes rows into the
+   * column. Searching a chunk also caches its normalized texts, which speeds up later queries.
+   */
   #searchNew(): void {
     const end = Math.min(this.column.dictionary.chunks.length - 1, this.#searchedChunks + chunksAtOnce);
     while (this.#searchNext(end));
@@ -156,13 +174,19 @@ export class ColumnTest implements Selector {
     return between(moments ?? cells.numbers, low, high, offsets, count);
   }
 
-  /** Returns the page's times as numbers, if the test can be answered by comparing these with a range. Otherwise returns undefined. */
+  /**
+   * Returns the numeric times of a part of the column, if this filter condition is a time range that can be tested on them. Returns undefined otherwise, for
+   * example if the column has strings that look like times but must be compared as text.
+   */
   #momentsOf({ moments }: Cells): Float64Array | undefined {
     const { times } = this.#test;
     return times !== undefined && (times.readsText || !this.column.hasTimeTexts) ? moments : undefined;
   }
 
-  /** Selects from a page that has times among other values. */
+  /**
+   * Filters rows by a time range, in a part of the column that holds other values besides times. `moments` has each row's time as a number, or NaN if the row's
+   * value must be tested the general way.
+   */
   #selectTimes(moments: Float64Array, page: number, offsets: Uint16Array, count: number): number {
     const { numbers, codes: byOffset } = this.column.pages[page]!;
     const { low, high } = this.#test.times!;
@@ -189,8 +213,9 @@ export class ColumnTest implements Selector {
   }
 
   /**
-   * Computes the range of numbers that pass a test with at most one constant, by trying the constant and a number on each side of it. The passing numbers
-   * form a single range, because no test passes both sides and fails the constant itself.
+   * Computes the range of numbers that satisfy this filter condition, which has at most one numeric constant. For `$gt: 5`, the range is everything above 5. It
+   * tries the constant (0 if there is none), a number below it and a number above it. One range is enough, because no single condition excludes only its
+   * constant: `$ne` is evaluated as a negated `$eq`.
    */
   #findRange(): { readonly low: number; readonly high: number } {
     const [point = 0] = this.#test.numbers;

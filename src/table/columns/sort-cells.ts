@@ -17,14 +17,17 @@ export class SortCells {
   readonly #after: Place | undefined;
   #bound: Place | undefined;
   /**
-   * These four fields hold the lowest and highest value that the first sort field can have on the result's page, as sort texts and as doubles. A text
-   * is undefined if that bound is not known.
+   * The lowest and highest value that the first sort field can have on the result's page. These four fields hold each bound twice: as an order-preserving
+   * string, and as a double. A string is undefined if its bound is not known.
    */
   #lowText: string | undefined;
   #highText: string | undefined;
   #low = 0;
   #high = 0;
-  /** Caches, with a 1 at its dictionary code, each value that sorts outside of the bounds above. The cache stays valid, because the bounds only narrow. */
+  /**
+   * `#isOutside[code]` is 1 if the value with that dictionary code is known to sort outside the range that can still reach the page. The range only narrows, so
+   * this cache never becomes stale.
+   */
   #isOutside = new Uint8Array(0);
 
   constructor(scan: ColumnScan, order: Order, after: Place | undefined) {
@@ -55,7 +58,10 @@ export class SortCells {
     return kept;
   }
 
-  /** Returns where the block's first row belongs in the sort order. Returns undefined if a sort field holds an array; the caller then has to read the row. */
+  /**
+   * Returns the sort key of one row, built from the cached values of its sort fields and from `key`. `Block` is a batch of rows, and must hold only this row.
+   * Returns undefined if a sort field holds an array; the caller then has to read the row.
+   */
   placeOf({ page, offsets }: Block, key: string): Place | undefined {
     const texts: string[] = [];
     for (const column of this.#columns) {
@@ -87,7 +93,7 @@ export class SortCells {
   }
 }
 
-/** Returns the sort text of the value with this code, or undefined if the value is an array. */
+/** Returns the value with this dictionary code as an order-preserving string, or undefined if the value is an array. */
 function textOf({ dictionary }: Column, code: number): string | undefined {
   const { document, at } = dictionary.read(code);
   return at !== missing && document.bytes[at] === openBracket ? undefined : sortTextAt(document, at);

@@ -2,7 +2,7 @@ import { createHash } from 'node:crypto';
 import type { TopicDescription } from '../../kafka/log.ts';
 import { BitacoraError } from '../../runtime/errors.ts';
 
-/** The place at which a search continues in one partition. */
+/** How far the search for a key's history has got in one partition. The search goes backwards, from the end of the partition. */
 export interface Place {
   /** The offsets below this one have yet to be searched. */
   readonly below: number;
@@ -12,7 +12,7 @@ export interface Place {
 
 /** Holds all the state that the next page needs, so that no node keeps anything between pages. */
 export interface Cursor {
-  /** One place for each partition. */
+  /** How far the search for the key's history has got in each partition, indexed by partition. */
   readonly places: readonly Place[];
   readonly hasHoles: boolean;
 }

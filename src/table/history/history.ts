@@ -39,7 +39,9 @@ export interface KeyVersion extends FoundRecord, Verdict {
 export interface HistoryPage {
   /** The key's bytes, in the spelling that the table uses now. */
   readonly key: Buffer;
-  /** The versions, the newest first. The list may be empty even if `after` is set. */
+  /**
+   * The key's versions on this page, the newest first. An empty list does not mean that the history has ended: it ends only when a page has no `after` cursor.
+   */
   readonly versions: readonly KeyVersion[];
   readonly after: string | undefined;
   /** How many offsets this page has searched, and how many are left. Both are sums over all partitions. */
@@ -56,7 +58,7 @@ const patienceMs = 500;
 const pageBytesMax = 2 * 1024 * 1024;
 /** The bytes that the JSON of a header takes besides its name and value. */
 const headerJsonBytes = 24;
-/** A time later than any that `rankMs` returns, so a partition with this time is searched first. */
+/** The partition with the latest timestamp is searched first. This time is later than any timestamp that counts as valid, so it gives a partition priority. */
 const searchedFirstMs = 2 ** 42;
 
 /** Reads the records of a key from Kafka, on demand. It writes nothing there, and keeps nothing between requests. */
@@ -176,7 +178,8 @@ export class History {
     const { replica, homes, holders, finder } = this.#parts;
     const home = homes.of(row.key, replica.partitions ?? 1);
     const knowsAll = holders === undefined && replica.status().skipped === undefined && !finder?.index.working;
-    // A shortcut: if memory has just one record of the key, and it has a value, then its partition has no later one. That partition's search starts there.
+    // A shortcut for a key that has exactly one record in memory, if that record holds a value. A later record in the same partition would have replaced it in
+    // memory. So the backward search of that partition can start at this record, instead of at the partition's end.
     const only = knowsAll && lasts.length === 1 && winner?.copy.isLive ? winner.copy : undefined;
     const places = ends.map(({ partition, end }) => {
       const times = lasts.flatMap(({ copy }) => (copy.partition === partition ? [rankMs(copy.timestampMs)] : []));

@@ -17,22 +17,26 @@ export interface SearchParts {
   readonly log: Pick<Log, 'readStretch' | 'ends'>;
   /** Returns the indexes of the key's records in the slices, in order. */
   readonly matches: (slices: RecordSlices) => Promise<readonly number[]>;
-  /** The most records to keep from one window of offsets. A page cannot use more. */
+  /** The most records to keep from one range of offsets that the search reads. A page of history cannot use more. */
   readonly recordsMax: number;
 }
 
 /** The search reads a range of offsets, called a window, at a time. If a window exceeds this many bytes, the search retries with a shorter one. */
 const windowBytesMax = 4 * 1024 * 1024;
 /**
- * Limits the headers of the records kept from one window. Older records are left for the next window. Even a header of two bytes takes a hundred in memory.
+ * Limits the number of record headers that the search keeps from one range of offsets, because even a two-byte header takes about 100 bytes of memory. At the
+ * limit, the older records of the range are left for the next step.
  */
 const windowHeadersMax = 50_000;
 const firstSpan = 1_024;
 const growthMax = 8;
 
-/** Finds a key's records in one partition, from the newest to the oldest. Kafka reads only forwards, so it goes back window by window. */
+/**
+ * Finds a key's records in one partition, from the newest to the oldest. Kafka reads only forwards, so the search reads one range of offsets (a window) at a
+ * time, each before the previous one.
+ */
 export class PartitionSearch {
-  /** Whether the searched part of the partition has missing offsets. */
+  /** Whether Kafka has removed records, by compaction or retention, from the offsets searched so far. */
   hasHoles = false;
   /** How many bytes the search has read from Kafka. */
   bytes = 0;
@@ -41,9 +45,9 @@ export class PartitionSearch {
   #earliest: number;
   #below: number;
   #latestMs: number;
-  /** How many offsets the next window has. */
+  /** The number of offsets that the next step of the search reads from Kafka. */
   #span = firstSpan;
-  /** The records that have been found and not taken yet, the newest last. */
+  /** The records that the search has found and not yet handed to the caller, the newest last. */
   #found: FoundRecord[] = [];
 
   constructor(parts: SearchParts, partition: number, earliest: number, { below, latestMs }: Place) {
@@ -54,7 +58,7 @@ export class PartitionSearch {
     this.#latestMs = latestMs;
   }
 
-  /** Returns the place at which a later search continues. That search finds the records again that were not taken. */
+  /** The point from which a later request can resume this search. Records that were found but not yet handed to the caller will be found again from there. */
   get place(): Place {
     const next = this.#found.at(-1);
     if (next !== undefined) return { below: next.offset + 1, latestMs: Math.max(0, rankMs(next.timestampMs)) };
@@ -70,12 +74,15 @@ export class PartitionSearch {
     return this.#found.pop();
   }
 
-  /** Reads the next window of offsets from Kafka. If that fails because the window is too large, it retries with shorter ones. */
+  /** Searches the next range of offsets, going backwards. If the range holds too many bytes, it retries with shorter ones. */
   async readWindow(): Promise<void> {
     while (this.#below > this.#earliest && !(await this.#tryWindow()));
   }
 
-  /** Searches the next window. Returns false if the window was too large, or Kafka has deleted its beginning. */
+  /**
+   * Searches the range of offsets just before the part that has been searched. Returns false if the range holds too many bytes, or if Kafka has deleted its
+   * beginning. The range has then been shortened, and the caller must try again.
+   */
   async #tryWindow(): Promise<boolean> {
     const { log, matches, recordsMax } = this.#parts;
     const [partition, to] = [this.#partition, this.#below];
@@ -151,7 +158,8 @@ export function matchesOf(row: Row, values: KeyValues | undefined, view: View): 
       if (!view.has(key)) continue;
       const waiting = values.prepare(key) ?? pace();
       if (waiting !== undefined) await waiting;
-      // The wanted sort text is computed again if the order of key fields has changed, because that changes all sort texts.
+      // `wanted` is the row's decoded key, as a string to compare other keys with. That string depends on the order of the key's fields, which the node learns
+      // from stored keys. `values.version` changes when that order does, so `wanted` is then computed again.
       if (version !== values.version) [version, wanted] = [values.version, values.valueOf(row.key, false)];
       if (key.equals(row.key) || (typeof wanted === 'string' && values.valueOf(key, false) === wanted)) found.push(i);
     }

@@ -7,7 +7,10 @@ import { kindAt, kinds, timeMarkAt } from '../../formats/query/value-text.ts';
 import { readableText, timeForms, withoutTimeMarks } from '../../formats/times/time.ts';
 import { keyBytesMax } from '../key-limits.ts';
 
-/** Returns the JSON of each of the parent's join fields. Returns undefined if one is missing, null, an array or too long, and so matches nothing. */
+/**
+ * Returns the foreign key of `parent`, the row to which an include joins related rows, as one JSON text for each field. Returns undefined if a field is
+ * missing, null, an array or too long, because no row can match then.
+ */
 export function foreignValues(
   { parentFields, childFields }: Link,
   parent: Document | undefined,
@@ -16,7 +19,8 @@ export function foreignValues(
   if (parent === undefined) return undefined;
   const values: string[] = [];
   for (const [i, path] of parentFields.entries()) {
-    // The setting `types` may convert the parent's field. Skip that conversion if the value is matched with a key, or with a child field that has no type.
+    // The setting `types` may convert this foreign-key field, for example to a time. But the other table's keys and untyped fields are compared as they are
+    // stored. To match one of those, use the field's stored value too.
     const isStored = path.typeIn(parent.types) !== undefined && childFields[i]?.typeIn(childTypes) === undefined;
     const value = jsonIn(path, isStored ? { ...parent, types: undefined } : parent);
     if (value === undefined) return undefined;

@@ -13,7 +13,10 @@ export interface OtherTables {
   find(name: string, mayBeTopic?: boolean, client?: Client): Table;
 }
 
-/** The includes of one request, with the tables and the rights that it has at its start. See docs/adr/0036-includes.md. */
+/**
+ * The parsed `include` parameter of one request, which joins related rows from other tables to each row of the result. The tables and the client's rights to
+ * them are fixed when the request begins. See docs/adr/0036-includes.md.
+ */
 export class Includes {
   readonly own: Source;
   readonly plan: readonly PlannedInclude<Source>[];
@@ -53,7 +56,10 @@ export class Includes {
     return this.sources.map(({ table }) => table);
   }
 
-  /** Identifies the includes, so that clients can share a live query. Clients with the same name get the same included rows from the same tables. */
+  /**
+   * A text that identifies what is joined, from which tables, and with which rights. Two requests with the same text get the same related rows, so they can
+   * share a live query.
+   */
   get name(): string {
     const parts = [this.own, ...this.sources].map(({ table, relations, view }) => [
       table.name,
@@ -101,7 +107,8 @@ function checkKeyParts({ name, link: { by, names }, source, include }: PlannedIn
   const refusal = `The include ${shown(name)} names the parts of a key, but the keys of table "${table.name}"`;
   if (finder === undefined || (finder.values.areUnique && finder.values.shapes === undefined))
     throw invalid(`${refusal} have none. Name one field in "key", or set the table's keyFormat.`);
-  // A client with prefixes is not checked against the stored keys, because the keys of others must not change its response.
+  // The field names of the stored keys tell which parts a key has. They are not used if the client may see only some rows, because keys that it may not see
+  // must not affect its response.
   const stored = finder.isWhole && !view.isPrivate ? [...finder.values.orders.shapes] : [];
   const shapes = finder.values.shapes ?? stored.map((shape) => shape.names);
   const fits = (parts: readonly string[]): boolean =>

@@ -21,7 +21,7 @@ import type { Source } from './source.ts';
 
 type Planned = PlannedInclude<Source>;
 
-/** The included rows of one entry. */
+/** The related rows that are joined to one row of the result. */
 export interface Included {
   /** A JSON object with a member for each include. */
   readonly json: string;
@@ -39,17 +39,20 @@ export interface IncludedTables {
   readonly staleMs: number | undefined;
 }
 
-/** Receives notice of the reads that includes make. */
+/** Is told which related rows a request looks up in other tables. A live query uses this to run again when those rows change. */
 export interface ReadListener {
-  /** Is called before the read of the row that `?key=` would find for this text. */
+  /** Is called before a related row is looked up by its key, so that a live query can watch that key. `text` is the key as a client would write it. */
   key(source: Source, text: Buffer): void;
-  /** Is called before the read of a list. `equal` is the filter that `on` gives, without the include's `where`. */
+  /**
+   * Is called before an include queries `source` for a list of related rows, so that a live query can watch for such rows. `equal` is the join condition alone,
+   * without the include's `where` filter.
+   */
   children(source: Source, equal: Filter): void;
   /** Is called after a read, for each value that goes into the response. */
   found(source: Source, stored: StoredValue): void;
 }
 
-/** These limits apply to all includes of one entry together. docs/INCLUDES.md states them. */
+/** Limits the related rows that all includes together may join to one row of the result. docs/INCLUDES.md quotes these numbers. */
 const entryLimits = { rows: 10_000, length: 16 * 1024 * 1024 } as const;
 const defaultLimit = 100;
 const plainQuery = parseQuery({});
@@ -66,11 +69,11 @@ export class Inclusion {
   /** The positions of the included tables. They are taken before any row is read, so that the rows include every write up to them. */
   readonly #positions: readonly (readonly number[])[];
   readonly #mismatches = new Map<Planned, Mismatch>();
-  /** The number of rows included in the current entry so far. */
+  /** How many related rows have been joined so far to the result row that is being built. */
   #rows = 0;
-  /** The characters of JSON included in the current entry so far. */
+  /** How many characters of JSON have been joined so far to the result row that is being built. */
   #length = 0;
-  /** The paths of the current entry's included lists that were cut off at their limit. */
+  /** The paths of the lists of related rows that were cut off at their limit, in the result row that is being built. */
   #cut: string[] = [];
 
   constructor(includes: Includes, given?: Deadline, onRead?: ReadListener) {
@@ -102,15 +105,15 @@ export class Inclusion {
   /** Returns hints about includes that cannot match. Call it after the last entry. */
   *hints(): Steps<Hint[]> {
     const hints: Hint[] = [];
-    // A named view gets no hints, because their samples have rows and fields outside of it.
+    // A request on a named view gets no hints. Hints are made from samples of the tables, and so could reveal rows and fields that the view hides.
     if (this.#includes.own.view.named !== undefined) return hints;
     for (const mismatch of this.#mismatches.values()) hints.push(...(yield* mismatch.hints(this.#deadline)));
     return hints;
   }
 
   /**
-   * Returns the positions of all tables, for the response. Call it after the last entry. `ownPositions` are those of the request's own table, and the entries
-   * must include every write before them.
+   * Returns how far this node had read the request's own table and each joined table. Call it after the last row of the response. `ownPositions` is for the own
+   * table, and the response's rows must reflect every write before those positions.
    */
   end(ownPositions: readonly number[]): IncludedTables {
     const { own, sources } = this.#includes;
@@ -167,7 +170,8 @@ export class Inclusion {
 
   *#list(include: Planned, values: readonly string[] | undefined, place: string): Steps<string> {
     const { source, where, index, order = plainQuery.order, limit = defaultLimit } = include;
-    // If a value is not allowed in a filter, no child can equal it.
+    // Builds the filter that finds the related rows: their join fields must equal the foreign key in `values`. If a filter cannot hold one of these values, no
+    // row can match, and the list is empty.
     const equal = values && attempt(() => Filter.equal(include.link.childFields, values).typed(source.types));
     if (equal === undefined) return '[]';
     const filter = where === undefined ? equal : Filter.both(equal, where);
@@ -176,7 +180,8 @@ export class Inclusion {
     /** The keys that were listed already. A row whose sort fields change may appear on two pages. */
     let seen: Set<string> | undefined;
     let after: Place | undefined;
-    // One page may not fill the list, because a page also ends at a size limit, and loses rows that change while it is made.
+    // Fetches pages of related rows until the include's `limit` is reached or no rows are left. A page can have fewer rows than were asked for, because it has
+    // a size limit, and drops rows that change while it is made.
     do {
       const query = { ...plainQuery, filter, order, limit: limit - rows.length, after, index: index!.join() };
       const page = yield* source.resultOf(query, this.#deadline);
@@ -236,9 +241,13 @@ function* documentOf(source: Source, stored: StoredValue): Steps<Document | unde
 }
 
 /**
- * Returns the JSON to include for a row whose value is not JSON. Plain text gives `null` with `where`, `{}` with `fields`, and otherwise a string. Any
- * other value gives `$decodeError`, so that it is not mistaken for a missing row. A named view sets `hidesReason`, because the decoder's error may
- * quote the row.
+ * Returns the JSON that stands for a related row whose value is not JSON.
+ *
+ * - Plain text becomes a string. But text has no fields, so the result is `null` (no match) if the include has a `where` filter, and `{}` if it selects
+ * `fields`.
+ * - Any other value becomes a `$decodeError` object, so that it is not mistaken for a missing row.
+ *
+ * `hidesReason` leaves out the decoder's message, which may quote data that a named view hides.
  */
 function withoutJson(
   { source, where, fields }: Planned,

@@ -13,19 +13,27 @@ import { rowOf } from '../query/search.ts';
 import type { Steps } from '../steps.ts';
 import type { Source } from './source.ts';
 
-/** Limits the sample of keys. docs/contributors/QUERIES.md states `keys`. `ids` is higher, because the sample also meets ids that are not rows. */
+/**
+ * Limits the sample of a table's keys that is used to explain why an include finds nothing. `ids` limits the store's slots that are examined. It is higher than
+ * `keys`, because some slots hold no visible row. docs/contributors/QUERIES.md quotes the value of `keys`.
+ */
 const limits = { keys: 100, ids: 1_000, keyBytes: 4_096 } as const;
 const allRows = parseQuery({});
 
-/** Records the join values that one include sees in one response, and then gives hints on why the include cannot match. */
+/**
+ * Explains why an include finds no related rows. It observes the foreign keys of one response's parent rows, to which the include joins, and then gives hints.
+ */
 export class Mismatch {
-  /** Whether the include has found a row for any parent. */
+  /** Whether the include has found at least one related row for this response. */
   hasFound = false;
   readonly #include: PlannedInclude<Source>;
   readonly #parent: Source;
-  /** The join values of the first parent that had any. */
+  /** The first complete foreign key that the include has tried to join on, as JSON for each field. It serves as the example from which hints are made. */
   #values: readonly string[] | undefined;
-  /** The join fields that at least one parent has had, even if only as null. */
+  /**
+   * The include's foreign-key fields that occur, even as null, in some row whose foreign key is unusable. If no row has a usable one, the other fields may be
+   * misspelled.
+   */
   readonly #present = new Set<Path>();
   #arrayField: string | undefined;
 
@@ -34,7 +42,10 @@ export class Mismatch {
     this.#parent = parent;
   }
 
-  /** Notes one parent. `values` is the result of `foreignValues` for it. */
+  /**
+   * Records the foreign key of `parent`, a row to which the include joins related rows, so that hints can later explain an empty join. `values` is that foreign
+   * key, or undefined if the row has no usable one.
+   */
   see(parent: Document | undefined, values: readonly string[] | undefined): void {
     this.#values ??= values;
     if (values !== undefined || parent === undefined) return;
@@ -91,7 +102,8 @@ export class Mismatch {
 /** Returns a message if the include's `key` fits no key in a sample of the table, or else undefined. For a correct include, the first key usually fits. */
 function keyMismatch({ link: { names }, source }: PlannedInclude<Source>, value: string): string | undefined {
   const { table, view } = source;
-  // One field may hold a whole key, as an object or as its text.
+  // Give no hint if the store cannot list its rows. Also give none if the include takes the whole key from one field (`names` is empty), and that field holds
+  // an object or its JSON text. Such a field may well have all parts of the key.
   if (!table.store.isOrdered || (names.length === 0 && /^"?\s*\{/.test(value))) return undefined;
   const fits = (parts: readonly string[]): boolean =>
     names.length === 0

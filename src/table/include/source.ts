@@ -96,8 +96,8 @@ export class Source implements Includable {
   async #keyOf(text: Buffer, deadline: Deadline): Promise<Buffer | undefined> {
     const { table, view } = this;
     const found = await errorAsAnswer(() => table.keys.rowsToRead([{ text }], view, { level: 'local', deadline }));
-    // Treat the row as missing if the text does not fit the key format. Do the same if its schema is unavailable, but only if all stored keys are decoded,
-    // because then none of them can match.
+    // The row is missing if the wanted key does not fit the table's key format. It is also missing if the key needs a schema that is unavailable, provided that
+    // all stored keys have been decoded: none of them can use that schema then.
     if (hasCode(found, 'parameter_invalid')) return undefined;
     if (hasCode(found, 'schema_unavailable') && table.keys.finder!.isWhole) return undefined;
     const [row] = orThrow(found).rows;

@@ -7,14 +7,14 @@ import type { Rows } from '../../store/rows.ts';
 /** In each turn of the event loop, changes are indexed immediately for this long. Further changes go to the backlog. Only a large batch takes that long. */
 const turnMsMax = 15;
 /**
- * The limits of the backlog. They are little more than the largest request, because every query has to wait for the keys in the backlog, or read their rows
- * one by one. `bytesMax` counts both old and new values.
+ * Limit the backlog, which holds the changed rows that wait to be indexed. It has room for little more than the largest write request, because every query must
+ * wait for these rows or read them one by one. `bytesMax` counts both old and new values.
  */
 const keysMax = 2_000;
 const bytesMax = 16 * 1024 * 1024;
 /**
- * A full backlog means that changes arrive faster than they are indexed. It then refuses keys until the load has eased: for this long, no turn of the
- * event loop may exceed `turnMsMax`.
+ * Once the backlog of rows that wait to be indexed has been full, it takes no more rows until the load has eased. The load counts as eased after this long
+ * without a turn of the event loop that used up its time for indexing.
  */
 const restMs = 1_000;
 
@@ -29,9 +29,9 @@ interface Waiting {
  * to be indexed, and then reads the rows of the remaining ones itself.
  */
 export class Backlog {
-  /** Whether the last `offer` was refused because the backlog is full, or recently was. */
+  /** Whether the last call of `offer` was refused because of overload. The backlog refuses rows while it is full, and for a while afterwards. */
   isOverrun = false;
-  /** The waiting keys, by their ids. */
+  /** The changed rows that wait to be indexed, by row id. */
   readonly #waiting = new Map<number, Waiting>();
   readonly #rows: Rows;
   readonly #clock: Clock;

@@ -4,17 +4,26 @@ import { Path } from '../../formats/query/path.ts';
 import { writeText } from '../../formats/query/value-text.ts';
 import { copyText, IdSet, SortedTexts, TextList, TextSorter } from '../../store/sorted-texts.ts';
 
-/** The sections of an index. The first character of an entry names its section, and a query looks into all sections. */
+/**
+ * An index is one sorted set of strings, called entries. The first character of an entry is one of these prefixes, which divide the index into sections. A
+ * query looks into all sections.
+ */
 export const sections = {
-  /** Holds documents that have exactly one value for each field, none of them truncated. Only this section can give a query its sort order. */
+  /** The prefix of the index entries for rows with exactly one, untruncated value in each indexed field. Only these entries can give a query its sort order. */
   single: 's',
-  /** Holds documents with arrays, or with values that were cut. They have an entry for each combination of values. */
+  /**
+   * The prefix of the index entries for rows with an array or a truncated value in an indexed field. Such a row has an entry for each combination of its
+   * values, and these entries do not give its exact sort order.
+   */
   several: 'm',
-  /** Holds documents with too many combinations of values, or whose schema was missing. Every query that uses the index has to read these rows. */
+  /**
+   * The prefix of the placeholder entry for a row that has too many combinations of values, or could not be decoded. Every query that uses the index has to
+   * read these rows.
+   */
   unindexed: 'u',
 } as const;
 
-/** Sort texts in an index are truncated to this many bytes. */
+/** An index stores each field value as an order-preserving string, which it truncates to this many bytes. */
 export const textBytesMax = 256;
 const entriesMax = 256;
 export const idBytes = 4;
@@ -22,7 +31,7 @@ const singleByte = sections.single.charCodeAt(0);
 const severalByte = sections.several.charCodeAt(0);
 const unindexedByte = sections.unindexed.charCodeAt(0);
 
-/** The sort texts of one document, field after field. Those of field `i` begin at `firstValues[i]`. */
+/** Scratch space for the indexed values of one row, as order-preserving strings, field after field. The values of field `i` begin at `firstValues[i]`. */
 const values = new TextList();
 const firstValues = [0];
 let valuesMax = 0;
@@ -31,11 +40,17 @@ let valuesMax = 0;
 export interface SavedIndex {
   /** The pieces of `SortedTexts` that are not loaded yet. */
   readonly pieces: Buffer[];
-  /** The schemas of the values, from `UsedSchemas.toText`. No piece is loaded while this is set. */
+  /**
+   * Lists the schemas with which the rows were decoded when the index was saved. The saved index is loaded only after the registry has confirmed that they are
+   * unchanged; this field then becomes undefined.
+   */
   schemas: string | undefined;
 }
 
-/** Finds documents by the values of some fields. Each entry is a section, a sort text for each field, and the id of the key. */
+/**
+ * A secondary index, which finds rows by the values of some fields. It is a sorted set of strings, called entries. Each entry consists of a one-character
+ * prefix (see `sections`), an order-preserving encoding of each field's value, and the row's id.
+ */
 export class FieldIndex {
   /** The fields, separated by commas. */
   readonly name: string;
@@ -45,11 +60,14 @@ export class FieldIndex {
   /** The index is complete for the ids below this one. */
   builtTo = 0;
   /**
-   * A build loads the entries of the ids below this one in bulk, from `sorter` or `saved`. Until that is done, `texts` is incomplete: it lacks the entries
-   * that are not loaded yet, and those of rows that have changed.
+   * An index is built in two steps. First, sorted entries are loaded in bulk, for the row ids below this number. Then the remaining rows, and rows that have
+   * changed meanwhile, are inserted one by one. The index is incomplete until both steps are done.
    */
   sortedTo = 0;
-  /** The ids below `sortedTo` whose rows have changed since their entries were collected. The bulk load skips them, and the build inserts them afterwards. */
+  /**
+   * The ids of rows that have changed since their index entries were collected for sorting, or saved in a snapshot. Those entries are stale, so they are
+   * skipped when the index is loaded in bulk. The rows are inserted one by one afterwards.
+   */
   changed = new IdSet();
   /** Sorts the entries of a new build. It is undefined once they are loaded, or if the entries come from a snapshot (`saved`). */
   sorter: TextSorter | undefined = new TextSorter();
@@ -129,7 +147,10 @@ export class FieldIndex {
     if (id < this.sortedTo) this.changed.add(id);
   }
 
-  /** Returns the next id whose entries the build has to insert one by one, and advances `builtTo` to it. Call this only after the bulk load has ended. */
+  /**
+   * Returns the id of the next row that must be inserted into the index singly, and advances `builtTo` to it. It skips the rows whose entries were loaded in
+   * bulk and have not changed since. Call this only after all sorted entries have been loaded.
+   */
   passSorted(): number {
     if (this.builtTo < this.sortedTo) this.builtTo = Math.min(this.changed.firstFrom(this.builtTo), this.sortedTo);
     return this.builtTo;
@@ -158,7 +179,10 @@ function addValue(document: Document, at: number, isSpread: boolean): boolean {
   return values.count > valuesMax;
 }
 
-/** Adds the entry for one combination of `values` to the list. */
+/**
+ * Appends one index entry to `list`, made from the row's field values in the module's scratch list `values`. If fields hold arrays, the row has an entry for
+ * each way to pick one value per field. `combination` is the number of the pick, from 0.
+ */
 function writeEntry(list: TextList, section: number, fields: number, combination: number, id: number): TextList {
   const { bytes, starts } = values;
   const to = list.reserve(1 + fields * textBytesMax + idBytes);

@@ -25,7 +25,10 @@ export interface IndexStatus {
 
 type FieldIndexesOptions = IndexParts & Pick<Basics, 'logger'>;
 
-/** While the backlog refuses keys because it is or recently was full, each change also indexes this many keys from it. */
+/**
+ * Under overload, each change to a row also indexes this many rows from the backlog of rows that wait to be indexed. The backlog then drains even if the node
+ * is never idle.
+ */
 const keysPerChange = 2;
 const lookForRoomMs = 2_000;
 /** An index that ran out of memory is rebuilt only when the free memory exceeds its former size by this factor. That keeps failed attempts rare. */
@@ -33,8 +36,8 @@ const retryFactor = 1.1;
 const retryBytesMin = 64 * 1024;
 
 /**
- * Keeps the indexes of a table in step with its store. They cover all stored values, even superseded ones, because snapshots save the indexes.
- * See docs/adr/0027-queries.md.
+ * Keeps a table's secondary indexes in step with its store. They also cover values that a later record under another spelling of the key hides. The reason is
+ * that a snapshot saves the indexes, but not which values are hidden. See docs/adr/0027-queries.md.
  */
 export class FieldIndexes implements Listener, Indexes {
   all: readonly FieldIndex[] = [];
@@ -50,7 +53,7 @@ export class FieldIndexes implements Listener, Indexes {
   #before: readonly TextList[] = [];
   readonly #entries = new TextList();
   readonly #builder: IndexBuilder;
-  /** The rows whose values `isSurelyDocument` has checked since they last changed. */
+  /** Caches the ids of rows whose values are known to be readable as valid JSON. An id is removed when its row changes. */
   #checked = new IdSet();
   /**
    * The ids of rows that may have stale index entries. Those entries could not be removed, because the schema of the old value was unavailable when the row
@@ -131,8 +134,8 @@ export class FieldIndexes implements Listener, Indexes {
   }
 
   /**
-   * Returns whether the value of an indexed row is known to be a valid document, as `DocumentReader.staysDocument` decides. A true result is cached until
-   * the row changes.
+   * Returns whether an indexed row's value is certain to be readable as valid JSON, so that a query can accept the row without decoding it. Returns false if
+   * the value is malformed, or needs a schema that may be unavailable now. A true result is cached until the row changes.
    */
   isSurelyDocument(id: number, entry: EntryCursor): boolean {
     if (this.#checked.has(id)) return true;
@@ -169,15 +172,17 @@ export class FieldIndexes implements Listener, Indexes {
       }
       const entries = index.writeEntries(document, id, this.#before[i]!.clear());
       if (id < builtTo) continue;
-      // Removes the row's old entries, which the build may have loaded already. The build will insert the new ones.
+      // This index is still being built, but may already hold the row's old entries. Remove them; the build inserts the new ones later. The call with
+      // `'lacking'` adds one more entry to remove: the placeholder that the row got if its schema was missing at the time.
       texts.deleteAll(index.writeEntries('lacking', id, entries));
       entries.clear();
     }
   }
 
   /**
-   * Removes the index entry of a row's old value that cannot be decoded now. Normally that entry is in the section `unindexed`. But if the value could still
-   * be decoded when it was indexed, there is no way to find its entries. They stay, and the id is added to `#withLeftovers`.
+   * Removes a row from an index when its old value cannot be decoded. Normally such a row has just one placeholder entry. But if the value was decodable when
+   * it was indexed, the row has ordinary entries, and these can be computed only from the decoded value. They stay in the index, and the row is noted in
+   * `#withLeftovers`.
    */
   #removeUnread({ texts }: FieldIndex, id: number): void {
     if (!texts.delete(sections.unindexed + uint32Text(id))) this.#withLeftovers.add(id);
@@ -189,8 +194,8 @@ export class FieldIndexes implements Listener, Indexes {
     if (isNew ? this.#defersToBacklog(id, true) : this.backlog.has(id)) this.backlog.changed(id);
     else {
       this.#replaceEntries(id);
-      // Under overload, each change also indexes a few keys of the backlog. Otherwise it might not empty: it slows queries down, and they then
-      // take the time that indexing needs.
+      // Under overload, each change also indexes a few rows from the backlog. Otherwise the backlog might never empty: a backlog makes queries slow, and slow
+      // queries leave no time for indexing.
       if (this.backlog.isOverrun && this.backlog.size > 0) this.#catchUp(keysPerChange);
     }
   }
@@ -208,7 +213,8 @@ export class FieldIndexes implements Listener, Indexes {
       const { texts } = index;
       const after = index.writeEntries(document, id, this.#entries.clear());
       const before = this.#before[i]!;
-      // The old value may be in the section `unindexed`, because its schema arrived only after it was indexed.
+      // If the old value's schema was missing when the row was indexed, the row has only a placeholder entry. In that case, remove the placeholder instead of
+      // the entries in `before`, which were never added.
       if (this.#reader.decodes && before.count > 0 && texts.delete(sections.unindexed + uint32Text(id))) before.clear();
       if (!before.equals(after)) {
         texts.deleteAll(before);
@@ -228,7 +234,7 @@ export class FieldIndexes implements Listener, Indexes {
       for (const [i, index] of this.all.entries()) {
         if (typeof read === 'object' && index.isBuilt) index.writeEntries(read, id, this.#before[i]!.clear());
         if (read === 'lacking' && index.isBuilt) this.#removeUnread(index, id);
-        // A value that cannot be decoded has an entry in the section `unindexed`.
+        // If the old value could not be decoded, the row was indexed with a placeholder entry. Remove that entry.
         if (read === 'not JSON') index.texts.delete(sections.unindexed + uint32Text(id));
       }
       this.#replaceEntries(id);
@@ -262,7 +268,8 @@ export class FieldIndexes implements Listener, Indexes {
   #documentIn(entry: EntryCursor): Document | NoDocument {
     const document = documentIn(this.#reader, entry);
     if (typeof document === 'object' || document === 'lacking' || !this.#reader.decodes) return document;
-    // A value that cannot be decoded now may be decoded later, when somebody has registered its schema.
+    // The value is not readable as JSON. If its first byte and content type show that it needs decoding, report it as `lacking` a schema. It may become
+    // readable later, when somebody registers that schema.
     const { latin1, contentType } = entry.copy();
     return this.#options.format.documents!.isAsStored(latin1.charCodeAt(0), contentType) ? document : 'lacking';
   }
@@ -281,11 +288,13 @@ export class FieldIndexes implements Listener, Indexes {
       const open = this.all.filter(needsBuild);
       if (open.length === 0) break;
       try {
-        // Indexes from a snapshot are finished first, so that they do not wait for indexes that are built from scratch.
+        // Work first on the unfinished indexes that are nearest to completion, so that an index from a snapshot does not wait for one that is built from
+        // scratch. An index with neither `sorter` nor `saved` has finished its bulk load, and comes first. Next comes one that still has `saved` data to load.
         const loaded = open.filter(({ sorter, saved }) => sorter === undefined && saved === undefined);
         const first = loaded.length > 0 ? undefined : open.find(({ saved }) => saved !== undefined);
         const next = loaded.length > 0 ? loaded : open;
-        // If memory is short, only indexes that are built from scratch are given up here. One from a snapshot already has its memory, like a finished index.
+        // If memory runs short, the build stops further growth by dropping the unfinished indexes that are built from scratch. An index from a snapshot is
+        // spared here, because its data is in memory already.
         const fresh = open.filter(({ isRestored }) => !isRestored);
         if (fresh.length < open.length || memory?.hasRoomForIndex(0) !== false)
           await (first === undefined ? this.#builder.buildSome(next) : this.#loadSome(first, first.saved!));
@@ -318,7 +327,8 @@ export class FieldIndexes implements Listener, Indexes {
     const { pieces, schemas } = saved;
     const { changed } = index;
     try {
-      // The saved schemas are needed, because a write has to decode the row's old value to remove its entries.
+      // The snapshot's index is usable only if all schemas that it was built with are available and unchanged. When a row changes, its old value must be
+      // decoded in the same way to find the index entries to remove.
       if (schemas !== undefined && !(await format.schemas?.adopt(schemas, true)))
         throw new Error('a schema of its values is missing or has changed');
       if (index.saved !== saved) return;

@@ -16,7 +16,9 @@ const noSchemas = 'null';
 /** Writes the indexes of a table into its snapshots, and hands them back at a start. */
 export class IndexKeeper implements PartKeeper {
   readonly #indexes: FieldIndexes;
-  /** Describes how values become documents. A saved index that was made in another way is not used. */
+  /**
+   * Identifies how the table decodes values for indexing, such as the format's name. An index in a snapshot is used only if it was saved with the same text.
+   */
   readonly #reading: string;
   readonly #schemas: Format['schemas'];
   readonly #types: Format['types'];

@@ -14,7 +14,7 @@ import { lastsOf, ranked, type Spelled } from './spelled.ts';
 
 export interface KeyIndexOptions extends Pick<Basics, 'store' | 'memory' | 'clock'> {
   readonly values: KeyValues;
-  /** Whether to postpone indexing as long as all keys are plain bytes. Indexing then begins at the first key that decodes to a value. */
+  /** Whether to postpone indexing as long as all keys are plain bytes. Indexing then begins at the first key that can be decoded. */
   readonly skipsBytes: boolean;
 }
 
@@ -30,8 +30,11 @@ const retryMs = 1_000;
 const waitingMax = 100_000;
 
 /**
- * Finds stored keys by their decoded values, and lists them in the order of these values. Each entry has the key's sort text, and the hash by which the
- * store finds the key's bytes. This index alone decides which spelling of a row is current, and stores that in `Rows`. See docs/adr/0025-keys-by-value.md.
+ * Finds stored keys by what they decode to, and lists them in that order. In this class, a `value` is a decoded key in the form of an order-preserving string,
+ * its *sort text*. Each index entry has that string, and the hash by which the store finds the key's bytes.
+ *
+ * If a row has several spellings, the one with the latest record is *current*, and gives the row its value. Only this index decides which that is, and marks
+ * the others in `Rows`. See docs/adr/0025-keys-by-value.md.
  */
 export class KeyIndex implements Listener {
   /** Whether the index has all keys, except those that came after the build and wait for their schema. */
@@ -40,7 +43,7 @@ export class KeyIndex implements Listener {
   wasBuilt = false;
   /** Tells users why the index is stalled. It is undefined if there is no problem. */
   problem: string | undefined;
-  /** The newest key, if it decodes to a value. It shows how producers spell their keys. */
+  /** The newest stored key, if it can be decoded. It shows how producers spell their keys. */
   example: Buffer | undefined;
   /** The number of extra spellings. A row that is stored under three spellings adds two. */
   respelled = 0;
@@ -48,11 +51,17 @@ export class KeyIndex implements Listener {
   hidden = 0;
   readonly #options: KeyIndexOptions;
   readonly #texts = new SortedTexts();
-  /** Has an entry for each key whose value has several spellings: the key's hash, followed by the sort text. */
+  /** Lists the spellings of the rows that have more than one. Each entry is the hash of a spelling's bytes, followed by the decoded key. */
   readonly #shared = new SortedTexts();
-  /** The entries of `#shared` for spellings that are hidden by a later one. It is used only if the store has no row ids. Otherwise `Rows` keeps this flag. */
+  /**
+   * The spellings whose values are hidden by a later record under another spelling. Each entry is the hash of the bytes, followed by the decoded key. This set
+   * is used only if the store has no row ids; otherwise `Rows` has a flag for each id.
+   */
   readonly #superseded = new SortedTexts();
-  /** Maps each value to the hashes of its spellings that have changed in this batch. */
+  /**
+   * The rows for which the latest spelling must be decided again when the present batch of records ends. It maps a row's decoded key to the hashes of the
+   * spellings that the batch has changed.
+   */
   readonly #unsettled = new Map<string, number[]>();
   /**
    * For each row with many spellings, caches the spelling that had the last record in each partition after the previous batch. Only these and the changed
@@ -61,7 +70,10 @@ export class KeyIndex implements Listener {
   readonly #lasts = new Map<string, HashedKey[]>();
   /** The hashes of the keys that have yet to be added. */
   #waiting: number[] = [];
-  /** The hash at which the walk through the store continues. It is undefined while the index is not maintained. */
+  /**
+   * The index is built by scanning the store's keys step by step, in the order of their hashes. This is the hash at which the next step begins. It is undefined
+   * while the index is not maintained.
+   */
   #next: number | undefined;
   #working: Promise<void> | undefined;
   #trying = deferred();
@@ -103,8 +115,9 @@ export class KeyIndex implements Listener {
   }
 
   /**
-   * Starts to index keys as the topic is read into an empty store, which is cheaper than iterating over the store later. This early build is
-   * abandoned if it would have to wait for a schema or restart. The index counts as built only after `build`.
+   * Starts to index keys while the topic is read into an empty store, which is cheaper than scanning the store later. This attempt is abandoned if a key's
+   * schema has to be fetched, or if the entries so far become invalid, for example because the order of key fields changes. The index counts as built only
+   * after `build` is called.
    */
   buildEarly(): void {
     const { store, values } = this.#options;
@@ -152,7 +165,8 @@ export class KeyIndex implements Listener {
     for (const [value, changed] of this.#unsettled) {
       const contenders = this.#contenders(value, changed);
       const spellings = contenders ?? this.spellings(value);
-      // Stops if the index has restarted, which happens if decoding the keys revealed a schema change.
+      // Decoding the keys above may have revealed a schema change. That restarts the index and clears `#unsettled`, so the spellings just found are outdated.
+      // Stop in that case.
       if (!this.#unsettled.delete(value)) return;
       const lasts = lastsOf(spellings);
       if (contenders !== undefined || spellings.length > fewSpellingsMax * lasts.length) this.#lasts.set(value, lasts);
@@ -163,8 +177,9 @@ export class KeyIndex implements Listener {
   }
 
   /**
-   * A shortcut for finding the current spelling of a row with many. Returns only the spellings that have changed, and those that had the last record in their
-   * partitions, the current one first. No other can be current. Returns undefined if the shortcut does not apply, and all spellings must be compared.
+   * Returns the few spellings that can have a row's latest record, so that a row with thousands need not compare them all. These are the spellings that the
+   * present batch has `changed`, and the previous latest spelling of each partition. The winner among them comes first. Returns undefined if this shortcut does
+   * not apply, and all spellings must be compared.
    */
   #contenders(value: string, changed: readonly number[]): HashedKey[] | undefined {
     const lasts = this.#lasts.get(value);
@@ -214,15 +229,18 @@ export class KeyIndex implements Listener {
     if (this.#next !== undefined && (this.#isOutdated || lacksKeys)) this.#restart();
   }
 
-  /** Returns the sort text of a key, even of one that is plain bytes. The key's schema must have been fetched. */
+  /**
+   * Returns the string by which the index orders this key. It is made from the decoded key, or from the raw bytes if the key cannot be decoded. The key's
+   * schema must have been fetched.
+   */
   placeOf(key: Buffer): string {
     return this.#options.values.valueOf(key, false) ?? bytesSortText(key);
   }
 
-  /** Returns the spellings of a value, the current one first. */
+  /** Returns all stored spellings of the decoded key `value`. The spelling with the latest record comes first. */
   spellings(value: string): HashedKey[] {
     const hashes = this.#hashesOf(value);
-    // `flatMap` is slow, and most values have one spelling.
+    // `flatMap` is slow, and most rows have one spelling.
     return ranked(
       hashes.length === 1 ? this.#spelled(value, hashes[0]!) : hashes.flatMap((hash) => this.#spelled(value, hash)),
     );
@@ -250,7 +268,7 @@ export class KeyIndex implements Listener {
     return stored.some((each) => each.key.equals(key) && store.rows!.currentOf(each.id) === undefined);
   }
 
-  /** Yields each value from `first` on, with its spellings. Neither the index nor the store may change meanwhile. */
+  /** Yields each decoded key from `first` on, in order, with its spellings. Neither the index nor the store may change meanwhile. */
   *from(first: string): Generator<readonly [value: string, spellings: Spelled[]], void> {
     let [value, spellings]: [string | undefined, Spelled[]] = [undefined, []];
     for (const text of this.#texts.from(first)) {
@@ -273,8 +291,8 @@ export class KeyIndex implements Listener {
     const value = values.valueOf(key);
     if (value === null) return false;
     if (rankMs(timestampMs) >= this.#exampleMs && (value !== undefined || !values.mayHaveValue(key))) {
-      // During the build, keys come in any order, so the timestamp decides which is newest. After the build, the last added key wins, so that a key from a
-      // producer with a fast clock does not stay the example.
+      // `example` is the newest key, whose encoding new keys copy. During the build, keys come in any order, so timestamps decide which is newest. Afterwards
+      // `#exampleMs` stays 0, so every added key replaces the example. Otherwise a key from a producer with a fast clock would remain the example.
       this.#exampleMs = this.isBuilt ? 0 : rankMs(timestampMs);
       this.example = values.mayHaveValue(key) ? Buffer.from(key) : undefined;
     }
@@ -287,13 +305,14 @@ export class KeyIndex implements Listener {
       else store.listeners.tell('keysChanged');
       this.#lessons = values.lessons;
     } else {
-      // The index may have had this entry already, from another spelling with the same hash. Decide again which spelling is current.
+      // An index entry is a decoded key plus a hash of the key's bytes, so two spellings whose hashes collide share one entry. This key may be the second of
+      // such a pair, so decide again which spelling has the row's latest record.
       this.keyRewritten(hash);
     }
     return true;
   }
 
-  /** Records the spellings in `#shared` if the key that was just added is not the only spelling of its value. */
+  /** Call this after adding a key. If its row now has several spellings, this records them in `#shared`. */
   #share(value: string, hash: number): void {
     const hashes = this.#hashesOf(value, 3);
     if (hashes.length < 2) return;
@@ -307,7 +326,7 @@ export class KeyIndex implements Listener {
     return this.respelled === 0 ? [] : this.#sharedValues(this.#hashOf(key));
   }
 
-  /** Returns the values with several spellings that belong to keys with this hash. There is nearly always one or none. */
+  /** Returns the decoded form of each stored key that has this hash and whose row has several spellings. There is nearly always one such key or none. */
   #sharedValues(hash: number): string[] {
     const start = uint32Text(hash);
     const values: string[] = [];
@@ -327,7 +346,7 @@ export class KeyIndex implements Listener {
     return hashes;
   }
 
-  /** Returns the keys that have this value. A hash alone is not enough, because other keys may share it. */
+  /** Returns those of `keys` that decode to `value`. A matching hash is not enough, because unrelated keys may share it. */
   #keysWithValue(value: string, keys: readonly HashedKey[]): HashedKey[] {
     return keys.filter(({ key }) => this.placeOf(key) === value);
   }
@@ -395,7 +414,10 @@ export class KeyIndex implements Listener {
     this.#endTrying();
   }
 
-  /** Adds some of the waiting keys. If it meets a key whose schema is missing, it stops and returns that key. */
+  /**
+   * Adds the next few keys from the queue of keys that are not indexed yet. If a key's schema has not been fetched, it stops and returns that key, which stays
+   * in the queue.
+   */
   #addWaiting(): Buffer | undefined {
     const { store } = this.#options;
     const waiting = this.#waiting;

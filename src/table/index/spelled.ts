@@ -9,7 +9,10 @@ export interface Spelled {
   readonly hidesValue?: boolean;
 }
 
-/** Returns the spelling for a key and its copies. The winning copy must be first. */
+/**
+ * Combines a key's bytes with its winning copy, and notes whether that copy is a tombstone that hides a value in another partition. The winning copy must be
+ * first in `copies`.
+ */
 export function spelledOf(key: Buffer, copies: readonly KeyCopy[]): Spelled {
   const copy = copies[0]!;
   return copy.isTombstone && copies.some(({ isLive }) => isLive) ? { key, copy, hidesValue: true } : { key, copy };
@@ -30,7 +33,7 @@ export function ranked<T extends Spelled>(spellings: T[]): T[] {
   return [first, ...spellings.filter((each) => each !== first)];
 }
 
-/** Returns the spelling with the last record of each partition. */
+/** Returns one of the given spellings for each partition: the one whose record has the highest offset there. */
 export function lastsOf<T extends Spelled>(spellings: readonly T[]): T[] {
   const lasts = new Map<number, T>();
   for (const each of spellings) {

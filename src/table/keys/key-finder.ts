@@ -47,7 +47,10 @@ export class KeyFinder implements Lookup {
   gather: Gather | undefined;
   readonly #options: KeyFinderOptions;
   readonly #newKeys: NewKeys;
-  /** The cache of `#shortMeaning`. `ending` is the part of a key's sort text after the number. It is valid while `lessons` and `version` are unchanged. */
+  /**
+   * Speeds up look-ups of a key such as `{"id":42}` by the text `42`. The index's string for such a key is the encoded number followed by a fixed `ending`,
+   * which is cached here. `lessons` and `version` are counters that change when the node learns more about the table's keys, which invalidates the cache.
+   */
   #short: { readonly lessons: number; readonly version: number; readonly ending: string | undefined } | undefined;
 
   constructor(options: KeyFinderOptions) {
@@ -78,12 +81,15 @@ export class KeyFinder implements Lookup {
     return index.isBuilt && index.working === undefined && index.problem === undefined;
   }
 
-  /** Returns a number that changes whenever `placeOf` may return another result for some key. */
+  /**
+   * A number that changes whenever the strings by which keys are compared and sorted may have changed. Strings that were computed under another number must not
+   * be used.
+   */
   get placesVersion(): number {
     return 2 * this.values.version + Number(this.values.hasAny);
   }
 
-  /** Whether a scan can be ordered by the values of keys. Holders of release 0.1.0 can order only by bytes. */
+  /** Whether a scan can be ordered by the decoded keys. Holders that run release 0.1.0 can order only by the keys' bytes. */
   get haveOrder(): boolean {
     const { peers, topic } = this.#options;
     return !this.isPlain && (this.gather === undefined || peers?.oldNode(topic) === undefined);
@@ -110,7 +116,10 @@ export class KeyFinder implements Lookup {
     return this.index.wasBuilt && this.index.problem === undefined ? undefined : this.delay;
   }
 
-  /** Call this when memory has the whole topic. If keys have only one spelling, the index is not built yet, because only ranges need it. */
+  /**
+   * Starts to build the index of decoded keys. Call this when memory has the whole topic. If each key has only one spelling, look-ups do not need the index, so
+   * the build is left to the first request that does, such as a scan in key order.
+   */
   begin(): void {
     if (!this.values.areUnique) this.index.build();
   }
@@ -131,7 +140,10 @@ export class KeyFinder implements Lookup {
     return row?.isAbsent ? undefined : row;
   }
 
-  /** Returns the key bytes of a row that has a value, or undefined if there is none. It serves readers that cannot wait. Throws `not_caught_up`. */
+  /**
+   * Returns the stored bytes of the key that a client has written as `text`, or undefined if that row has no value. It never waits, so that the library can
+   * read synchronously. Throws `not_caught_up` until the index of keys is built.
+   */
   recallOrAbsent(text: Buffer): Buffer | undefined {
     if (!this.index.isBuilt) throw notCaughtUp('It does not know all keys yet.');
     const stored = this.#stored(text, this, View.all);
@@ -145,7 +157,8 @@ export class KeyFinder implements Lookup {
   /** Returns the row of a key that is given as bytes. Returns undefined if that needs a wait; call `find` then. */
   rowAtOnce(key: Buffer, view: View): Row | undefined {
     if (this.values.areUnique || (this.isPlain && !this.values.mayHaveValue(key))) return rowOfBytes(key);
-    // While a stored key waits for its schema, the index is incomplete: that key may be another spelling of this row.
+    // While the index is `working`, a key that it has yet to add may be another spelling of this row, so the caller must wait. But if the index is stalled by a
+    // `problem`, such as a registry that is down, the spellings known so far have to do.
     const isWhole = this.index.working === undefined || this.index.problem !== undefined;
     const value = this.#isHere && isWhole ? this.values.valueOf(key, false) : null;
     return value === null ? undefined : this.#rowOfKey(key, value, this, view);
@@ -156,7 +169,10 @@ export class KeyFinder implements Lookup {
     return this.#rowOfKey(key, this.values.valueOf(key, false) ?? undefined, this, view);
   }
 
-  /** Returns one row for each key. Rejects with `parameter_invalid` if a text is no key of the table, with `schema_unavailable`, and as reads do. */
+  /**
+   * Looks up the row for each of `keys`. Rejects with `parameter_invalid` if a key given as text does not fit the table's key format, and with
+   * `schema_unavailable` if a key's schema cannot be fetched. It can also reject with any error of a read, such as `not_caught_up`.
+   */
   async find(keys: readonly Key[], search: Search): Promise<readonly Row[]> {
     const { replica, reads, readTimeoutMs, clock } = this.#options;
     const { purpose, consistency, view } = search;
@@ -188,11 +204,15 @@ export class KeyFinder implements Lookup {
       if (Buffer.isBuffer(key)) rows.push(this.#rowOfKey(key, await this.valueOf(key), lookup, view));
       else rows.push(await this.#rowOfText(key.text, search, lookup));
     }
-    // If the sort texts have changed meanwhile, a row may have been looked up under an outdated one, so the search is repeated.
+    // With SHARD, the holders' spellings are grouped by a string made from each decoded key. These strings change if the node learns another order of key
+    // fields meanwhile. A row may then have been missed, so the search is repeated.
     return this.gather !== undefined && version !== this.placesVersion ? this.find(keys, search) : rows;
   }
 
-  /** Returns the sort texts of all rows that a key text may refer to, the closest match first. It includes rows that do not exist yet. */
+  /**
+   * Returns the decoded keys, in the index's string form, that a client's `text` may refer to, even if no such row exists yet. For example, `42` may mean the
+   * number, the string `"42"`, or `{"id":42}`. They come in the order in which a look-up tries them.
+   */
   candidates(text: Buffer, view: View): readonly string[] {
     const { exact, short } = this.values.meanings(text);
     const value = this.#stored(text, this, view)?.value;
@@ -234,7 +254,8 @@ export class KeyFinder implements Lookup {
   /** Returns this node's stored keys that any of the key texts may refer to, and all spellings of `keys`. `wait` must resolve when the key index is built. */
   async meant(texts: readonly Buffer[], keys: readonly Buffer[], wait: () => Promise<unknown>): Promise<Buffer[]> {
     for (const key of keys) await this.values.prepare(key);
-    // `isPlain` is read only once, because it can wrongly become true while the index of a table with a schema is rebuilt.
+    // `isPlain` says that no key has a schema, so that the index is not needed. Read it once, before the waits below. If a rebuild of the index begins during a
+    // wait, the getter can wrongly return true for a while.
     const { isPlain } = this;
     let stored: Buffer[];
     do {
@@ -245,34 +266,41 @@ export class KeyFinder implements Lookup {
         for (const value of [...exact, ...short]) values.add(value);
       }
       stored = [...values].flatMap((value) => this.spellings(value).map(({ key }) => key));
-      // Repeat if a rebuild of the index has begun meanwhile. Another request can cause that, and so can a schema that these look-ups have met.
+      // Repeat if a rebuild of the index has begun meanwhile, because the results may be incomplete. Another request can start a rebuild. So can the look-ups
+      // above, if they find that a key schema which was missing has turned up.
     } while (!isPlain && !this.index.isBuilt);
     const hasSchema = (key: Buffer): boolean => this.values.mayHaveValue(key);
-    // The answer may include an unrelated key as an example, for two reasons. First, the asking node treats a plain-text key as a spelling of a row only
-    // after it has seen a key with a schema. Second, it may have no key of its own whose encoding new keys could copy.
+    // The node that asks learns how the table's keys are encoded from the keys that it gets back. So an unrelated key is added as a sample in two cases:
+    // - A requested key has a schema, but no found key does. Until the asker has seen a key with a schema, it does not take plain-text keys for spellings.
+    // - Some texts found no key. The asker may have to create these keys, and may have no key of its own whose encoding it could copy.
     const needsSchema = keys.some(hasSchema) && !stored.some(hasSchema);
     const example = this.index.example ?? (needsSchema ? this.values.example : undefined);
     return example !== undefined && (needsSchema || stored.length < texts.length) ? [...stored, example] : stored;
   }
 
-  /** Returns the sort texts that the index would have for keys that other nodes keep. */
+  /** Returns the strings by which this node's index would order the given keys, which are stored at other nodes. */
   async placesOf(keys: readonly Buffer[]): Promise<string[]> {
     for (const key of keys) await this.values.prepare(key);
-    // Decoding a key may change the order of key fields, and with it all sort texts. If so, `learn` rebuilds the index before a request can use the old ones.
+    // Learn from all keys first. If a key has its fields in an order not seen before, the strings by which all keys are sorted may change. `index.learn` below
+    // then restarts the index, so that no request uses outdated strings.
     for (const key of keys) this.values.valueOf(key, true);
     this.index.learn([]);
     return keys.map((key) => this.index.placeOf(key));
   }
 
-  /** Returns the sort text of a key, or undefined if the key is plain bytes. Set `learns` if the key is stored on some node. */
+  /**
+   * Decodes a key to an order-preserving string that is the same for all its spellings. Returns undefined if the key cannot be decoded. With `learns`, the node
+   * remembers the key's encoding and field order as one that the table uses. So set it only for keys that some node stores, not for a client's input.
+   */
   async valueOf(key: Buffer, learns = false): Promise<string | undefined> {
     await this.values.prepare(key);
     return this.values.valueOf(key, learns) ?? undefined;
   }
 
   /**
-   * Quickly guesses the sort text for a key text such as `42`, without trying any schema. It applies if the keys are Connect records with one integer field,
-   * such as `{"id":42}`, and returns undefined otherwise. It takes the cached sort text for `1`, and replaces the number.
+   * A fast path for tables whose keys are Connect records with one integer field, such as `{"id":42}`. For a client's text such as `42`, it returns the string
+   * under which the index would have that key, without trying any schema. Returns undefined for other tables and texts. The part of the string after the number
+   * is the same for all such keys, so it is computed once, from the text `1`.
    */
   #shortMeaning(text: Buffer): string | undefined {
     if (text.length > 9 || this.#options.format.names.key !== 'connect') return undefined;
@@ -293,8 +321,8 @@ export class KeyFinder implements Lookup {
   }
 
   /**
-   * Returns the stored row that a key text refers to. An exact match is returned even if it is deleted. Otherwise, repeating a deletion would delete the
-   * next closest row.
+   * Returns the stored row that best matches a client's key text. A text can match several rows: `42` matches the key `42` exactly, and `{"id":42}` as a short
+   * form. An exact match wins even if it is deleted, so that repeating a deletion does not delete the next best match.
    */
   #stored(text: Buffer, lookup: Lookup, view: View): Row | undefined {
     const likely = this.#shortMeaning(text);
@@ -306,8 +334,8 @@ export class KeyFinder implements Lookup {
       const [first] = spellings;
       if (first === undefined || !view.has(first.key)) continue;
       if (first.copy.isLive) return { key: first.key, value, spellings };
-      // If the table's keys are records with a schema, such as `{"id":42}`, then a stored bare key such as `42` was written by mistake. Skip its tombstone,
-      // so that the text `42` still finds the real row.
+      // The exact match is deleted, which normally ends the search. But if the text also fits as a short form (`42` for `{"id":42}`) and keys have schemas, the
+      // bare key `42` was written by mistake. Its tombstone is then ignored, so that the text still finds the real row. Plain JSON keys have no schemas.
       const isMistake = short.length > 0 && this.#options.format.names.key !== 'json';
       if (!isMistake) return { key: first.key, value, spellings, isAbsent: true };
     }
@@ -345,8 +373,8 @@ export class KeyFinder implements Lookup {
       const isAstray = this.isAgreed && !home?.equals(found.key);
       return { key: found.key, value: found.value, spellings: withCopies(found.spellings, lookup), isAstray };
     }
-    // If the row's value has expired, reuse its key bytes. A tombstone for that value is about to be written, on the condition that these bytes have had no
-    // new record. The condition would miss a write under other bytes, and the tombstone could then hide it.
+    // If the row's value has expired, write under the same key bytes. A value under new bytes could be lost: a tombstone for the expired value is about to be
+    // written, and would hide it. A write to the same bytes cancels that tombstone, which is conditional on their version.
     const isExpired = stored !== undefined && !stored.spellings[0]!.copy.isTombstone;
     let key = home ?? (isExpired ? stored.key : await this.#newKey(text, view, stored));
     if (key === undefined) return { ...rowOfBytes(text), isRefused: true };
@@ -354,14 +382,15 @@ export class KeyFinder implements Lookup {
     if (stored !== undefined && value !== stored.value) ({ key, value } = stored);
     const spellings = value === undefined ? [] : withCopies(lookup.spellings(value), lookup);
     const [first] = spellings;
-    // Spelling the new key with its schema may lead to an existing row that the text alone did not find.
+    // The key that was just encoded may turn out to belong to an existing row, which the search by the client's text has missed. In that case, use the bytes of
+    // that row's latest spelling, `first`.
     if (first?.copy.isLive && view.has(first.key)) return { key: first.key, value, spellings };
     return { key, value, spellings, isAbsent: value !== undefined };
   }
 
   /**
-   * Chooses the key bytes for a row that has no value. If the text cannot be encoded as a new key, a deleted row reuses its
-   * former bytes, so it stays writable.
+   * Chooses the key bytes for a row that has no value, by encoding the client's key `text`. Encoding can fail, for example if the key does not fit the present
+   * schema. A `deleted` row then reuses its former bytes, so that it stays writable.
    */
   async #newKey(text: Buffer, view: View, deleted: Row | undefined): Promise<Buffer | undefined> {
     if (deleted === undefined) return this.#newKeys.spell(text, view);
@@ -372,7 +401,7 @@ export class KeyFinder implements Lookup {
     const { agreement, admission } = this.#options.writes;
     if (agreement.spelling !== undefined) return;
     const own = found?.key ?? (await this.#newKeys.spell(text, view));
-    // Do not propose a spelling for a write that will be refused, because the agreed spelling binds all nodes.
+    // The first conditional write fixes how all nodes encode new keys from then on. A write that will be refused for lack of rights must not decide that.
     if (own === undefined || !view.grants(own)) return;
     const example = this.#newKeys.example(view) ?? own;
     if (!this.values.mayHaveValue(example) || (await this.valueOf(example)) === undefined) return;
@@ -380,7 +409,10 @@ export class KeyFinder implements Lookup {
     await agreement.agreeOnSpelling(example);
   }
 
-  /** Finds the row by encoding the text, because the latest schema may have defaults for fields that the text leaves out. */
+  /**
+   * Finds a row whose key has fields that the client's `text` leaves out. Encoding the text with the latest schema fills in the defaults of those fields, and
+   * the completed key is then looked up.
+   */
   async #byDefaults(text: Buffer, lookup: Lookup, view: View): Promise<Row | undefined> {
     const key = await this.#newKeys.encoded(text);
     const value = Buffer.isBuffer(key) ? await this.valueOf(key) : undefined;

@@ -31,7 +31,10 @@ export class KeysByValue extends RowWrites {
     return { rows, consistency: { ...session, deadline: consistency.deadline } };
   }
 
-  /** Waits until all keys are indexed, because a key that lacks its schema may be a new row, or the latest spelling of one. */
+  /**
+   * Waits until all stored keys are indexed. A key stays out of the index until its schema has been fetched. Until then, a read could miss its row, or return
+   * an older value from another spelling.
+   */
   override async whole(deadline?: Deadline): Promise<void> {
     if (this.finder.haveSpellings) await this.finder.whole(deadline);
   }

@@ -31,20 +31,26 @@ export interface RowRequest<T> {
   readonly wait: Wait;
   /** Throws if the client may not write these rows. There is one row for each change. */
   check(rows: readonly Row[]): void;
-  /** Writes the records, with one plan for each change. */
+  /** Performs the request's writes. There is one plan for each item of `changes`, which gives the key bytes and the condition to write it with. */
   make(plans: readonly WritePlan[]): Promise<T>;
-  /** Returns the records that `make` has written, in their order. */
+  /** Lists the records that the request has written, in their order. `made` is the result of the request's write function, `make`. */
   recordsOf(made: T): readonly Pick<WrittenRecord, 'key' | 'isDeletion'>[];
 }
 
-/** The rows of a request's changes, which the caller has looked up already. */
+/** The result of a look-up that the caller has already done for a write request: one row for each key that the request writes. */
 export interface FoundRows {
   readonly rows: readonly Row[];
-  /** Set if an earlier write may have changed the rows. They are then used only to queue the request, and are looked up again before it runs. */
+  /**
+   * Set if an earlier write may have changed `rows` since they were looked up. They then only decide which earlier writes the request must wait for, and are
+   * looked up again before it runs.
+   */
   readonly mayBeOld: boolean;
 }
 
-/** A put that needs only its own record, and waits for no other write. */
+/**
+ * An unconditional put that can be sent at once, as a single record. It needs no tombstones for other spellings of its key, and need not wait for earlier
+ * writes to its row.
+ */
 export interface DirectPut {
   readonly row: Row;
   readonly plan: WritePlan;
@@ -77,12 +83,18 @@ export class Keys {
     return this.bytesOf({ text });
   }
 
-  /** Returns the key bytes to read, or undefined if there is no such row. It serves readers that have all rights and cannot wait. Throws `not_caught_up`. */
+  /**
+   * Converts a client's key `text` to the bytes under which the row is stored, without waiting and without checking rights. The library's synchronous reads use
+   * it. If the table finds keys by decoded value, it returns undefined for a row that has no value, and throws `not_caught_up` until the keys are indexed.
+   */
   recallOrAbsent(text: Buffer): Buffer | undefined {
     return this.bytesOf({ text });
   }
 
-  /** Resolves each key text to a row within the view. Keys that are given as bytes are used unchanged. Rejects if a text is not a valid key for the table. */
+  /**
+   * Resolves each key to the row to read. Keys that are given as bytes are used unchanged. Rejects if a key's text is not valid for the table. Only subclasses
+   * need the view, to choose among several rows that a text may match.
+   */
   async rowsToRead(keys: readonly Key[], _view: View, consistency: Consistency): Promise<RowsToRead> {
     return { rows: keys.map((key) => rowOfBytes(this.bytesOf(key))), consistency };
   }
@@ -130,14 +142,17 @@ export class Keys {
   }
 
   /**
-   * Plans a put without a condition. The caller has to begin it with `takeTurn` before anything else happens. Returns undefined if the put
-   * has to go through `write`.
+   * Plans an unconditional put that the caller sends itself, as a single record. Returns undefined if the put has to go through `write` instead. The plan is
+   * valid only until the next `await`, so the caller must first call `takeTurn`, which enters the put in the row's queue of writes.
    */
   planDirectPut(_key: Key, _view: View, _found?: Row): DirectPut | undefined {
     return undefined;
   }
 
-  /** Adds a direct put to the row's queue of writes, so that later writes cannot overtake it. Call the returned function when the put has ended. */
+  /**
+   * Enters a put in the row's queue of writes, so that later writes cannot overtake it. Use it for a put that the caller sends itself instead of calling
+   * `write`. Call the returned function when the put has ended.
+   */
   takeTurn(_row: Row): () => void {
     return () => {};
   }

@@ -24,12 +24,13 @@ export class NewKeys {
   }
 
   /**
-   * Returns the stored key whose encoding new keys copy, normally the newest key. For a private view, it is one of the client's own keys,
-   * because other clients' keys must not affect the result.
+   * Returns a stored key that serves as the model for encoding new keys, normally the newest key. If the client may access only some rows, the model is one of
+   * its own keys, because other clients' keys must not affect the result.
    */
   example(view: View): Buffer | undefined {
     const { index, values, store, clock } = this.#options;
-    // With SHARD, this node may have no keys, so it falls back on an example that it has seen from another node.
+    // A client with access to all rows can use any key as the model. With SHARD, this node may store no keys, and then uses one that it has seen from another
+    // node.
     if (!view.isPrivate) return index.example ?? (store.size.values === 0 ? values.example : undefined);
     for (const prefix of store.isOrdered ? (view.granted ?? []) : []) {
       const [key] = store.scan({ prefix, limit: 1, keysOnly: true }, clock.nowMs()).entries[0] ?? [];
@@ -39,9 +40,13 @@ export class NewKeys {
   }
 
   /**
-   * Chooses the bytes of a new key. It first tries to encode the text like the example key, and then by the format alone. Last, it tries the encoding of
-   * any stored key or, for a private view, of one of the client's prefixes. Returns undefined if no result is within the view. Rejects with
-   * `parameter_invalid` or `schema_unavailable`.
+   * Encodes a client's key `text` as the bytes of a new key. It tries these encodings in turn:
+   *
+   * 1. The encoding of a model key, normally the newest stored key.
+   * 2. The key format's own encoding.
+   * 3. The encoding of any stored key. For a client that is limited to key prefixes, an encoding that begins with one of them.
+   *
+   * Returns undefined if the client has no right to any result. Rejects with `parameter_invalid` or `schema_unavailable`.
    */
   async spell(text: Buffer, view: View): Promise<Buffer | undefined> {
     const { values, format } = this.#options;
@@ -61,7 +66,8 @@ export class NewKeys {
       const key = values.spellWith(text, prefix);
       if (key !== undefined) return key;
     }
-    // With the format `connect`, the encoding error is not thrown. It depends on the keys of other clients, and so could reveal something about them.
+    // With the format `connect`, whether encoding fails depends on whether any stored keys have schemas, including other clients' keys. The error could reveal
+    // that, so undefined is returned instead, and the client is refused access.
     if (like === undefined && encoded instanceof BitacoraError && format.names.key !== 'connect') throw encoded;
     return undefined;
   }
@@ -70,7 +76,8 @@ export class NewKeys {
   orThrow(key: Buffer | BitacoraError): Buffer {
     const { values, index } = this.#options;
     if (Buffer.isBuffer(key)) return key;
-    // The registry has no schema for new keys, but the text did not fit the schema of the stored keys either. So report an invalid key, not a missing schema.
+    // The registry has no schema for new keys. But if the table has stored keys (`index.example`), their schema was tried first, and the client's key did not
+    // fit it. So report an invalid key, not a missing schema.
     if (key.code === 'schema_unavailable' && index.example !== undefined)
       throw values.refusal("The key does not fit the schema of the table's keys.");
     throw key.code === 'parameter_invalid' ? values.refusal(key.detail) : key;

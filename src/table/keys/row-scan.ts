@@ -39,8 +39,9 @@ export class RowScan extends Scan {
   }
 
   /**
-   * Returns a page in the order of the keys' decoded values. If the range has a prefix, the page is never cut short at a key outside of the prefix. So
-   * neither its cursor `after` nor its length reveals such keys.
+   * Returns a page in the order of the decoded keys. A prefix selects by bytes, so keys without it are scattered through this order, and must be skipped.
+   * Without a prefix, a page ends early after many skipped rows. With one it never does, because its cursor or length would reveal keys that the client may
+   * have no right to see.
    */
   async #pageByValue(range: KeyRange): Promise<ScanPage> {
     const { store, clock } = this.options;
@@ -48,13 +49,14 @@ export class RowScan extends Scan {
     const { after, limit } = range;
     const prefix = range.prefix?.length ? range.prefix : undefined;
     const { version } = values;
-    // With only `from`, the range ends at `bytesTag`. That excludes the keys that have no decoded value, which sort from `bytesTag` on.
+    // Converts the bounds to the strings by which the index orders keys. The strings of undecodable keys begin with `bytesTag`, and sort last. If only `from`
+    // is given, the range ends at `bytesTag`, to leave those keys out.
     const [from = '', to = range.from && bytesTag] = [range.from, range.to].map(
       (text) => text && (values.bound(text) ?? ''),
     );
     const last = after && index.placeOf(after);
-    // Returns a text that sorts just after all index entries for the key's sort text `value`. Five characters are enough, because the index appends only four
-    // to each sort text, and no sort text is a prefix of another.
+    // Returns a string that sorts just after all index entries of the decoded key `value`. Five characters are enough, because an entry is such a `value` plus
+    // four characters, and no `value` is a prefix of another.
     const behind = (value: string): string => `${value}\xff\xff\xff\xff\xff`;
     const entries: (readonly [Buffer, StoredValue])[] = [];
     let bytes = 0;
@@ -101,7 +103,10 @@ export class RowScan extends Scan {
     return { entries, after: undefined };
   }
 
-  /** Finds the lowest sort text from `start` on among the keys with the prefix. It yields after each page of keys. */
+  /**
+   * Goes through all keys whose bytes begin with `prefix`, and returns the lowest of their index strings (the decoded keys) that is at least `start`. The
+   * generator yields no values: it only pauses after each page of keys, so that the caller can do other work.
+   */
   async *#firstFrom(start: string, prefix: Buffer): AsyncGenerator<void, string | undefined> {
     let first: string | undefined;
     for await (const entries of new Scan(this.options).all({ prefix, keysOnly: true })) {

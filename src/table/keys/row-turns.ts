@@ -18,14 +18,16 @@ interface Turn {
 }
 
 export interface Work<T> {
-  /** The rows as they were looked up before the work was queued. */
+  /** The rows that this write goes to, as they were looked up before it was queued. They may be outdated by the time that the write runs. */
   readonly rows: readonly Row[];
-  /** Whether the work needs exclusive access to these rows, because it involves more than one plain record for each row. */
+  /** Whether this write needs exclusive access to the rows, because it involves more than one plain record for each row. */
   needsRowsAlone(rows: readonly Row[]): boolean;
-  /** Whether an earlier write may have changed the rows since they were found. */
+  /**
+   * Set if another write may have changed `rows` between their look-up and the queueing of this write. They are then looked up again before this write runs.
+   */
   readonly mayBeOld?: boolean | undefined;
   find(): Promise<readonly Row[]>;
-  /** Does the work. With `isAlone`, no later write to the rows begins before this one has ended. */
+  /** Performs the write on the rows. If `isAlone` is true, no later write to these rows begins before this one has ended. */
   run(rows: readonly Row[], isAlone: boolean): Promise<T>;
 }
 
@@ -86,7 +88,8 @@ export class RowTurns {
       .then(begin, () => begin(true));
     const ended = (ends.length === 0 ? result : Promise.allSettled([result, ...ends])).then(end, end);
     for (const { value, key } of named) {
-      // An atomic batch may write one row under two spellings.
+      // An atomic batch may name one row twice, under two spellings. `known` is then the queue entry that this loop has just made for the same batch. The new
+      // entry gets no `key` in that case, so that any later write to the row waits for the batch to end.
       const known = this.#turns.get(value!);
       const isMixed = known?.ended === ended && !known.key?.equals(key);
       turns.push({ key: isAlone || isMixed ? undefined : key, opens, begun, ended });

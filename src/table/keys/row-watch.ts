@@ -31,8 +31,8 @@ export async function watchRows(options: RowWatchOptions, request: WatchRequest)
   for (let { after } = request; ; ) {
     const page = await nextPage(options, { ...request, after, waitMs: Math.max(0, untilMs - clock.monotonicMs()) });
     if (page === undefined) continue;
-    // The page can be returned unchanged if no row has several spellings (`respelled` is 0) and all its keys are watched. A page with an expiry is an
-    // exception: the expiry may belong to a spelling that Kafka has deleted, which `respelled` no longer counts.
+    // The page needs no conversion if no row has several spellings (`respelled` is 0) and all its keys are watched. An `expired` change is an exception,
+    // because it also reports a key whose record Kafka has deleted. `respelled` no longer counts that key, but its row may live on under another spelling.
     const isAsItIs =
       finder.index.respelled === 0 && page.changes.every(({ key, gone }) => gone !== 'expired' && isWatched(key));
     if (page.changes.length === 0 || finder.isPlain || isAsItIs) return page;
@@ -40,7 +40,8 @@ export async function watchRows(options: RowWatchOptions, request: WatchRequest)
     const changes = page.changes.flatMap((change, i) =>
       rowChanges(options, change, page.changes[i - 1]?.position ?? start, isWatched),
     );
-    // If no change is left, keep waiting. The client would take an empty page as a bookmark, which tells it that the watch has been idle.
+    // Return only if the conversion to row changes has left something to send; otherwise wait for the next page. An empty page would wrongly tell the client
+    // that nothing has changed for the whole wait.
     if (changes.length > 0) return { ...page, changes };
     after = page.position;
   }
@@ -67,7 +68,7 @@ async function nextPage(options: RowWatchOptions, request: WatchRequest): Promis
   const news = needsIndex ? listen(options.store, values, request.signal) : undefined;
   try {
     const page = await watch({ ...request, keys, needsAll, signal: news?.signal ?? request.signal });
-    // A key that waits for its schema may be one of the spellings.
+    // Wait until all stored keys are indexed. A key whose schema is still being fetched is not in the index yet, and may be another spelling of a watched row.
     if ((needsIndex || page.changes.length > 0) && !finder.isPlain) await finder.ready(true);
     return news?.hasCome() && !request.signal?.aborted ? undefined : page;
   } finally {
@@ -76,8 +77,8 @@ async function nextPage(options: RowWatchOptions, request: WatchRequest): Promis
 }
 
 /**
- * Returns a signal that ends a watch's wait early. It aborts if one of the values gets a new spelling, or if the whole key index changes, for
- * example when a row has two spellings for the first time.
+ * Returns a signal that ends a watch's wait early. It aborts if one of the watched decoded keys (`values`) gets a new spelling. It also aborts if the whole key
+ * index changes, for example when a row has two spellings for the first time.
  */
 function listen({ listeners }: RowWatchOptions['store'], values: readonly string[], given: AbortSignal | undefined) {
   const news = new AbortController();
@@ -112,11 +113,12 @@ function rowChanges(
   const isFirstWalk = isWalked && position.walk!.since === undefined;
   const seen = others.filter(({ copy }) => isWalked || copy.offset < (position.seen[copy.partition] ?? 0));
   const own: Spelled = { key, copy: { ...record, isTombstone: gone === 'deleted', isLive: gone === undefined } };
-  // If Kafka has deleted the change's record, the store no longer has the key. Only the other spellings can be current then.
+  // When Kafka deletes a key's last record for retention, the store drops the key too. If that has happened to the changed key, it cannot be the row's latest
+  // spelling. The choice is then among the other spellings that the watcher has reached (`seen`), if there are any.
   const isDropped = seen.length > 0 && store.state(key, clock.nowMs()) === undefined;
   const first = ranked(isDropped ? seen : [own, ...seen])[0]!;
-  // `transition` has the value that the watcher had before the change. It is dropped if the watcher may have had the row's value
-  // from another spelling instead.
+  // `change.transition` tells a live query which value the watcher had before, but knows only this spelling. It is right if the watcher is getting the row for
+  // the first time (`firstSight`), or if no other spelling is watched. Otherwise the change is sent without it.
   const isFormerKnown = change.transition === firstSight || !others.some((each) => isWatched(each.key));
   const ownChange = isFormerKnown ? change : { key, record, gone, position };
   const counting = first === own ? ownChange : { ...store.state(first.key, clock.nowMs())!, position };
@@ -129,8 +131,8 @@ function rowChanges(
     .filter((each) => each !== first && mayHaveHad(each) && values.textOf(each.key) !== text)
     .map((each, i, all): Change => {
       const isLast = !isShown && i === all.length - 1;
-      // A live query needs the value that the watcher loses. If the watcher has seen all earlier changes, that is the value
-      // that the store has for this spelling.
+      // For a deletion, a live query needs the row's previous value as the watcher knows it. The store's value for this spelling serves if the watcher has seen
+      // all earlier changes. That is not certain if the change comes from a listing of the stored keys (a walk), or while a walk is catching the watcher up.
       const isInStep = !isWalked && position.walk?.since === undefined;
       const isKnown = each !== own && isInStep && change.transition !== undefined;
       const former = isKnown ? new Decoded(store.state(each.key, Number.NEGATIVE_INFINITY)!.record) : undefined;

@@ -29,14 +29,17 @@ const nothingBuried: ReadonlySet<string> = new Set();
 const attemptsMax = 8;
 const put: Intent = { effect: 'put' };
 
-/** Carries out the plans of all writes to a table whose rows may have several spellings. */
+/**
+ * Writes to a table whose rows may have several spellings. For each write, it looks up the row, writes under the right spelling, and adds the tombstones that
+ * the other spellings need.
+ */
 export abstract class RowWrites extends Keys {
   declare readonly finder: KeyFinder;
   readonly #options: RowParts;
   readonly #turns = new RowTurns();
   /**
-   * Keeps writes in order, as Avro and Redis clients expect. It applies only to writes whose keys are given as bytes. The promise resolves when all
-   * such writes so far have looked up their rows, and the next such write waits for it.
+   * Resolves when all writes so far whose keys are given as bytes have looked up their rows. The next such write waits for this promise, so that it cannot
+   * overtake a write with a slower look-up. Avro and Redis clients give keys as bytes, and expect pipelined writes to keep their order.
    */
   #finding: Promise<unknown> | undefined;
 
@@ -152,7 +155,8 @@ export abstract class RowWrites extends Keys {
       try {
         const isDirect = planned.every(({ before, refusal }) => before.length === 0 && refusal === undefined);
         const prepared = isDirect ? undefined : await this.#prepare(planned, request);
-        // Another node has written a spelling meanwhile. The write is planned again, because it must be dated later than that record.
+        // Another node has written one of the row's spellings since the look-up. Between partitions, the spelling with the later timestamp wins. So look the
+        // row up and plan again, to give this write a later timestamp than that record.
         if (prepared?.hasChanged && attempt === 1) {
           rows = await findAgain();
           continue;
@@ -168,8 +172,8 @@ export abstract class RowWrites extends Keys {
         if (!isDoubtful || !rows.some(({ spellings }, i) => isByText(i) && spellings.length > 0)) throw error;
         const before = rows;
         rows = await findAgain();
-        // The owner found no value, but this node may not have read that deletion yet. In that case the write is tried once more,
-        // even if the row looks unchanged.
+        // A failed condition is normally retried only if the new look-up shows that the row has changed. But if the owner found no value, the row may have been
+        // deleted by a record that this node has not read yet. Such a write gets one retry even if the row looks unchanged.
         const isGone =
           (error as BitacoraError).current === undefined && before.some((row) => row.isAstray || row.isAbsent);
         if ((isGone && attempt === 1) || rows.some((row, i) => hasMoved(before[i]!, row))) continue;
@@ -192,8 +196,8 @@ export abstract class RowWrites extends Keys {
   }
 
   /**
-   * Writes the tombstones that must precede the writes (`WritePlan.before`). Returns the plans, changed so that their records are dated later than these
-   * tombstones. `hasChanged` is true if one of the spellings has had a new record since it was looked up.
+   * Before deleted rows are written again, writes tombstones for their spellings that still hold an old value (`WritePlan.before`). Returns the plans, changed
+   * so that the new values are dated later than these tombstones. `hasChanged` is true if one of those spellings has had a new record since it was looked up.
    */
   async #prepare(
     planned: readonly WritePlan[],
@@ -201,8 +205,8 @@ export abstract class RowWrites extends Keys {
   ): Promise<{ plans: readonly WritePlan[]; hasChanged: boolean }> {
     this.#options.writes.admission.begin();
     for (const { refusal } of planned) if (refusal !== undefined) throw refusal;
-    // If a tombstone goes to the same key bytes as the write itself, it must be conditional. Those bytes may have a newer value
-    // that this node has not read yet.
+    // The tombstones that clear a deleted row's old values usually go to other spellings, but one may go to the very bytes that are about to be written. The
+    // tombstones must then be conditional, so that they cannot delete a newer value that this node has not read yet.
     const buriesOwn = planned.some(({ key, before }) => before.some((each) => each.key.equals(key)));
     const spellings = planned.flatMap(({ before }) => before);
     const tombstones = await this.#buryAll(spellings, manner, buriesOwn).catch((error: unknown) => {
@@ -218,19 +222,20 @@ export abstract class RowWrites extends Keys {
   }
 
   /**
-   * After a deletion, writes tombstones for the row's remaining spellings. For example, the node may have learned of a spelling only when it
-   * read up to the deletion's tombstone.
+   * Looks up deleted rows again, and writes tombstones for any spellings that still hold a value. The deletion covered only the spellings that this node knew
+   * when it planned the write, and the node may have read further ones since.
    */
   async #sweep<T>({ result, deleted, buried }: Made<T>, manner: WriteSettings): Promise<T> {
     const changes = deleted.map(({ key }): RowChange => ({ key, effect: 'delete' }));
     const findHere = (): Promise<readonly Row[]> => this.#find(changes, View.all);
-    // The look-up is linearizable, so that it sees a later write that is acknowledged but not applied yet. A further tombstone would hide such a write.
+    // This look-up runs just before the tombstones for a deleted row's remaining spellings are written. It is linearizable, so that it notices if the row has
+    // been written again since the deletion. The tombstones would hide that new value.
     const find = (): Promise<readonly Row[]> => this.#find(changes, View.all, linearizable);
     const leftIn = (rows: readonly Row[]): Spelled[] =>
       rows.flatMap(leftoversOf).filter(({ copy }) => !buried.has(versionOf(copy)));
     try {
-      // With several partitions, look up linearizably: the node has read up to the tombstone, but may be behind in the others. If
-      // that fails, use memory as it is.
+      // Look up which spellings the deleted rows still have. The node has read up to the deletion in its partition, so with one partition, memory is enough.
+      // With several, the node may be behind in the others, so it looks up linearizably, and falls back on memory if that fails.
       const rows = await (this.#options.replica.partitions === 1 ? findHere() : find().catch(findHere));
       const run = (found: readonly Row[]) => this.#buryAll(leftIn(found), manner);
       if (leftIn(rows).length > 0)
@@ -268,7 +273,8 @@ export abstract class RowWrites extends Keys {
 
 /** Returns whether the plan differs from the single record that the client asked for: it has further tombstones, another condition, or a refusal. */
 function needsMore({ before, after, onlyIf, refusal }: WritePlan, intent: Intent): boolean {
-  // A condition or refusal that depends on the row must wait for earlier writes, because they may change the row.
+  // If the plan refuses the write or changes the client's condition, it does so because of the row's present state. Earlier writes may still change that state,
+  // so the write must wait for them and be planned again.
   const dependsOnRow = refusal !== undefined || onlyIf !== intent.onlyIf;
   return dependsOnRow || before.length > 0 || (after.length > 0 && intent.effect === 'delete');
 }
@@ -279,12 +285,15 @@ function hasMoved(before: Row, now: Row): boolean {
 
 function purposeOf(changes: readonly RowChange[]): Purpose {
   if (changes.some(({ key, onlyIf }) => onlyIf !== undefined && !Buffer.isBuffer(key))) return 'condition';
-  // An operation (effect `unknown`) is looked up like a put, because the key's owner checks its conditions. So even a node that
-  // has not caught up can forward it.
+  // The look-up for a put needs only the bytes to write to, not the row's state, so it works even before the node has caught up. That is enough for an
+  // operation (effect `unknown`) too, because the key's owner checks its conditions.
   return changes.every(({ effect }) => effect === 'put' || effect === 'unknown') ? 'put' : 'change';
 }
 
-/** Gives all key texts that name the same row the same bytes, so that their writes keep their order. */
+/**
+ * Picks one spelling for each row that a request names several times, and uses it for all of the row's keys that were given as text. The row's records then go
+ * to the same partition, and so keep their order.
+ */
 function withOneSpellingEach(rows: readonly Row[], changes: readonly RowChange[]): readonly Row[] {
   if (rows.length === 1) return rows;
   const firsts = new Map<string | undefined, Row>();
@@ -295,7 +304,10 @@ function withOneSpellingEach(rows: readonly Row[], changes: readonly RowChange[]
   });
 }
 
-/** Returns the indexes in `rows` of the rows whose last record is a tombstone, one index for each row. */
+/**
+ * Finds the rows that a request has left deleted, because the last record that it wrote for them is a tombstone. Returns their indexes in `rows`. A row that
+ * occurs several times in `rows` is returned only once.
+ */
 function lastDeletions(records: ReturnType<RowRequest<unknown>['recordsOf']>, rows: readonly Row[]): number[] {
   const places = new Map(rows.map(({ key }, i) => [key.toString('latin1'), i]));
   const last = new Map<string, number | undefined>();

@@ -8,15 +8,15 @@ export type Key = Buffer | { readonly text: Buffer };
 export interface Row {
   /** The bytes to read or write. */
   readonly key: Buffer;
-  /** The sort text, which is the same for all spellings. It is undefined if the key is plain bytes. */
+  /** The decoded key, as an order-preserving string that is the same for all spellings. It is undefined if the key is treated as plain bytes. */
   readonly value: string | undefined;
-  /** The stored keys with this value, the current one first. */
+  /** The stored spellings of the row's key. The one with the latest record comes first, and decides the row's value. */
   readonly spellings: readonly Spelled[];
   /** Set if the key was given as text, and the row does not exist for this client. The store may still have a record under `key`, which must be ignored. */
   readonly isAbsent?: boolean;
   /**
-   * Set if the row's bytes differ from the agreed spelling. If the row were deleted, another node would recreate it under other bytes. A write
-   * must therefore check that the row still exists.
+   * Set if the row is stored under other bytes than those that all nodes have agreed to use for creating this key. A write must then be conditional on the row
+   * still existing. Otherwise, after a deletion, this node and another could both create the row, under different bytes.
    */
   readonly isAstray?: boolean;
   /** Set if the key was given as text, and no encoding of it is within the client's prefixes. `key` then holds the text itself. */
@@ -24,8 +24,8 @@ export interface Row {
   /** Set if the key was given as bytes, but the row's current value is stored under another spelling that the client may see. */
   readonly isElsewhere?: boolean;
   /**
-   * Set if a write to these key bytes would hide another row. The bytes have no value yet, but a client that sends them as a
-   * key text now gets that other row.
+   * Set if storing a value under these key bytes would make another row unreachable by the same text. For example, the text `42` finds the row `{"id":42}` only
+   * while no key `42` is stored, because an exact match takes precedence.
    */
   readonly wouldHide?: boolean;
 }
@@ -33,7 +33,10 @@ export interface Row {
 /** The stored keys of a table, at one moment. */
 export interface Lookup {
   spellings(value: string): readonly Spelled[];
-  /** Returns the stored key with exactly these bytes and its winning copy, or undefined if there is none. It also sets `hidesValue`. */
+  /**
+   * Looks up a key by its exact bytes, ignoring other spellings. Returns undefined if it is not stored. The result has the key's winning copy, and its
+   * `hidesValue` says whether that copy is a tombstone that hides a value in another partition.
+   */
   exactly(key: Buffer): Spelled | undefined;
 }
 

@@ -13,15 +13,23 @@ export interface Intent {
 
 /** The records of one write to a row, in their order. */
 export interface WritePlan {
-  /** The spellings that get tombstones before the write. The row has no value at that point, so these tombstones hide nothing. */
+  /**
+   * If the write may recreate a deleted or expired row: the spellings that still hold an old value. They get tombstones before the write, because a tombstone
+   * that came after it would hide the new value.
+   */
   readonly before: readonly Spelled[];
-  /** The spelling that gets the write's own record. */
+  /** The spelling under which the client's value or deletion is written. */
   readonly key: Buffer;
-  /** The condition of the write's own record. The owner checks it only against the bytes in `key`. */
+  /**
+   * The condition under which the client's value or deletion is written. The owner checks it only against the bytes in `key`, and ignores the row's other
+   * spellings.
+   */
   readonly onlyIf: Condition | undefined;
   /** The record must be dated later than this time to win over other spellings, because the time decides between partitions. */
   readonly beatsMs: number | undefined;
-  /** The spellings that get tombstones after the write, if it has left the row without a value. */
+  /**
+   * The row's other spellings that still hold a value. If the write turns out to delete the row, they get tombstones afterwards. Otherwise they are left alone.
+   */
   readonly after: readonly Spelled[];
   /** The error to throw if the write cannot be made on the row as it was found. */
   readonly refusal: BitacoraError | undefined;
@@ -43,14 +51,16 @@ export function planWrite(row: Row, intent: Intent): WritePlan {
   const own = spellings.find((each) => each.key.equals(key));
   const others = spellings.length === Number(own !== undefined) ? none : spellings.filter((each) => each !== own);
   const holding = others.filter(holdsValue);
-  // The row may be deleted under another spelling, while `key` still has an old value. The owner checks only `key`, and would take the row to exist.
+  // Detects a row whose latest spelling (`first`) is deleted, while the spelling to be written (`own`) still holds an old value. The owner checks conditions
+  // only against `own`, and would take the row to exist. So the code below adjusts the condition, or refuses the write.
   const isDeleted = own?.copy.isLive === true && !first!.copy.isLive;
   const isHidden =
     own?.copy.isLive === true && (isAbsent || (isDeleted && !(effect === 'delete' && intent.onlyIf === 'present')));
   let { onlyIf } = intent;
   let refusal: BitacoraError | undefined;
   if (isElsewhere && effect === 'delete' && onlyIf === 'present') onlyIf = undefined;
-  // Refuse the write if it would hide another row. Also refuse it if it depends on the row's value, but that value is stored under other bytes than `key`.
+  // Refuse a write whose key would shadow another row, as `42` shadows `{"id":42}`. Also refuse a write that needs the row's present value, if that value is
+  // stored under other bytes than `key`. A condition, a new expiry (`change`) and an operation (`unknown`) all need the value.
   else if (wouldHide || (isElsewhere && (onlyIf !== undefined || effect === 'change' || effect === 'unknown')))
     refusal = ambiguous();
   else if (isAstray) onlyIf = onlyIf === 'absent' ? impossible : (onlyIf ?? 'present');
@@ -61,8 +71,9 @@ export function planWrite(row: Row, intent: Intent): WritePlan {
       refusal = new BitacoraError('condition_failed', 'The key has no value now, so nothing was written.');
     }
   }
-  // Before a deleted row is written again, the values left under its other spellings are deleted. Otherwise a tombstone for one of them, which may be on
-  // its way, could arrive after the new value and hide it.
+  // A write that may recreate a deleted row first writes tombstones for the other spellings that still hold a value. The node that deleted the row may still be
+  // sending its own tombstones for them, and a late one would hide the new value. Writing ours first changes the spellings' versions, so a late tombstone that
+  // is conditional on the old version fails.
   const mayCreate = effect === 'put' || effect === 'unknown' || effect === 'expire';
   const isClearedFirst = mayCreate && first !== undefined && !first.copy.isLive;
   return {
@@ -82,18 +93,23 @@ export function ambiguous(): BitacoraError {
   return new BitacoraError('key_ambiguous', detail);
 }
 
-/** Returns the spellings of a deleted row whose values would come back after compaction. */
+/**
+ * Returns the spellings of a deleted row that still hold a value, or none if the row is not deleted. Kafka compacts each spelling separately, so these values
+ * would come back once it removes the tombstone that hides them.
+ */
 export function leftoversOf({ spellings }: Row): readonly Spelled[] {
   return spellings[0]?.copy.isLive ? none : spellings.filter(holdsValue);
 }
 
 /**
- * Returns a tombstone for a superseded spelling, on the condition that the spelling has had no record since.
- * Without the condition, a second tombstone could come after the row's next value, and hide it.
+ * Returns a tombstone for an outdated spelling, on the condition that `copy` is still that spelling's last record. Two nodes may both try to delete the
+ * spelling. Without the condition, the slower node's tombstone could arrive after the row's next value, and hide it.
  */
 export function tombstoneIfUnchanged({ key, copy }: Spelled, nowMs: number, author?: string): OwnedWrite {
-  // If the spelling is already deleted or expired, the tombstone is marked as an expiry. Only an expiry may be conditional on the version of such a record.
+  // An ordinary condition on a version fails if that record is deleted or expired. Only the tombstone of an expired value may name such a version. So if the
+  // spelling has no live value, set `expiresAtMs`, which marks the tombstone as one of those.
   const expiresAtMs = copy.isLive ? undefined : nowMs;
-  // `beatsMs` stops the owner from backdating an expiry. A backdated tombstone could replace a later one that hides another spelling.
+  // The owner normally backdates the tombstone of an expired value to just after that value. `beatsMs` prevents this. A backdated tombstone could replace a
+  // tombstone with a later date, and so uncover an old value under another spelling.
   return { key, value: null, author, onlyIf: copy, expiresAtMs, beatsMs: expiresAtMs };
 }

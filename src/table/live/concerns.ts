@@ -18,15 +18,24 @@ import type { Scheduler } from './scheduler.ts';
  * are assumed to be affected, and run again.
  */
 const searchedBytesMax = 256 * 1024;
-/** Testing one condition counts as at least this many bytes towards `searchedBytesMax`, however small the value is. */
+/**
+ * Testing a changed value against live queries has a work budget, in bytes searched. Each filter condition costs the size of the value, but at least this many
+ * bytes.
+ */
 const passBytesMin = 256;
-/** Each sort field of a query counts as this many conditions towards `searchedBytesMax`. */
+/**
+ * Testing a changed value against a live query is counted in passes over the value's bytes. A filter condition costs one pass, and a sort field costs this
+ * many.
+ */
 const sortPasses = 2;
 
 /** A live query whose latest result is cached. */
 export interface Kept {
   readonly query: ViewedQuery;
-  /** The last place in the order that can affect the result. It is undefined while the query runs. */
+  /**
+   * The sort position of the first matching row that did not fit within the query's limit. Changes to rows that sort after it cannot affect the cached result.
+   * It is undefined if any matching row can, and while the query runs.
+   */
   readonly horizon: Place | undefined;
   /** Whether the result already says that some records cannot be decoded. */
   readonly tellsOfUndecoded: boolean;
@@ -54,7 +63,10 @@ export class Concerns {
     () => new Set(),
     (queries) => this.#found.add(queries),
   );
-  /** The changed keys that have yet to be compared with the keys that includes have read. It is a set, because most changes are reported twice. */
+  /**
+   * The keys that have changed, and have yet to be compared with the keys of related rows that live queries have joined from this table. It is a set, because
+   * the store reports most rows twice: before and after the change.
+   */
   readonly #changedKeys = new Set<string>();
   #bytesLeft = 0;
   /** Caches the row that is being checked, in the form in which responses show it. It is set when the first query needs that form. */
@@ -88,7 +100,7 @@ export class Concerns {
     this.#entered.delete(kept);
   }
 
-  /** Starts checking changes for the query. The next change that may affect its result outdates it. */
+  /** Starts to test the table's changes against the live query `kept`. The first change that may affect the query's result marks the query for a new run. */
   arm(kept: Kept): void {
     this.#armed.add(kept);
     for (const queries of this.#setsOf(kept)) queries.add(kept);
@@ -132,7 +144,10 @@ export class Concerns {
     this.#changedKeys.clear();
   }
 
-  /** Outdates the queries that this row may concern. It also checks an expired value, because a result may still contain it. */
+  /**
+   * Marks for a new run each live query whose result this row may affect. The row's value is tested even if it has expired, because a cached result may still
+   * contain it.
+   */
   #siftRow(id: number): void {
     const entry = this.#table.store.rows!.currentOf(id);
     if (entry === undefined) return;
@@ -152,7 +167,7 @@ export class Concerns {
     this.#reader.release();
   }
 
-  /** Outdates the queries that a record might match if it could be decoded. Their results must get a hint that such a record may be missing. */
+  /** Marks for a new run each live query that an undecodable record might match. Their results must get a hint that such a record may be missing. */
   #outdateForUndecoded(entry: EntryCursor, document: Document): void {
     for (const kept of this.#armed) {
       const { filter, view } = kept.query;
@@ -190,9 +205,9 @@ export class Concerns {
 }
 
 /**
- * Returns a broader filter to test changed rows with, or undefined if the query's own filter will do. On a named view, a query with `$search` or `inner`
- * paths must see rows without their hidden fields, so its filter cannot be tested on a stored row. The view's filter is used instead, so a change to any row
- * of the view makes the query run again.
+ * Returns the named view's filter if changed rows cannot be tested with the query's own filter, and otherwise undefined. Changed rows are tested as they are
+ * stored, including the fields that the view hides. Those fields could alter the outcome of `$search`, or of a path into a field that the view shows (`inner`).
+ * Such a query runs again whenever any row of the view changes.
  */
 function coarseFilterOf({ view, inner, filter }: ViewedQuery): Filter | undefined {
   return inner.length > 0 || filter.hasSearch ? view.named?.filter : undefined;

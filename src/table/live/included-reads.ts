@@ -6,17 +6,23 @@ import { cut, FieldIndex, sections } from '../index/field-index.ts';
 import type { Table } from '../table.ts';
 import type { View } from '../view.ts';
 
-/** Recording the name of one read takes about this many bytes in addition to its characters. */
+/** Remembering a key or a join value that a live query has looked up takes about this many bytes, in addition to the length of its string. */
 const nameBytes = 120;
-/** Limits the index entries that are tracked for one look-up of child rows. A look-up with more is tracked as `anyChild`, which every changed row matches. */
+/**
+ * When a live query includes child rows, it remembers the join values that it has looked up. One value may have several encodings, and this limits their
+ * combinations. Above the limit, the query remembers `anyChild` instead, and runs again after a change to any row of the included table.
+ */
 const meaningsMax = 64;
 const anyChild = '';
 
-/** Records what one run of a query has read from one included table. Each read has a *name*: a key, or an index entry of children. */
+/**
+ * Remembers what one run of a live query has looked up in one included table. Each look-up is stored as a string, its *name*. The name is the key of a row or,
+ * for a one-to-many include, the encoded values of the join fields.
+ */
 export class Reader {
-  /** The bytes of memory that the names of its reads take. */
+  /** Estimates the memory that it takes to remember the live query's look-ups. */
   bytes = 0;
-  /** Marks the query as outdated. It is called inside a write, so it must not read the store. */
+  /** Marks the live query as outdated, so that it runs again. This function is called inside a write, so it must not read the store. */
   readonly outdate: () => void;
   readonly #names = new Map<Readers, string[]>();
 
@@ -38,8 +44,8 @@ export class Reader {
 }
 
 /**
- * Maps the name of each read to its readers. A single reader is stored without a set, because most names have only one, and a set would triple their
- * memory.
+ * Maps each key or join value to the live queries that have looked it up, each represented by a `Reader`. A single reader is stored without a set, because most
+ * keys have only one, and a set would triple their memory.
  */
 class Readers {
   readonly #byName = new Map<string, Reader | Set<Reader>>();
@@ -48,7 +54,7 @@ class Readers {
     return this.#byName.size === 0;
   }
 
-  /** Records that the reader has read the key or index entry `name`. Returns false if that was recorded already. */
+  /** Records that a live query (`reader`) has looked up the key or join value `name`. Returns false if that was recorded already. */
   add(name: string, reader: Reader): boolean {
     const known = this.#byName.get(name);
     if (known === reader || (known instanceof Set && known.has(reader))) return false;
@@ -63,7 +69,10 @@ class Readers {
       this.#byName.delete(name);
   }
 
-  /** Marks the readers of a name as outdated, and removes them. One notice is enough for each, so further changes to a much-read row cost nothing. */
+  /**
+   * Marks the live queries that have looked up the key or join value `name` as outdated, so that they run again. It also removes them from the map, so further
+   * changes to a much-read row cost nothing until they have run.
+   */
   outdate(name: string): void {
     const known = this.#byName.get(name);
     if (known === undefined) return;
@@ -72,20 +81,26 @@ class Readers {
   }
 }
 
-/** The readers that have asked for children by the same fields. */
+/** The live queries that include child rows of this table through the same join fields. */
 interface Children {
-  /** This index stays empty. It only computes the entries that a document would have for these fields. */
+  /**
+   * An index on the join fields that always stays empty. It serves only to encode the join values of a changed row, so that they can be compared with the
+   * values that live queries have looked up.
+   */
   readonly index: FieldIndex;
   readonly readers: Readers;
 }
 
 /** Finds the live queries that a change in an included table affects: those whose includes have read the row, or have looked it up and not found it. */
 export class IncludedReads {
-  /** The readers that listen for changes. A reader leaves this set once its query is outdated. */
+  /**
+   * Has a `Reader` for each live query that includes this table and listens for its changes. A query leaves the set when it becomes outdated, and returns with
+   * its next run.
+   */
   readonly armed = new Set<Reader>();
   readonly #table: Table;
   readonly #byBytes = new Readers();
-  /** The readers by the sort text of the key that they have read. All spellings of a key share that text. */
+  /** The live queries that have looked up a row, by the canonical encoding of the row's key. That encoding is the same for all spellings of a key. */
   readonly #byValue = new Readers();
   readonly #children = new Map<string, Children>();
   readonly #changes: () => number;
@@ -105,8 +120,9 @@ export class IncludedReads {
   }
 
   /**
-   * Records that the reader has looked up a row by this key text, so that its query runs again when that row is written. It covers every key that the text
-   * may refer to, even one that does not exist yet. If the text later comes to refer to further keys, the key index makes all queries run again.
+   * Records that a live query (`reader`) has looked up an included row by a key in text form, so that the query runs again when that row is written. This
+   * covers every key that the text may refer to, even one that does not exist yet. A new key schema can make the text refer to further keys, but all live
+   * queries on the table run again in that case.
    */
   noteRow(reader: Reader, text: Buffer, view: View): void {
     if (!this.armed.has(reader)) return;
@@ -118,15 +134,16 @@ export class IncludedReads {
       for (const value of [...exact, ...short]) reader.enter(this.#byValue, value);
       if (keys.recall(text, view) !== undefined) return;
     }
-    // If the format cannot encode the text, there is no further key to note.
+    // Also make the live query depend on the key as the table's format encodes it. If the text cannot be encoded, there is no such key.
     const key = attempt(() => format.key.bytesOf(text, 'text'));
     if (Buffer.isBuffer(key) && !keys?.haveSpellings) reader.enter(this.#byBytes, key.toString('latin1'));
     else if (key !== undefined) this.#noteEncoded(reader, key).catch(() => {});
   }
 
   /**
-   * Records that the reader also depends on the key as the latest schema encodes it, because that schema may fill in fields that the key text omits. The
-   * schema comes from the registry, so this may finish after the read.
+   * Makes a live query (`reader`) run again when the row with the key `encoded` changes. The latest schema may have added defaults to that key, so it can
+   * differ from the text that the query has looked up. Encoding may wait for the schema registry. If the table has changed during that wait, the query runs
+   * again to be safe.
    */
   async #noteEncoded(reader: Reader, encoded: Buffer | Promise<Buffer>): Promise<void> {
     const [changes, key] = [this.#changes(), await encoded];
@@ -138,7 +155,10 @@ export class IncludedReads {
     if (reader.bytes > bytes && this.#changes() !== changes) reader.outdate();
   }
 
-  /** Notes that the reader has looked for the children that meet these conditions. Each condition must come from an `$eq`. */
+  /**
+   * Records that a live query (`reader`) has looked up the rows of a one-to-many include, so that the query runs again when a row that meets `conditions`
+   * changes. Each condition must come from an `$eq`.
+   */
   noteChildren(reader: Reader, conditions: readonly Condition[]): void {
     if (!this.armed.has(reader)) return;
     const fields = conditions.map(({ path }) => path.name);
@@ -151,8 +171,8 @@ export class IncludedReads {
   }
 
   /**
-   * Outdates the readers of a key that has changed or expired. Do not call it inside a write, because the index of keys may learn of the key only
-   * afterwards.
+   * Marks the live queries whose includes have looked up this key as outdated. Call it after the key's row has changed or expired. Do not call it inside the
+   * write, because the table's index of keys may learn of the key only afterwards.
    */
   siftKey(latin1: string): void {
     this.#byBytes.outdate(latin1);
@@ -162,7 +182,10 @@ export class IncludedReads {
     else if (value !== undefined) this.#byValue.outdate(value);
   }
 
-  /** Outdates the readers whose look-up of children matches this document. The document is the former or the new value of a changed row. */
+  /**
+   * Marks a live query as outdated if one of its one-to-many includes has looked up the join values that `document` has. `document` is the former or the new
+   * value of a changed row.
+   */
   siftChild(document: Document): void {
     for (const [name, { index, readers }] of this.#children) {
       if (readers.isEmpty) {
@@ -183,8 +206,9 @@ export class IncludedReads {
 }
 
 /**
- * Returns the index entries under which a look-up of child rows is tracked, without their first byte (see `sections`). Every row that meets the conditions
- * has one of these entries. Returns `[anyChild]` if the entries cannot be listed, or are too many.
+ * Encodes the join values that a one-to-many include has looked up, so that changed rows can be compared with them. The strings have the form of index entries,
+ * without the first character, which names the index's section. Every row that meets the conditions has one of these entries. Returns `[anyChild]`, which
+ * matches every row, if the values cannot be listed or are too many.
  */
 function entriesOf(conditions: readonly Condition[]): string[] {
   let entries = [''];

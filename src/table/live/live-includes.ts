@@ -4,7 +4,10 @@ import { Inclusion } from '../include/inclusion.ts';
 import type { Table } from '../table.ts';
 import { type IncludedReads, Reader } from './included-reads.ts';
 
-/** The includes of one live query, and what its last run has read of their tables. */
+/**
+ * Fetches the related rows that one live query adds to its result with `include`. It remembers which rows the query's last run has looked up, so that a change
+ * to one of them makes the query run again.
+ */
 export class LiveIncludes {
   /** The earliest time at which an included row expires. */
   expiresAtMs = Number.POSITIVE_INFINITY;
@@ -21,7 +24,10 @@ export class LiveIncludes {
     return [...this.#readers.values()].reduce((sum, { bytes }) => sum + bytes, 0);
   }
 
-  /** Forgets the reads of the last run. From now on, `outdate` is called when a row that the new run has read changes. */
+  /**
+   * Prepares for a new run of the live query, and forgets which included rows the previous run has looked up. `outdate` will be called when a row that the new
+   * run looks up changes.
+   */
   arm(outdate: () => void): void {
     this.forget();
     for (const table of this.#includes.tables) {

@@ -26,7 +26,10 @@ export interface LiveResultsOptions extends Pick<Basics, 'clock'>, Partial<Pick<
 
 /** A table that live queries read, either directly or through includes. */
 interface LiveTable {
-  /** A table gets a new id when it is served again after it was withdrawn. */
+  /**
+   * Identifies the table in the cache keys of live queries. If the node stops serving a table and later serves it again, the table gets a new id, so that new
+   * clients do not join the queries that have ended.
+   */
   readonly id: number;
   readonly table: Table;
   readonly concerns: Concerns;
@@ -74,7 +77,8 @@ export class LiveResults {
     if (isWhole && (needsRun || table.indexes === undefined)) await table.scanHere(first);
     for (const each of includes?.tables ?? []) if (each.indexes === undefined) await each.scanHere(local);
     if (includes !== undefined) await includes.reach(first);
-    // Later runs are local reads. With SHARD they keep the request's consistency, because each run may ask other nodes, which may be behind.
+    // Choose the consistency for the query's runs. If this node has the whole table, it has reached the requested consistency above, so local reads are enough.
+    // With SHARD, every run needs the requested consistency, because it may ask other nodes that are behind.
     const consistency = isWhole ? local : request.consistency;
     const lives = [...new Set([table, ...(includes?.tables ?? [])])].map((each) => this.#liveTable(each));
     const name = nameOf(lives, { ...request, consistency }, includes);
@@ -125,8 +129,8 @@ export class LiveResults {
 
   #liveTable(table: Table): LiveTable {
     const known = this.#tables.get(table);
-    // Do not reuse the entry of a table that was taken out of service. The table may be back, if its swap was undone, while slow
-    // clients still hold the old entry.
+    // Do not reuse the `LiveTable` of a table that was taken out of service, because its `isWithdrawn` stays true and would end new subscriptions at once. This
+    // case arises if a swap is undone while slow clients are still subscribed from before the swap.
     if (known !== undefined && !known.isWithdrawn) return known;
     const queries = new Set<SharedQuery>();
     // Wakes all clients, so that each checks whether its subscription is over.
@@ -142,7 +146,8 @@ export class LiveResults {
       opened.isWithdrawn = true;
       void wakeClients();
     };
-    // Clients are woken in a microtask, because the node changes all of its tables in one step, and they must not look before that ends.
+    // When the named views change, wake the clients in a microtask. The node updates all of its tables in one synchronous step, and a client must not check its
+    // rights before that step has ended.
     const viewsChanged = (): void => queueMicrotask(() => void wakeClients());
     const concerns = new Concerns(table, this.#scheduler, { withdrawn, viewsChanged });
     const isWithdrawn = table.replica.changes.positions.withdrawal !== undefined;

@@ -1,33 +1,48 @@
 import { type Clock, DeadlineTimer, workMs } from '../../runtime/clock.ts';
 import { nextTurn, stepUnits, WorkBudget } from '../../runtime/turns.ts';
 
-/** Live queries get this share of the main thread, however busy it is. */
+/**
+ * The fraction of the main thread's time that live queries may use on average. They get this much even on a busy thread. Quick queries may use idle time in
+ * addition.
+ */
 const share = 0.25;
-/** Once a job has waited this long in the queue for the quickest jobs, that queue may also use the thread's idle time, on top of `share`. */
+/**
+ * Jobs wait in separate queues, by their expected duration. Once a job in the queue of quick jobs has waited this long, that queue may exceed the live queries'
+ * time budget by using the thread's idle time.
+ */
 const lateMs = 25;
 /**
- * This share of the elapsed time never counts as idle. Even a busy node is idle for about that share, because clients wait for each response before
- * they send again.
+ * The scheduler subtracts this fraction of the elapsed time from the thread's idle time, and gives only the rest to live queries. Even a fully loaded node is
+ * idle for about this fraction, in the gaps between sending a response and getting the client's next request.
  */
 const idleReserve = 0.2;
-/** For the queue of the quickest jobs, one millisecond of idle time makes up for this many milliseconds of run time (see `Account.debtMs`). */
+/**
+ * A queue of jobs must rest after it has used up its time budget, and idle time can shorten the rest for the queue of quick jobs. Each millisecond for which
+ * the thread is idle gives that queue this many milliseconds of run time.
+ */
 const idleWorth = 3;
-/** Jobs may get this far ahead of their `share` of the time before they must pause. A burst of changes or a garbage collection then causes no delay. */
+/** A queue of jobs may overdraw its time budget by this much before it must pause. A burst of changes or a garbage collection then causes no delay. */
 const debtMsMax = 25;
 /** Quick jobs follow each other within one turn of the event loop for this long. */
 const turnMs = 2;
 /** The scheduler has several queues, called *lanes*, for jobs that take about equally long. Each number is the longest expected run time in one lane. */
 const laneBoundsMs = [5, 50, 500, 5_000];
-/** A query's first run may begin this long after the previous first run began, even if that one has not ended. */
+/** New live queries get their first run one after another. If such a run takes longer than this, the next new query starts without waiting for it to end. */
 const firstBoundMs = 20;
-/** Limits how much of a run that waits for other nodes counts against `share`. If twice the job's expected time is more, that is the limit instead. */
+/**
+ * If a live query waits for other nodes, its whole duration counts against the time budget of live queries. This constant caps the time that is counted for one
+ * run. The cap rises to twice the query's expected duration if that is more.
+ */
 const usualWaitMsMax = 100;
 /** The weight of the latest run in the moving average that gives a job's expected time. */
 const weightOfLastRun = 0.25;
 
 /** A task that the scheduler runs repeatedly, such as a live query. Only the scheduler changes its fields. */
 export class Job {
-  /** Runs the job once, and must not reject. It resolves with true if other nodes did the work. The scheduler then also charges the time spent waiting. */
+  /**
+   * Runs the job once, and must not reject. It resolves with true if other nodes did the work. The time spent waiting for those nodes then counts against the
+   * live queries' time budget, in addition to this thread's own work.
+   */
   readonly work: () => Promise<boolean>;
   runs = 0;
   expectedMs = 0;
@@ -43,7 +58,10 @@ export class Job {
 }
 
 interface Account {
-  /** The run time that elapsed time has not yet made up for, at the rate `share`. The account's work pauses while this exceeds `debtMsMax`. */
+  /**
+   * The run time that is still to be paid back by resting. Each piece of work adds its duration. The debts of all accounts together shrink by `share` ms for
+   * each ms that passes. An account gets no further work done while its debt exceeds `debtMsMax`.
+   */
   debtMs: number;
 }
 
@@ -62,24 +80,27 @@ interface Lane extends Account {
  * ones. Quick queries that are overdue also use idle time. See docs/adr/0032-live-results.md.
  */
 export class Scheduler {
-  /** The time that accounts have been charged. */
+  /** The total time that has counted against the live queries' time budget: their runs except the first, and the checks of which queries a change affects. */
   usedMs = 0;
   runs = 0;
   readonly #clock: Clock;
   readonly #busyMs: () => number;
-  /** The queue for the first run of each job. First runs do not count against `share`, because the client could as well send an ordinary query. */
+  /** The queue for the first run of each job. First runs do not count against the time budget, because the client could as well send an ordinary query. */
   readonly #firstRuns = newLane(firstBoundMs);
   readonly #paying = laneBoundsMs.map(newLane);
   readonly #quickest = this.#paying[0]!;
   readonly #lanes = [this.#firstRuns, ...this.#paying];
-  /** This account pays for *sifting*: finding out which queries a change concerns. */
+  /** Tracks the time spent on *sifting*, which is finding out which live queries a change affects. Sifting shares the time budget with the queries' runs. */
   readonly #sifting: Account = { debtMs: 0 };
   readonly #accounts = [this.#sifting, ...this.#paying];
   readonly #timer: DeadlineTimer;
   #repaidMs: number;
   /** How long the event loop had been busy in total when `#repay` last ran. */
   #repaidBusyMs: number;
-  /** Whether the quickest jobs may use this thread's idle time. It is false if other nodes did the work of the last one, because those nodes may be busy. */
+  /**
+   * Whether the queue of quick jobs may exceed its time budget when this thread is idle. It is false if other nodes did the work of that queue's latest job.
+   * More runs would then load those nodes, which may be busy although this one is idle.
+   */
   #usesIdleTime = true;
   #turn!: WorkBudget;
   #waitsForTurn = false;
@@ -119,7 +140,8 @@ export class Scheduler {
   async letOthersRun(job: Job): Promise<void> {
     if (!this.#turn.spend(stepUnits)) return;
     const lane = this.#laneOf(job);
-    // The tick comes once no microtask is left. By then, each of the other jobs has reached this point too, has ended, or is waiting.
+    // Let the other due jobs run until the next tick, which comes once no microtask is left. By then, each job that has started has ended, has paused in this
+    // method too, or is waiting for something else.
     const tick = new Promise((resolve) => process.nextTick(resolve));
     lane.yielding += 1;
     this.#startNext();
@@ -171,7 +193,8 @@ export class Scheduler {
       const at = (this.#lastLane + i) % this.#lanes.length;
       const lane = this.#lanes[at]!;
       if (lane.queue.size === 0) continue;
-      // Each running job holds up the next one of its lane for only `boundMs`. So a run that is slow, or waits for a registry, cannot block the lane.
+      // A queue (`lane`) normally starts its next job when its running jobs have ended. But it waits at most `boundMs` for each of them, so that a job that is
+      // slow or waits for the schema registry cannot block the queue. Jobs that have paused in `letOthersRun` (`yielding`) are not waited for.
       const blocking = lane.running - lane.yielding;
       const blockedMs = blocking === 0 ? 0 : lane.lastStartMs + blocking * lane.boundMs - nowMs;
       const restMs = Math.max(blockedMs, (lane.debtMs - debtMsMax) / share);
@@ -197,10 +220,12 @@ export class Scheduler {
     const beforeMs = workMs(this.#clock);
     const countsWaits = await job.work();
     const goesOn = this.#turn.spend(stepUnits);
-    // The measured time includes other requests that ran while the job was paused. Slow queries therefore run less often on a busy node.
+    // Measure the job's part of the time for which the event loop was busy during the run. That time includes other requests that ran while the job was paused.
+    // A longer time means a longer rest afterwards, so slow queries run less often on a busy node.
     const busyMs = this.#shareBusyTime() - sharedBeforeMs;
     const costMs = countsWaits ? workMs(this.#clock) - beforeMs : busyMs;
-    // Cap the charge for a wait. All jobs wait together for a node that restarts, and charging each in full would stop live results for minutes.
+    // The job's queue must rest in proportion to `chargedMs`, so cap the time that is counted for waiting on other nodes. If a node restarts, all jobs wait for
+    // it together, and counting each wait in full would stop live results for minutes.
     const chargedMs = countsWaits ? Math.min(costMs, Math.max(usualWaitMsMax, 2 * job.expectedMs)) : costMs;
     if (lane === this.#quickest) this.#usesIdleTime = !countsWaits;
     lane.running -= 1;
@@ -231,8 +256,8 @@ export class Scheduler {
   }
 
   /**
-   * Reduces the accounts' debts by `share` of the time since the last call, in equal parts. An account that owes less than its part leaves the rest to the
-   * others. Returns the current time.
+   * Pays off the run time that the queues of jobs and the checks of changes owe (`debtMs`). Each ms since the last call earns `share` ms, which are divided
+   * equally among the debtors. A debtor that owes less than its part leaves the rest to the others. Returns the current time.
    */
   #repay(): number {
     const [nowMs, busyMs] = [this.#clock.monotonicMs(), this.#busyMs()];

@@ -73,13 +73,16 @@ export class SharedQuery implements Kept {
   horizon: Place | undefined;
   /** Has one function for each client, which is called after a run whose outcome may be new to that client. */
   readonly listeners = new Set<() => void>();
-  /** Grows when the result may have changed. */
+  /** A counter that grows each time that the result may have changed. */
   #version = 0;
-  /** The version at which the last run began. */
+  /** The value that the change counter `#version` had at the start of the last completed run. */
   #outcomeVersion = -1;
   #outcome: LiveOutcome | undefined;
   #outcomeBytes = 0;
-  /** The value of `Concerns.changes` when the outcome was made. */
+  /**
+   * How many changes the table had seen (`Concerns.changes`) when the current result was stored. If the table has changed since then, the result's hints may be
+   * stale.
+   */
   #outcomeChanges = 0;
   #isOutdated = false;
   /** Whether a client has joined since the last run began, and waits for its first result. */
@@ -164,7 +167,8 @@ export class SharedQuery implements Kept {
     this.#isOutdated = false;
     this.#hasNewcomers = false;
     this.query = queryAt(this.query, table.clock.nowMs());
-    // A change that comes during the run causes another one.
+    // Listen for changes before the run begins, so that a change during the run causes another run. `horizon` lets changes that sort beyond the page be
+    // ignored. Clear it, because the new page may end elsewhere.
     this.horizon = undefined;
     concerns.arm(this);
     includes?.arm(() => this.outdate());
@@ -210,14 +214,15 @@ export class SharedQuery implements Kept {
     this.#hasWithheld = isShort && this.#isOutdated && !this.#hasWithheld;
     if (this.#hasWithheld) return undefined;
     const inclusion = await includes?.begin(deadline);
-    // The members are listed one by one, because a spread would take a twentieth of a quick run's time.
+    // Pass the options to `cutPage` one by one, because `...options` would take about 5% of the time of a fast query.
     const { lengthMax, showsKeys } = options;
     const page = await inSteps(
       cutPage(table, query, result, { lengthMax, showsKeys, isLive: true, deadline }, inclusion),
     );
     const digest = digestOf(table, query, page, options);
     if (digest === this.#outcome?.digest && !renews) return this.#outcome;
-    // Hints need a sample, which takes longer than many queries, so they are made only for a result that is sent.
+    // The result will be sent, so add the hints that need a sample of the table's rows, if the client wants them (`explains`). This comes after the check for
+    // an unchanged result, because sampling takes longer than many queries.
     if (!options.explains) return { digest, page };
     if (page.entries.length > 0) {
       const unmatched = inclusion && query.after === undefined ? await inSteps(inclusion.hints()) : [];
@@ -234,7 +239,8 @@ export class SharedQuery implements Kept {
   #keep(outcome: LiveOutcome): void {
     const { includes, resize } = this.#parts;
     const isSame = outcome === this.#outcome;
-    // With includes, the size is computed again even for an unchanged result, because the run may have recorded reads of other rows.
+    // The memory that is counted for this query also covers the record of which included rows it has looked up. That record can change while the result stays
+    // the same, so with includes the size is always computed again.
     if (isSame && includes === undefined) return;
     const bytes = outcome.page === undefined ? 0 : bytesOf(outcome.page) + (includes?.bytes ?? 0);
     resize(bytes - this.#outcomeBytes);
@@ -248,7 +254,8 @@ export class SharedQuery implements Kept {
     const isKnown = cause instanceof BitacoraError;
     if (!isKnown) this.#parts.logger.error({ err: cause }, 'a live query failed');
     const error = isKnown ? cause : new BitacoraError('internal', 'See the log of the node.', { cause });
-    // The detail of an error may differ with each attempt, and clients need it only once.
+    // Clients get an update whenever the digest changes. Use only the error's code as the digest, because the error's text may differ with each attempt, and
+    // clients should get the same error only once.
     return { digest: error.code, error };
   }
 
@@ -274,8 +281,8 @@ export class SharedQuery implements Kept {
 }
 
 /**
- * Hashes a page, to tell whether it has changed. The hash omits positions and similar facts, because they would reveal rows outside of the client's
- * prefixes.
+ * Hashes a page. Clients get a new result whenever this hash changes. It therefore omits positions and the number of examined rows: they change with writes to
+ * rows that the client may not see, and a new result would reveal those writes.
  */
 function digestOf(
   { keys, format }: Table,
@@ -288,7 +295,8 @@ function digestOf(
   const hinted = explains ? JSON.stringify(hints.map(({ code, field }) => [code, field])) : '';
   let text = `${count} ${after} ${groups?.join()} ${hinted}`;
   for (const { key, stored, json, included } of entries) {
-    // Hash the key as the response shows it, because a schema may change how the same key bytes are shown.
+    // Put the key into the page's hash in the form in which the response shows it. A schema may change how the same key bytes are shown, and clients must then
+    // get a new result.
     const name = showsKeys && !keys.areBytes ? format.key.members(key.toString('latin1')) : key.toString('latin1');
     // For a named view, the hash omits the row's version. Otherwise a write to a hidden field would count as a change of the result.
     const version = view.named ? stored.expiresAtMs : `${stored.partition} ${stored.offset} ${stored.timestampMs}`;

@@ -24,7 +24,10 @@ export class Allowance {
     this.#freeBytes = Math.min(Math.max(memoryMax / 16, 4 * mebibyte), 128 * mebibyte);
   }
 
-  /** Repeats `attempt` until it returns a result. `attempt` must return undefined as soon as `fits` refuses the bytes that it holds. */
+  /**
+   * Runs a query within the memory limit, by calling `attempt` until it returns a result. `attempt` must report its memory use to `fits` as it goes, and return
+   * undefined as soon as `fits` returns false. It is called again when it may use more memory.
+   */
   async run<Result>(deadline: Deadline, attempt: (fits: Fits) => Promise<Result | undefined>): Promise<Result> {
     const own = { bytes: 0, hasTurn: false, needsTurn: false };
     const hold = (bytes: number): void => {

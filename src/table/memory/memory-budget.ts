@@ -10,7 +10,8 @@ const defaultShare = 0.75;
 /** Writes are refused when rows alone take this share of the budget. Caches and index builds have the same limit. */
 const writableShare = 0.9;
 /**
- * By default, tables of records may together take `recordsShare` of the budget. They also drop old records if all tables together exceed `withRecordsShare`.
+ * By default, tables of records may together take `recordsShare` of the budget. They also drop their oldest rows if all tables together exceed
+ * `withRecordsShare`.
  */
 const [recordsShare, withRecordsShare] = [0.5, 0.8];
 
@@ -39,26 +40,32 @@ export interface Indexes {
 }
 
 /**
- * The memory that the tables of a node may use together. When rows need room, the budget first evicts caches, then drops old records, and
- * finally gives up indexes. Likewise, indexes may displace records and caches, and records may displace caches. See
+ * The memory that the tables of a node may use together. When memory runs short, the budget frees it in this order:
+ * 1. It evicts caches.
+ * 2. It drops the oldest rows of tables of records.
+ * 3. It drops indexes.
+ * Each of these gives way only to the later items of the list, and to the rows of ordinary tables, which are never dropped to make room. See
  * docs/adr/0041-one-memory-budget.md.
  */
 export class MemoryBudget {
   readonly bytesMax: number;
   /**
-   * The memory limits of running queries, in addition to `bytesMax`. Queries that merge the results of several nodes have their own limit. They wait for
-   * local queries, so sharing one turn could deadlock.
+   * Limits the memory of running queries, which is not part of `bytesMax`. `local` is for queries on this node's rows, and `merging` for queries that merge the
+   * results of several nodes. A merging query waits for local queries. With one shared limit, those could in turn wait for its memory, and deadlock.
    */
   readonly queries: { readonly local: Allowance; readonly merging: Allowance };
   /** The registered caches. They use only memory that keys and values leave free, and are evicted when keys and values need it. */
   readonly caches = new Set<Cache>();
   /** The running index builds. Their sorted runs use only free memory, so they never cause a write to be refused or a record to be dropped. */
   readonly builds = new Set<{ readonly runBytes: number }>();
-  /** The indexes of each store, by its `rows`. */
+  /** Maps the `rows` object of each store to the store's indexes. */
   readonly indexes = new WeakMap<object, Indexes>();
-  /** The share of the writable memory that was free at the last `takeBack`. Stores compact sooner when it is small. */
+  /**
+   * The fraction of the memory that was free at the last check. It is relative to the limit at which writes are refused, 90% of the budget. The smaller the
+   * fraction, the sooner stores compact.
+   */
   freeShare = 1;
-  /** Called when a store has grown. It may `remove` stores, and returns false if the grown store has to be given up. */
+  /** Called when a store has grown. It may `remove` other stores to make room. It returns false if the node has to stop serving the table that has grown. */
   makeRoom: ((store: Counted) => boolean) | undefined;
   readonly #stores = new Set<Counted>();
   readonly #guests = new Set<Counted>();
@@ -144,11 +151,15 @@ export class MemoryBudget {
       [...this.caches].reduce((a, b) => (b.oldestUseMs < a.oldestUseMs ? b : a)).dropOldest();
   }
 
-  /** Takes memory back from caches, old records and indexes as needed. Call this when rows or indexes have grown. */
+  /**
+   * Frees memory until the budget is met. It evicts caches, then drops the oldest rows of tables of records, and as a last resort drops indexes. Call it
+   * whenever a table or an index has grown.
+   */
   takeBack(): void {
     this.shed();
     for (const trim of this.#recordStores.values()) trim();
-    // Give up indexes only if the other tables exceed the budget by themselves. Tables of records are not counted, because they may still be shrinking.
+    // Drop indexes only if the ordinary tables, with a row for each key, exceed the budget by themselves. Tables of records are not counted, because `trim`
+    // frees their memory only gradually.
     const keyed = this.#keyStores;
     while (bytesOf(keyed) > this.bytesMax) {
       const indexed = keyed.filter((store) => this.#indexesOf(store)?.bytes);
@@ -169,12 +180,12 @@ export class MemoryBudget {
     return bytes <= this.roomBytes;
   }
 
-  /** Returns whether an index of this size fits. Tables of records are not counted, because their old records make way for an index. */
+  /** Returns whether an index of this size fits. Tables of records are not counted, because they drop their oldest rows to make room for an index. */
   hasRoomForIndex(bytes: number): boolean {
     return bytesOf(this.#keyStores) + bytes <= this.bytesMax * writableShare;
   }
 
-  /** Throws `memory_full` if a value of this size would not fit, even after caches, old records and indexes were freed. */
+  /** Throws `memory_full` if a value of this size would not fit, even after freeing all caches, indexes and rows of tables of records. */
   requireRoom(valueBytes: number): void {
     if (this.hasRoom(valueBytes)) return;
     const usedBytes = this.#rowBytes();
@@ -185,13 +196,15 @@ export class MemoryBudget {
   }
 
   /**
-   * Call this when the store has grown. Returns true if the store does not fit into the budget, and has to be given up. Otherwise it frees memory as needed.
+   * Call this when the store has grown. Returns true if the store does not fit into the budget, so that the node has to stop serving its table. Otherwise it
+   * frees memory as needed.
    */
   isExceededBy(store: Counted): boolean {
     if (this.makeRoom?.(store) === false) return true;
     const isGuest = this.#guests.has(store);
     const rowBytes = this.#rowBytes(this.#keyStores.filter((each) => isGuest || !this.#guests.has(each)));
-    // This returns before `takeBack`. Giving the store up frees its memory, so other tables need not lose their indexes.
+    // If the rows alone exceed the budget, report that before freeing any memory. The caller then drops this store's content, so the other tables can keep
+    // their indexes.
     if (!this.#recordStores.has(store) && rowBytes > this.bytesMax * (isGuest ? writableShare : 1)) return true;
     this.takeBack();
     return false;

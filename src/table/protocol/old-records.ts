@@ -19,9 +19,12 @@ export function isReserved(buffer: Buffer, keyStart: number, keyEnd: number): bo
 export interface Fence {
   readonly producerId: number;
   readonly producerEpoch: number;
-  /** The owner's `host:port`. It is undefined if the record only takes a producer id out of use, and names no new owner. */
+  /**
+   * The owner's `host:port`. It is undefined if the record names no new owner, and was written only to stop the former owner's producer id from writing. This
+   * release writes no such records.
+   */
   readonly node: string | undefined;
-  /** The offset and timestamp of the record that announced this owner. */
+  /** The offset of the record that announced this owner. */
   readonly offset: number;
   readonly timestampMs: number;
 }

@@ -2,10 +2,11 @@ import type { Appended, HeaderList } from '../../kafka/log.ts';
 import type { KeyCopy, StoredValue } from '../../store/store.ts';
 
 /**
- * A change that runs at the owner of its keys' partition, where no other write can come between its reads and its writes.
- * Every node knows the operation by its name.
- * Arguments and results are plain data, because they may travel between nodes.
- * If the arguments have a member `beatsMs`, it applies to all writes of the operation.
+ * A change that runs at the owner of its keys' partition, where no other write can come between its reads and its writes. Every node knows the operation by its
+ * name. Arguments and results are plain data, because they may travel between nodes.
+ *
+ * The arguments may have a timestamp `beatsMs`. Every record that the operation writes is then dated later than that, so that it wins over other spellings of
+ * its key.
  */
 export interface Operation<Args = never, Result = unknown> {
   readonly name: string;
@@ -18,7 +19,10 @@ export interface Operation<Args = never, Result = unknown> {
   bytesOf?(args: Args): number;
   /** Returns true if `run` reads no key. The operation then need not wait until the owner has read the partition. */
   isBlind?(args: Args): boolean;
-  /** Whether a write of `run` may have `keepsHeaders`. The owner then fetches the headers first. */
+  /**
+   * Returns whether `run` may write a record that keeps the Kafka headers of the key's current value. If so, the owner fetches those headers before it calls
+   * `run`.
+   */
   keepsHeaders?(args: Args): boolean;
   /**
    * Prefetches what `run` needs to decode a key's value, such as its schema, without blocking other writes. Never rejects. The value may
@@ -34,7 +38,7 @@ export interface Operation<Args = never, Result = unknown> {
   run(transaction: Transaction, args: Args): Result;
 }
 
-/** The most bytes that a result may have in addition to one value. */
+/** Limits the size of an operation's result. A result may exceed this limit by the size of one stored value, so that even the largest value can be returned. */
 export const resultBytesMax = 16 * 1024 * 1024;
 
 export interface OperationKeys {
@@ -62,17 +66,26 @@ export interface KeyWrite {
   readonly expiresAtMs?: number | undefined;
   readonly contentType?: string | undefined;
   readonly headers?: HeaderList | undefined;
-  /** Whether the record also gets the headers of the present value, except ids and those that `headers` names. */
+  /**
+   * Whether the new record keeps the Kafka headers of the key's current value. Headers that hold a message id are not kept, and those in `headers` replace old
+   * ones of the same name.
+   */
   readonly keepsHeaders?: boolean | undefined;
   /** The timestamp of another spelling of the key. The record must be dated later to win over that spelling. */
   readonly beatsMs?: number | undefined;
-  /** The name of the client, for the record's header. In an operation, the author of the call is used instead. */
+  /**
+   * The name of the client that makes this write, for the record's author header. `Transaction.write` ignores this field, and uses the name that was given for
+   * the whole operation.
+   */
   readonly author?: string | undefined;
-  /** The expired record that this tombstone ends. Only an operation sets it, at the owner. */
+  /**
+   * Set on the tombstone of an expiry or a restore: the record that the tombstone is meant to replace. A header of the tombstone names that record, so that
+   * nodes can detect an overrun. Only an operation that runs at the owner sets this field.
+   */
   readonly ends?: KeyCopy | undefined;
   /**
-   * Set on the two records that restore an overrun. It is the time by which they compete with copies in other partitions. Only an operation
-   * sets it, at the owner.
+   * Set on the records that restore an overrun: a tombstone, followed by the restored value. This time replaces their timestamp when nodes decide which copy of
+   * a split key counts. Only an operation that runs at the owner sets this field.
    */
   readonly restoredAsOfMs?: number | undefined;
 }

@@ -31,7 +31,10 @@ export interface Authorship {
   readonly recordsAuthors?: boolean | undefined;
 }
 
-/** Whether only nodes make this header, so that clients neither set, keep nor see it. */
+/**
+ * Whether this record header is reserved for nodes. Clients can neither set nor read such a header, and a write that keeps the previous value's headers does
+ * not carry it over.
+ */
 export function isOwnHeader(name: string, { recordsAuthors = false }: Authorship): boolean {
   return ownHeaders.has(name) || (recordsAuthors && name === authorHeader);
 }
@@ -45,7 +48,7 @@ export function hasForeignHeaders(headers: RecordHeaders, authorship: Authorship
 const idHeader = /^(id|ce[-_]id|(x[-_])?(message|event|idempotency)[-_.]?(id|key))$/i;
 
 export interface HomeRecord extends AppendRecord {
-  /** The time by which the record competes with copies in other partitions. If it is undefined, the record's timestamp in Kafka is used. */
+  /** The time that nodes compare to decide which copy of a split key counts. If it is undefined, they use the record's timestamp in Kafka. */
   readonly asOfMs: number | undefined;
 }
 
@@ -75,7 +78,8 @@ export function homeRecord(write: KeyWrite, partition: number, copies: readonly 
 
 /** Adds a header to the tombstone of an expired value. The header names the expired record. */
 export function endingRecord(record: HomeRecord, write: KeyWrite, ending: Ending, partitions: number): HomeRecord {
-  // The tombstone is dated just after the record that it ends, so that it hides nothing newer in other partitions.
+  // Date the tombstone just after the expired record, or after `beatsMs` if another spelling of the key is newer. Among a key's copies in several partitions,
+  // the newest counts. With the current time, the tombstone could therefore hide a newer value in another partition.
   const justAfterMs = Math.max(rankMs(write.ends!.timestampMs), write.beatsMs ?? 0) + 1;
   const isDatedBack = partitions > 1 && !ending.isFollowed && justAfterMs < (record.asOfMs ?? record.timestampMs);
   const asOfMs = isDatedBack ? justAfterMs : record.asOfMs;
@@ -96,14 +100,18 @@ function winningTime(write: KeyWrite, home: number, copies: readonly KeyCopy[], 
     : undefined;
 }
 
-/** Returns the headers of a record. `asOfMs` is its time when partitions are compared; if it is undefined, the record's timestamp is used. */
+/**
+ * Returns the Kafka headers for a write. If `asOfMs` is given, it goes into a header, and replaces the record's timestamp when nodes decide which copy of a
+ * split key counts.
+ */
 export function headersOf(
   { expiresAtMs, contentType, headers, author }: Pick<KeyWrite, 'expiresAtMs' | 'contentType' | 'headers' | 'author'>,
   asOfMs: number | undefined,
 ): HeaderList | undefined {
   if (asOfMs === undefined && expiresAtMs === undefined && contentType === undefined && author === undefined)
     return headers;
-  // Remove any old author header before adding the new one. A node that does not record authors may have carried it over from the previous record.
+  // If this write has an author, drop any author header in `headers`, so that the record does not get two. Such a header can come from the key's previous
+  // record, because a node that does not record authors keeps it like any user header.
   const all = headers?.filter(([name]) => author === undefined || name !== authorHeader) ?? [];
   const add = (name: string, text: string | number): number => all.push([name, Buffer.from(String(text), 'latin1')]);
   if (asOfMs !== undefined) add(timeHeaders.asOf, asOfMs);
@@ -136,7 +144,7 @@ export function contentTypeOf(headers: RecordHeaders): string | undefined {
 export interface KeyRecord {
   readonly partition: number;
   readonly offset: number;
-  /** The time by which the record competes with copies in other partitions. */
+  /** The time that nodes compare to decide which copy of a split key counts: the record's `bitacora-as-of` header, or else its timestamp. */
   readonly timestampMs: number;
   readonly key: Buffer;
   readonly value: Buffer | null;

@@ -79,18 +79,24 @@ export interface IdCheck {
 
 /** The state of a side topic. It ignores records that no node would write. */
 export class SideRecords {
-  /** Whether the topic has records that are neither side records nor heartbeats, and so belongs to a user. */
+  /**
+   * Whether the topic has records that no node or command of bitacora has written. If so, it may be another program's topic that happens to have the side
+   * topic's name.
+   */
   hasForeign = false;
   /** Whether a later release has written records that this one cannot read. */
   hasNewer = false;
   load: LoadMark | undefined;
   /** The register: for each table name, the current record of every register entry, oldest first. Only the cluster's topic has these records. */
   readonly tables = new Map<string, readonly TopicChoice[]>();
-  /** Maps each node id to the last question or answer about it. Only the cluster's topic has these records. */
+  /** Maps each node id to the latest record of the check whether two running processes use that id. Only the cluster's topic has these records. */
   readonly idChecks = new Map<string, IdCheck>();
   #entryCount = 0;
   readonly #byTopicId = new Map<string, TableSide>();
-  /** Caches the last result of `of`. Every write calls `of` several times, and each map look-up would compare the topic id character by character. */
+  /**
+   * Caches the result of the last look-up in `#byTopicId`. Every write needs that result several times, and each look-up in the map would compare the topic id
+   * character by character.
+   */
   #last: TableSide | undefined;
   #lastTopicId: string | undefined;
 
@@ -137,8 +143,8 @@ export class SideRecords {
     if (version !== formatVersion || !isName(topic) || !isName(node) || !(from === undefined || isName(from))) return;
     if (before === undefined && this.#entryCount >= entriesMax) return;
     if (before === undefined) this.#entryCount += 1;
-    // Treat every change of topic as the start of a swap. The record may lack `from`, because its writer may not have
-    // read the previous record. In that case, take `from` from the previous record.
+    // A record that changes a table's topic starts a swap, and its `from` should name the topic that the nodes are leaving. `from` may be missing if the writer
+    // had not read the previous record. The nodes are then leaving the previous record's topic, or that record's own `from` if its swap was unfinished.
     const former = before?.topic === topic ? undefined : (before?.from ?? before?.topic);
     const named = Array.isArray(nodes) ? nodes.filter(isName).slice(0, choiceNodesMax) : [];
     const choice = { topic, from: from ?? former, node, nodes: [...new Set([node, ...named])], entry };
@@ -185,7 +191,10 @@ export function laterOwner(a: Fence | undefined, b: Fence): Fence {
   return a !== undefined && a.timestampMs > b.timestampMs ? a : b;
 }
 
-/** Returns a record of the agreement. Each gets a unique key, because the first record wins, and compaction would keep only the last record of a key. */
+/**
+ * Builds the side topic's record for one version of the agreement. If several nodes write a record for the same version, the earliest counts. Each record
+ * therefore gets a unique key, because compaction would keep only the latest record of a shared key.
+ */
 export function agreementRecord(
   topicId: string | undefined,
   state: 'pending' | 'active',

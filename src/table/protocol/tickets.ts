@@ -10,9 +10,12 @@ export interface Ticket extends EpochId {
   readonly issuedAtMs: number;
 }
 
-/** A ticket in a request. The owner may put the calls into a batch only in this epoch, and only before the deadline. */
+/**
+ * A ticket as a node sends it with forwarded writes. The owner may put those writes into a batch for Kafka only in the ticket's epoch, and only before
+ * `deadlineMs`.
+ */
 export interface ShownTicket extends Ticket {
-  /** The deadline of the calls, by the owner's monotonic clock. */
+  /** The deadline of the forwarded writes, by the owner's monotonic clock. */
   readonly deadlineMs: number;
 }
 
@@ -47,8 +50,8 @@ export function isLaterEpoch(a: EpochId | undefined, b: EpochId): boolean {
 }
 
 /**
- * Whether the owner should replace this ticket. It should if the ticket is old, or if the ticket's deadline leaves the call less than half of its time.
- * `fullDeadlineMs` is the deadline that the call would have without a ticket.
+ * Whether the owner should refuse a forwarded write and issue a new ticket. The write's deadline is derived from its ticket, and can be earlier than
+ * `fullDeadlineMs`, its deadline without a ticket. A ticket is stale if it thus takes away more than half of the write's remaining time, or if it is too old.
  */
 export function isStale({ issuedAtMs, deadlineMs }: ShownTicket, fullDeadlineMs: number, nowMs: number): boolean {
   return nowMs - issuedAtMs > ticketAgeMsMax || deadlineMs - nowMs < fullDeadlineMs - deadlineMs;

@@ -17,8 +17,8 @@ export const fieldsPerSample = 16;
 const idStep = 2_654_435_761;
 
 /**
- * Returns hints on why a query may have found nothing, by checking its fields against a sample of the view's rows at this node. If the filter has no mistake,
- * one sampled row is usually enough. The caller must await the promises that the generator yields; none is yielded after the deadline.
+ * Returns hints on why a query may have found nothing, by checking its fields against a sample of the view's rows at this node. Sampling stops as soon as
+ * further rows cannot change the hints. The caller must await the promises that the generator yields; none is yielded after the deadline.
  */
 export function* hintsFor(
   table: Pick<Basics, 'store' | 'format' | 'shard' | 'clock'>,
@@ -28,7 +28,8 @@ export function* hintsFor(
 ): Generator<Promise<void>, Hint[]> {
   const { store, clock } = table;
   const isLate = (): boolean => deadline !== undefined && deadline.leftMs < 0;
-  // With SHARD, other nodes may have answered while this one still sorts its keys.
+  // Give no hints until this node has sorted its keys, because sampling may need them in order. With SHARD, the query can succeed before then, if other nodes
+  // answer it.
   if (!store.isOrdered || isLate()) return [];
   const rows = store.rows!;
   const reader = new DocumentReader(table.format.value);
@@ -54,7 +55,7 @@ export function* hintsFor(
     if (entry === undefined) continue;
     const stored = entry.bytes > limits.valueBytes ? 'too large' : entry.copy();
     const document = stored === 'too large' ? stored : reader.of(stored);
-    // Decoding may make a value much larger.
+    // Apply the sample's byte limits to the decoded size too, because a decoded value may be much larger than the stored one.
     const size = typeof document === 'object' ? document.end - document.start : 0;
     if (stored !== 'too large') bytes += Math.max(size, stored.latin1.length) * checks.length;
     if (typeof document === 'object' && size <= limits.valueBytes) {
@@ -66,7 +67,7 @@ export function* hintsFor(
       if (checks.some(({ needsNames }) => needsNames)) names.add(document);
     } else if (document !== 'not JSON') isAll = false;
     yield* turn();
-    // If the keys are no longer sorted, the table is being read again.
+    // Give up if the store was cleared during the pause, as in a rebuild of the table. Clearing resets `isOrdered`, and invalidates the row ids of the sample.
     if (!store.isOrdered || isLate()) return [];
   }
   const hints = new Map<string, Hint>();
@@ -84,11 +85,12 @@ export function needing(field: string): FieldFilter {
 }
 
 /**
- * Yields the ids for a sample of the view. The store may change between two ids. A view with prefixes is sampled in key order, because the order of
- * ids depends on keys outside of the view.
+ * Yields row ids for a sample of the view. The store may change between two ids. A view with key prefixes is sampled in key order. Ids depend on the keys
+ * outside of the view too, so a sample by id could reveal something about those keys.
  */
 export function* idsOf(rows: Rows, view: View): Generator<number, void> {
-  // A named view gets no sample. Its filter selects its rows, so a sample by key would include rows that the client must not see.
+  // Yield nothing for a named view. This function selects rows only by key and does not apply the view's filter, so the sample would include rows that the
+  // client must not see.
   if (view.named !== undefined) return;
   if (view.hasAllKeys) {
     for (let i = 0, { idEnd } = rows, id = 0; i < idEnd; i += 1, id = (id + idStep) % idEnd) yield id;

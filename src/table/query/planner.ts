@@ -6,17 +6,20 @@ import { type AccessPath, costs, type Offer, type Search } from './search.ts';
 /** All access paths. If two cost the same, the earlier one is chosen. */
 const paths: readonly AccessPath[] = [throughIndexes, byKey, throughAllRows, throughPagingIndex];
 
-/** Reading a row in key order takes about this many times longer than in id order. The first factor holds without columns, and the second with them. */
+/**
+ * Reading a row in key order or through an index takes about this many times as long as reading it in a full scan. The second factor applies if the query's
+ * columns are built, because they make the full scan much faster.
+ */
 const [keyCost, keyCostWithColumns] = [3, 30];
 /**
- * A query of a private view switches to a full scan if its index ranges hold more than this share of the view's rows. The share is the same with and without
- * columns, because whether columns exist depends on other clients' rows.
+ * For a client that may see only some rows, a query switches to a full scan if its index ranges hold more than this share of those rows. The share is the same
+ * with and without columns. Whether columns exist depends on other clients' rows, and the choice of plan must reveal nothing about those.
  */
 const privatePartMax = 1 / 4;
 /** When a query alternates between an index and key order, each turn covers this many rows, or twice the query's limit if that is more. */
 const turnRowsMin = 256;
 
-/** Takes the cheapest offer of all paths. */
+/** Asks every access path for a plan, and returns the cheapest. */
 export const cheapest: AccessPath = (search, costMax) => {
   let best: Offer | undefined;
   let costToBeat = costMax;
@@ -29,19 +32,19 @@ export const cheapest: AccessPath = (search, costMax) => {
 };
 
 /**
- * Starts the iteration over rows for the chosen plan. For a page without a sort, it may alternate between the index and key order, since either could be much
- * faster. Other slow plans are abandoned once `pays` returns false.
+ * Starts the iteration over rows for `offer`, the chosen plan. If the plan reads an index for a page without a sort, the iteration may alternate between that
+ * index and key order, because either could be much faster.
  */
 export function walkOf(offer: Offer, search: Search): Walk {
   const { order, view } = search.query;
   const isByKey = search.best !== undefined && order.fields.length === 0;
-  // Do not alternate with key order in a table of records. Only the client's own records count toward the length of a
-  // turn, so one turn could scan all records of other clients.
+  // Decide whether to race the index against a scan in key order. The two take turns, and a turn ends after a number of rows that the client may see. So do not
+  // race in a table of records if the client is limited to key prefixes: one turn could scan all records of other clients.
   const hasRival = isByKey && offer.index !== undefined && offer.expectedRows && view.recordKeys === undefined;
   return hasRival ? raced(offer, search) : offer.open();
 }
 
-/** Whether the offer is still worth following. Returns false if a pass over all rows is now estimated to be cheaper. */
+/** Whether a running query should keep its current plan, `offer`. Returns false if a full scan is now estimated to be cheaper. */
 export function pays(offer: Offer, search: Search): boolean {
   const { examined, query, parts, best } = search;
   if (offer.expectedRows === undefined || examined < costs.triedRows) return true;
@@ -54,14 +57,15 @@ export function pays(offer: Offer, search: Search): boolean {
 }
 
 function mayEstimate({ query: { view } }: Search): boolean {
-  // The planner may use estimates over the whole table only if they leak nothing. That includes a named view, because
-  // its client does not learn how many rows were read.
+  // Use estimates over the whole table only if the query covers all keys, and the client has the right to all keys. The estimates affect how many rows are
+  // examined, and the response reports that number, so it could reveal something about hidden rows. Named views need no exception, because their responses do
+  // not report it.
   return view.hasAllKeys && view.granted === undefined;
 }
 
 /**
- * Returns a walk by key to race against the index, or undefined if the index is surely faster. The index walk must read all its entries, while a walk
- * by key stops as soon as the page is full.
+ * Returns a scan in key order to race against the index, or undefined if the index is surely faster. The index must be read to the end of its ranges, while a
+ * scan in key order stops as soon as the page is full.
  */
 function rivalOf(offer: Offer, search: Search): Walk | undefined {
   const { query, parts } = search;

@@ -37,11 +37,12 @@ import { TextSieve } from './text-sieve.ts';
 const sliceMs = 2;
 /** A query checks the clock each time that its conditions have searched this many bytes. */
 const bytesPerClockCheck = 32 * 1024;
-/** A walk by key or through an index begins to use columns only after this many rows, so that a small query builds no columns. */
+/** A query that reads in key order or through an index begins to use columns only after this many rows, so that a small query builds no columns. */
 const rowsWithoutColumns = 1_024;
 /**
- * A query with few matches decodes at most this many rows of plain JSON into columns, and leaves the rest to a background build. For such a query, testing
- * the stored JSON directly is faster than filling columns.
+ * Limits how many rows stored as JSON one query decodes into columns, which speed up later queries. Each match raises the limit, so only a query with few
+ * matches reaches it. That query tests its remaining rows on the stored JSON, which is faster than filling columns. A background build then completes the
+ * columns.
  */
 const storedRowsMax = 50_000;
 
@@ -77,7 +78,10 @@ export function runQuery(
   });
 }
 
-/** Answers a query without groups if an index does so within one slice, and otherwise returns undefined. */
+/**
+ * Tries to answer a query synchronously through an index. Returns undefined if the query has a grouping, if no index fits, or if the query would have to wait
+ * or to run for longer than `sliceMs`.
+ */
 export function runAtOnce(parts: QueryParts, query: ViewedQuery): QueryResult | undefined {
   if (query.grouping !== undefined || parts.indexes.backlog.size > 0 || lacksKeys(parts)) return undefined;
   return new Run(parts, query, sinkOf(parts, query)).atOnce();
@@ -92,7 +96,10 @@ function sinkOf({ rows }: QueryParts, query: ViewedQuery): Sink<QueryResult> {
   return query.isCount ? new CountSink() : new PageSink(query, (id) => rows.valueOf(id)!);
 }
 
-/** One attempt at a query. It follows a plan in slices, applies the view and the filter to each row, and gives the matches to a sink. */
+/**
+ * One attempt at a query. It reads the rows that the plan selects, applies the view and the filter to each, and gives the matches to a `Sink`, which builds the
+ * result. It works in short time slices.
+ */
 class Run<Result> implements Search {
   readonly parts: QueryParts;
   readonly query: ViewedQuery;
@@ -104,8 +111,10 @@ class Run<Result> implements Search {
   readonly #reader: DocumentReader;
   readonly #rowFormat: RowFormat;
   /**
-   * The filter that each row must pass. Usually it combines the client's filter and the named view's. If the query reaches into a field that the view shows
-   * (`query.inner`), it is only the client's filter, and sees rows without their hidden fields. The view's filter is then applied separately, to whole rows.
+   * The filter that each row must pass. Usually it combines the client's filter with that of the named view.
+   *
+   * The exception is a query with a path such as `a.b` into a field that the view shows (`query.inner`). That path could also match a hidden field named "a.b".
+   * This is then only the client's filter, and is applied after hidden fields are removed. The view's filter is applied before, to the whole row.
    */
   readonly #filter: Filter;
   /** The texts of the `$search` conditions that every match must pass. */
@@ -119,7 +128,7 @@ class Run<Result> implements Search {
   /** The cost of examining a row, as a number of passes over its bytes. */
   readonly #passes: number;
   #offer: Offer | undefined;
-  /** The walk in progress. It is undefined before the walk begins and after it ends. */
+  /** The iteration over the plan's rows. It is undefined before the iteration begins and after it ends. */
   #walk: Walk | undefined;
   #keyCount: number | undefined;
   #notJson = 0;
@@ -131,21 +140,27 @@ class Run<Result> implements Search {
   #scan: ColumnScan | undefined;
   #hasAskedForColumns = false;
   /**
-   * A quick test that rejects rows that lack a text which the filter requires a field to equal. It is used only without
-   * an index, because most rows that an index finds match anyway.
+   * A quick pre-filter for a query that requires a field to equal a string. It rejects rows whose bytes do not contain that string. It is used only without an
+   * index, because most rows that an index finds match anyway.
    */
   #sieve: Sieve | undefined;
   #lacking: StoredValue | undefined;
-  /** A copy of a value on which the filter would take longer than a slice. */
+  /**
+   * A row that is too large to filter without yielding to the event loop, and that waits for `#considerLarge`. Its value is copied, because the store may
+   * change while the filter pauses.
+   */
   #large:
     | { readonly id: number; readonly key: string; readonly document: Document; readonly copy?: StoredValue }
     | undefined;
   /** The time at which the run began. The run ignores values that had expired by then. */
   #nowMs = 0;
-  /** The partitions' positions when the run began. They are set only if the result reflects the beginning of the run rather than its end. */
+  /**
+   * The partitions' positions when the run began. They are set only for a grouped query, whose result reflects the table at that time. Other results reflect
+   * the table when the run ends.
+   */
   #positions: readonly number[] | undefined;
   #budget!: WorkBudget;
-  /** The bytes of large values that conditions have searched in this slice. */
+  /** How many bytes of large values the filter has searched since the query last yielded to the event loop. */
   #largeBytes = 0;
   #bytes = 0;
 
@@ -204,8 +219,8 @@ class Run<Result> implements Search {
         this.hasLostPlan = offer.isIntact?.() === false;
         if (this.hasLostPlan || this.#hasLostKeys || this.parts.indexes.clearings !== clearings) return undefined;
       }
-      // Check once more that the plan's index still exists. Columns built since the last pause may have evicted the
-      // paging index before it was read, and the result would then lack rows.
+      // Check once more that the plan's index still exists. If it is the temporary `PagingIndex`, the memory budget may have evicted it since the last pause,
+      // to make room for columns. The result would then lack rows.
       this.hasLostPlan = offer.isIntact?.() === false;
       if (this.hasLostPlan) return undefined;
       result = this.#result();
@@ -242,7 +257,8 @@ class Run<Result> implements Search {
     this.#scan = this.parts.columns?.scan(filter.expr, tested, filter.hasSearch ? [] : this.#sink.paths);
     if (!this.hasColumns && this.#textSieve?.beatsNewColumns(this.parts.rows))
       [this.#postponed, this.#scan] = [this.#scan, undefined];
-    // Limit the decoding only if the scan uses columns, which a background build can finish. A count of all rows uses none.
+    // Limit how many rows this query decodes into columns. Beyond the limit it reads rows directly, and a background build completes the columns. There is no
+    // limit for a grouped query, or for a scan that has no columns to build, such as a count of all rows.
     if (this.#scan?.used.length && grouping === undefined) this.#scan.storedRowsLeft = storedRowsMax;
     return this.#scan;
   }
@@ -304,7 +320,10 @@ class Run<Result> implements Search {
     this.#largeBytes = 0;
   }
 
-  /** Works until the slice ends or the run has to wait for a value. Returns whether the run is done. */
+  /**
+   * Examines rows until the current time slice is used up, or until a row needs asynchronous work because its schema is missing or its value is very large.
+   * Returns whether the run is done.
+   */
   #slice(): boolean {
     this.#sieve?.forget();
     if (this.#walk !== undefined && this.#moment.catchUp(false) && this.#walk(this.#visit)) this.#walk = undefined;
@@ -372,16 +391,20 @@ class Run<Result> implements Search {
       this.#applyFilter(id, documentIn(this.#reader, entry), entry, row);
   }
 
-  /** Whether a record fails a required `$search`. The record then need not be decoded for the other conditions and the sink. */
+  /**
+   * Whether a row of a table of records lacks the text of a `$search` that every match must pass. Such a row can be skipped without decoding the rest of it.
+   */
   #isRuledOut(row: ShownRow, entry: EntryCursor): boolean {
-    // Only a table of records may reject a row without decoding it. Other tables must decode each value, because the
-    // result counts the values that are not JSON.
+    // Rule nothing out unless this is a table of records, the only kind whose format has `searchedParts`. Other tables must decode each value, because the
+    // result counts the values that are not JSON. Also leave a row to the full filter if it is too large to search without yielding.
     if (this.parts.format.searchedParts === undefined || entry.bytes * this.#passes > searchBytesPerTurn) return false;
     const isSmall = row.bytes * this.#passes <= searchBytesPerTurn;
     return isSmall && this.#sought.some((sought) => !row.has(sought)) && !row.hasUnread;
   }
 
-  /** Applies the filter, and keeps a match. */
+  /**
+   * Tests one row against the filter, and adds it to the result if it matches. A row that is very large, or whose schema is missing, is set aside for later.
+   */
   #applyFilter(
     id: number,
     whole: Document | NoDocument,
@@ -397,7 +420,8 @@ class Run<Result> implements Search {
       read = view.named!.withoutDotted(whole, inner);
     }
     const searchedBytes = filter.hasSearch && typeof read === 'object' ? row!.bytes : 0;
-    // `$search` also reads parts of a record that the other conditions do not decode. If the schema of such a part is missing, the row has to wait for it.
+    // `$search` may have skipped a part of the row that it could not decode, and that the other conditions do not read. If so, get the stored value to check
+    // whether a schema is missing. In that case the row is set aside until the schema is fetched.
     const unread = row?.hasUnread ? entry.copy() : undefined;
     const document = unread && format.lacksSchema?.(unread.latin1, unread.contentType) ? 'lacking' : read;
     if (document === 'lacking') {

@@ -21,7 +21,10 @@ export interface QueryParts {
   readonly format: Format;
   /** How reads show keys. By default, a key is its bytes. */
   readonly keyFormat?: Pick<TableFormat, 'names' | 'key'>;
-  /** The index of keys, which knows the current spelling of each key. It is absent if every key has only one spelling. */
+  /**
+   * The index of keys. If a key is stored under several spellings, this index knows which of them has the row's current value. It is absent if every key has
+   * only one spelling.
+   */
   readonly keys?: Pick<KeyFinder, 'haveSpellings' | 'isWhole' | 'ready'> | undefined;
   readonly allowance: Allowance;
   /** Returns the next offset to apply in each partition. */
@@ -32,7 +35,7 @@ export interface QueryParts {
 /** A running query, as the planner and its paths see it. */
 export interface Search {
   readonly parts: QueryParts;
-  /** Every match meets all of `query.filter.conditions`. */
+  /** The query, with its view. The items of `query.filter.conditions` are joined by AND, so a plan may use any one of them to narrow down the rows. */
   readonly query: ViewedQuery;
   /** The page so far. Counts and groups have none, because they need every match. */
   readonly best: Best | undefined;
@@ -44,45 +47,61 @@ export interface Search {
   readonly hasColumns: boolean;
   /** Makes the query read field values from columns from now on, and returns the scan that does so. Returns undefined if the query cannot use columns. */
   useColumns(): ColumnScan | undefined;
-  /** Returns an iteration over all rows of the view that works on the values cached in columns. It reads a row itself only if those values are not enough. */
+  /**
+   * Returns an iteration over all rows of the view. The iteration tests the field values that are cached in columns, and reads a stored row only if those
+   * values are not enough.
+   */
   walkCells(scan: ColumnScan): Walk;
-  /** Charges the cost of reading this many bytes to the current slice. Returns false if the walk must pause. */
+  /**
+   * Counts the work of reading this many bytes against the time for which the query may run before it yields to the event loop. Returns false if the query must
+   * pause.
+   */
   goesOn(bytes: number): boolean;
 }
 
 /**
- * A strategy for finding a query's rows, such as an index or a full scan. It returns a plan with its cost (an `Offer`), or undefined if it cannot serve the
- * query. It may also return undefined if its cost would not be below `costToBeat`. For a private view, other clients' rows must affect neither the plan nor
- * which of the view's rows it visits. planner.ts lists all strategies. If an index answers a query without a pause, no other strategy is asked.
+ * A strategy for finding a query's rows, such as an index or a full scan. planner.ts lists all strategies. A strategy returns a plan with its cost (an
+ * `Offer`), or undefined if it cannot serve the query. It may also return undefined if its cost would not be below `costToBeat`.
+ *
+ * If the client may see only some rows, the hidden rows must not affect which plan is chosen, or which visible rows are visited. The response would reveal
+ * both.
+ *
+ * `runAtOnce` bypasses the planner, and tries only the strategy that uses the table's indexes.
  */
 export type AccessPath = (search: Search, costToBeat: number) => Offer | undefined;
 
 export interface Offer {
   /** Estimates the work, in the unit of `costs`. */
   cost(): number;
-  /** Starts the walk. It must visit every match, and may visit any other id too, because the run applies the view and the filter. */
+  /** Starts the plan's iteration over row ids. It must visit every match. It may visit other ids too, because the caller applies the view and the filter. */
   open(): Walk;
-  /** The name of the index, as the result reports it. If it is set, the run expects that most visited ids match. */
+  /**
+   * The name of the index that this plan reads, as the response reports it. If it is set, the query skips the pre-filter `Sieve`, because most rows that an
+   * index finds match anyway.
+   */
   readonly index?: string | undefined;
   /**
-   * Estimates the walk's total number of rows from the number examined so far. An offer has this function if its `cost` covers only the walk's first
-   * rows.
+   * Estimates how many rows this plan will examine in all, given how many it has examined so far. A plan has this function if its `cost` covers only its first
+   * rows. The planner uses the estimate to decide whether to switch to a full scan.
    */
   readonly expectedRows?: ((examined: number) => number) | undefined;
-  /** Returns false once the index that the walk uses has been dropped. The query then begins again with a pass over all rows. */
+  /** Returns false once the index that this plan reads has been dropped. The query then begins again with a full scan. */
   isIntact?(): boolean;
 }
 
-/**
- * The constants with which the planner compares plans. A cost of 1 is reading one row from columns. A plan that may stop early is priced at
- * `triedRows * jump`, and a scan of all rows at no less than `fewRows * jump`.
- */
+/** The constants with which the planner compares plans. A cost of 1 stands for reading one row from columns in a full scan. */
 export const costs = {
   /** The cost of reading a row found by an index or by key order. Such a row may lie anywhere in memory. */
   jump: 16,
-  /** A walk that may end early examines this many rows before the planner checks whether another plan is cheaper. */
+  /**
+   * A plan that stops as soon as the page is full has no known cost in advance. Its estimated cost is based on this number of rows. Once it has examined that
+   * many, the planner begins to check whether a full scan would be cheaper.
+   */
   triedRows: 4_096,
-  /** If the index ranges of a query have at most this many entries, the planner prefers them to a full scan. A small query thus builds no columns. */
+  /**
+   * If the index ranges of a query have at most this many entries, the planner prefers them to a full scan, whose cost is therefore at least `fewRows * jump`.
+   * A small query thus builds no columns.
+   */
   fewRows: 20_000,
 } as const;
 

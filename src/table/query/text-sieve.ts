@@ -21,7 +21,10 @@ export class TextSieve {
   readonly #format: RowFormat;
   readonly #reader: DocumentReader;
   readonly #hasVerbatimKeys: boolean;
-  /** Rows with more bytes than this pass without a search here. The query searches them later, with pauses, so that they do not block the event loop. */
+  /**
+   * This pre-filter treats a row with more bytes than this as a possible match, without searching it. The query searches such a row later, with pauses, so that
+   * it does not block the event loop.
+   */
   readonly #rowBytesMax: number;
 
   /** Creates the sieve for a filter. Returns undefined if the filter requires no text to search for, or if the query goes through a named view. */

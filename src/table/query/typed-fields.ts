@@ -64,8 +64,8 @@ export function timeFieldsOf(
 }
 
 /**
- * Returns the time fields of a named view, judging by its first rows. It runs a query for them, because a sample by key would include other clients'
- * rows.
+ * Returns the fields of a named view that queries compare as points in time, judging by the view's first rows. It gets those rows with a query, because the
+ * usual sampling ignores the view's filter, and would include rows that the client may not see.
  */
 export async function timeFieldsOfView(
   table: Sampled & { query(query: ViewedQuery, consistency: Consistency): Promise<QueryResult> },
@@ -136,7 +136,8 @@ function unfitChecks({ filter, grouping, order }: ViewedQuery, types: FieldTypes
 
 /** Yields a sample of the view's valid documents. The sample is so small that it need not give other requests a turn. */
 function* sampleOf({ store, format, clock, replica }: Sampled, view: View, rowsMax: number): Generator<Document, void> {
-  // A table is ready before its keys are sorted. Only a walk within prefixes needs their order.
+  // Check whether the store can list row ids for the sample. A table may be ready before its keys are sorted. A view of all keys can be sampled even then, but
+  // a view with key prefixes needs the sorted keys.
   const hasIds = store.isOrdered || (store.rows !== undefined && view.hasAllKeys && replica.hasCaughtUp);
   if (!hasIds || view.isEmpty) return;
   const reader = new DocumentReader(format.value);
@@ -150,7 +151,7 @@ function* sampleOf({ store, format, clock, replica }: Sampled, view: View, rowsM
     bytes += entry.bytes;
     const document = reader.of(entry.copy());
     if (typeof document === 'string') continue;
-    // Decoding may make a value much larger.
+    // Apply the sample's byte limits to the decoded size too, because a decoded value may be much larger than the stored one.
     const size = document.end - document.start;
     bytes += Math.max(0, size - entry.bytes);
     if (size <= limits.valueBytes) yield document;

@@ -23,7 +23,10 @@ export class ViewChecks {
     this.#parts = parts;
   }
 
-  /** Compares the view with a sample of the table in the background, unless that was done within the last minute. */
+  /**
+   * Checks a named view for mistakes in the background, such as a field that no sampled row has, and logs a warning for each new one. It does nothing if the
+   * view was checked within the last minute.
+   */
   consider(view: BoundView, relations: Relations): void {
     const { clock, logger } = this.#parts;
     const nowMs = clock.monotonicMs();
@@ -47,7 +50,8 @@ export class ViewChecks {
         const mistake = `${code} ${field}`;
         if (code === 'conditions_joined' || logged.has(mistake)) continue;
         logged.add(mistake);
-        // Replace the second part of the hint's message, because it may quote a claim from the client's token. That is personal data and must not be logged.
+        // Find out whether the view compares this field with a claim from the client's token. If so, the hint's message may quote the claim's value after ",
+        // and". That value is personal data and must not be logged, so general advice replaces that part.
         const isOfClaim = code !== 'field_unknown' && definition.claimed.includes(field);
         const text = isOfClaim ? `${message.split(', and ')[0]}, ${claimAdvice}` : message;
         this.#parts.logger.warn(`view "${definition.name}" may show other rows or fields than you meant. ${text}`);

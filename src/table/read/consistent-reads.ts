@@ -77,8 +77,8 @@ export class ConsistentReads {
   }
 
   /**
-   * Rejects with `position_unknown` if a partition ends before the session's position, because it was recreated or truncated. Concurrent reads
-   * share one question to Kafka.
+   * Rejects with `position_unknown` if a partition ends before the session's position, because the topic was recreated or truncated. Concurrent reads share one
+   * request to Kafka.
    */
   async #checkPositions(
     positions: ReadonlyMap<number, number>,
@@ -88,14 +88,14 @@ export class ConsistentReads {
   ): Promise<void> {
     const { log, replica, clock } = this.#options;
     if (this.#ends === undefined || this.#ends.askedAtMs <= sinceMs) {
-      // If Kafka does not answer, the node may still reach the position in time.
+      // Ignore a failure. The partitions' ends serve only to refuse an impossible session position early. Without them, the read just goes on waiting.
       this.#ends = { askedAtMs: clock.monotonicMs(), answer: log.highWatermarks().catch(() => undefined) };
     }
     const ends = await withDeadline(this.#ends.answer, timeoutMs, clock);
     if (ends === undefined) return;
     const lost = [...positions].filter(([partition, seen]) => seen > (ends[partition] ?? 0));
-    // Do not fail the session if this node has itself read beyond the partition's end. The node has then not yet
-    // noticed that the topic was recreated or truncated.
+    // A client's position beyond the end of a partition counts as lost only if this node's own position is within that end. Otherwise the node itself has yet
+    // to notice that the topic was recreated or truncated.
     const isLost = ([partition]: Target): boolean => (ends[partition] ?? 0) >= replica.position(partition);
     const latePartitions = new Set(late.map(([partition]) => partition));
     const first = lost.find((each) => isLost(each) && latePartitions.has(each[0]));

@@ -14,7 +14,7 @@ export interface HoldersOptions extends Pick<ReplicaParts, 'replica' | 'homes' |
   readonly peers: Pick<Peers, 'timeoutMs' | 'holders' | 'recheck'>;
 }
 
-/** The parts that reads use. `holders` is undefined on a node that keeps the whole table. */
+/** The components of a table that its reads depend on. `holders` is undefined on a node that keeps the whole table. */
 export type HolderParts = ReplicaParts & { readonly holders?: Holders | undefined };
 
 /** One node's answer for some partitions, or the error that says why no node has answered for them. */
@@ -25,14 +25,17 @@ interface Share<T> {
   readonly holder?: Holder;
 }
 
-/** Sends a question to one holder. `what` has the specific members, such as keys or a range. The topic, partitions and consistency are filled in. */
+/**
+ * Sends a request to one holder. `what` has the members that are specific to the request, such as keys or a range. The function adds the topic, the partitions
+ * and the consistency.
+ */
 export type Send = (what: Partial<SentQuestion>) => Promise<HolderAnswer | BitacoraError | undefined>;
 type AskHolder<T> = (holder: Holder, partitions: readonly number[]) => Asking<T>;
 
-/** A request to one node that has not been answered yet. */
+/** A request that was sent to a holder and has not been answered yet. */
 interface Asking<T> {
   readonly answer: Promise<T | BitacoraError | undefined>;
-  /** Resolves to true if the node is still working on the question, so that no other node needs to be asked. */
+  /** Resolves to true if the holder is alive and still working on this request, so that no other holder needs to be asked. */
   isAtWork(): Promise<boolean>;
 }
 
@@ -46,13 +49,16 @@ interface HeldCopies {
   readonly partitions: number;
 }
 
-/** The limits on the keys in one question to another node. Most questions have one key. */
+/** The limits on the number and total size of the keys in one request to another node. Most requests have one key. */
 const [questionKeysMax, questionBytesMax] = [1_000, 512 * 1024];
 const retryEveryMs = 50;
 /** While another node is slow to answer a query, this node sends it an empty request to see whether it is alive. That request gets at least this long. */
 const probeTimeoutMsMin = 1_000;
 
-/** Finds nodes that together keep some partitions, and asks them. */
+/**
+ * Reads from a table that SHARD spreads over several nodes. It chooses a holder for each partition that a read needs, sends the holders the request, and
+ * collects their answers.
+ */
 export class Holders {
   /** The holder that stands for this node itself. */
   self: Holder | undefined;
@@ -120,7 +126,7 @@ export class Holders {
   async reaches(partition: number, position: number, timeoutMs: number): Promise<boolean> {
     const consistency = { level: 'session', positions: new Map([[partition, position]]) } as const;
     const { topic } = this.#options.replica;
-    // Errors are ignored, because the write that the caller waits for has already succeeded.
+    // The empty request only waits until a holder has applied a write that Kafka has already acknowledged. An error must not fail that write, so it is ignored.
     const shares = await this.ask([partition], { consistency, timeoutMs }, (send) => send({})).catch(() => []);
     if (shares.length === 0 || shares[0]!.answer instanceof BitacoraError) return false;
     if (this.#writtenTo !== topic) this.#written = new Map();
@@ -262,7 +268,10 @@ export class Holders {
     return positions.size === 0 ? { level: 'local' } : { level: 'session', positions };
   }
 
-  /** Divides the partitions among their holders and asks each. If a holder is late, another is asked too, and the first final answer counts. */
+  /**
+   * Divides the partitions among their holders and asks each holder. If a holder fails or is late, other holders of its partitions are asked. The first success
+   * counts, or the first error that another node would not avoid (see `isFinal`).
+   */
   async #spread<T>(
     partitions: readonly number[],
     ask: AskHolder<T>,

@@ -24,7 +24,7 @@ export type LookupOutcome =
   | { readonly kind: 'log' }
   /** A peer reported that the key had this value at `position` of the value's partition. */
   | { readonly kind: 'found'; readonly position: number; readonly value: StoredValue }
-  /** A peer or this node itself found no value at `position` of the key's home. */
+  /** The key has no value, according to a peer or to this node itself, which had read the key's home partition up to `position`. */
   | { readonly kind: 'absent'; readonly position: number; readonly source: 'peer' | 'log' }
   /**
    * No peer gave a usable answer in time, so this node cannot tell whether the key exists. `shown` is true if a peer did report a value, but from beyond the
@@ -34,19 +34,25 @@ export type LookupOutcome =
 
 /** Counts the answers of peers that were not used, by reason. */
 class DroppedAnswers {
-  /** The peer is behind this node. */
+  /** The number of answers that were dropped because the peer had read less of the topic than this node. */
   stale = 0;
-  /** The answer names a position that the partition does not have. */
+  /** The number of peers' answers that were dropped because they named a position beyond the end of the partition, as Kafka reported it. */
   forged = 0;
-  /** The answer is from beyond the last known end of the partition, and Kafka did not confirm it. */
+  /**
+   * The number of peers' answers that were dropped because they named a position beyond the partition's last known end, and Kafka did not confirm in time that
+   * the partition is that long.
+   */
   unverified = 0;
-  /** The peer's value is outdated: this node has read past its offset without seeing it, so compaction has removed it in favor of a later record. */
+  /**
+   * The number of peers' values that were dropped as outdated. This node had read past the value's offset without seeing it, so compaction had replaced it by a
+   * later record.
+   */
   contradicted = 0;
-  /** The peer answered "not found" while it was still reading the topic. */
+  /** The number of "not found" answers that were dropped because the peer had not caught up yet. */
   unread = 0;
 }
 
-/** An answer whose position lies beyond the last end of the partition that this node knows. */
+/** A peer's answer that is not accepted yet, because the peer claims to have read beyond the last end of the partition that this node knows. */
 interface Ahead {
   readonly answer: PeerAnswer;
   /** The state of the request to Kafka for the partition's end: not sent yet, under way, or failed. */
@@ -60,21 +66,23 @@ interface Ahead {
 type State = Omit<PeerAnswer, 'caughtUp'>;
 
 /**
- * Decides one look-up of a key that is not in memory. Answers of peers, records from Kafka and the deadline may come in any
- * order. This is a pure state machine: the caller reports each event, with what this node knows at that moment, and then checks
- * `outcome`, which never changes once it is set. The rules are those of ADR 5:
+ * Decides the outcome of asking peers for one key that is not in this node's memory. Peers' answers, records from Kafka and the deadline may come in any order.
+ * This is a pure state machine: the caller reports each event, with what this node knows at that moment, and then checks `outcome`, which never changes once it
+ * is set.
  *
- * - Kafka wins over every peer.
- * - A value is judged in its own partition. "Not found" is judged in the key's home, and in every partition that this node has yet to read.
- * - An answer is ranked by the position at which it gives the key's state. An answer from below this node's position is
- *   dropped, because this node's memory is newer. Among the rest, the highest position wins, for "not found" as for a value.
- *   Between values of different partitions the timestamp decides, as in the store.
- * - An answer at the known ends of all partitions ends the wait. An answer from beyond a known end is trusted only after Kafka
- *   has confirmed that end, because a peer that still holds a deleted topic of the same name is far ahead. While a value is
- *   unconfirmed, no "not found" from below its record can be the outcome.
- * - A node that has read a part of a compacted topic does not have the state at its position: a record that it should have found
- *   may have been compacted away because of a later one that it has yet to read. So its "not found" says nothing, and its value is the
- *   state right behind the value's record. For the same reason a value is dropped if this node has read past its record.
+ * Each answer is a value or "not found", and says how far the peer had read each partition. The rules are those of ADR 5:
+ *
+ * - If this node reads a record of the key from Kafka, that record wins over all answers.
+ * - Answers are compared by how far the peer had read one partition: the value's partition, or for "not found" the key's home. The furthest answer wins.
+ * Between values in different partitions, the timestamp decides, as in the store.
+ * - An answer is dropped if this node has read further in that partition. "Not found" is also dropped if this node has read further in any partition in which
+ * it has not caught up.
+ * - The wait ends early if the best answer covers all partitions up to their known ends.
+ * - If a peer claims to have read beyond a known end, Kafka must confirm that the partition is that long, because the peer may still hold a deleted topic of
+ * the same name. While such a value is unconfirmed, no "not found" from a node that had not read the value's offset can be the outcome.
+ * - A peer that has not caught up may have missed a record that compaction replaced by a later one. So its "not found" is ignored, and its value counts as if
+ * the peer had stopped reading just after the value's record.
+ * - A value is dropped if this node has read past its offset without seeing it, because compaction must have replaced it.
  */
 export class LookupRace {
   outcome: LookupOutcome | undefined;
@@ -96,9 +104,10 @@ export class LookupRace {
   }
 
   /**
-   * The partition whose end the caller should now request from Kafka, to verify an answer from beyond the known end. It
-   * is undefined if there is none, or if a request is under way. The caller calls `endAsked`, and later `endIs` or
-   * `endUnknown`. Kafka's reply can refute only the answers that came before the request was sent.
+   * The partition whose end the caller should now request from Kafka. A peer claims to have read this partition beyond the end that this node knows, and
+   * Kafka's reply shows whether that can be true. It is undefined if no such claim is waiting, or if a request is under way.
+   *
+   * The caller calls `endAsked` when it sends the request, and later `endIs` or `endUnknown`.
    */
   get wantedEnd(): number | undefined {
     if (this.outcome !== undefined || this.#asked !== undefined) return undefined;
@@ -120,14 +129,18 @@ export class LookupRace {
     if (this.outcome === undefined && this.#pending.delete(peer)) this.#decide(here, false);
   }
 
-  /** Notes that the caller is asking Kafka for the end of the partition `wantedEnd`. */
+  /**
+   * Call this when asking Kafka for the end of the partition that the getter `wantedEnd` names. It marks the peers' answers that Kafka's reply will check.
+   * Answers that come later need a new request, because the partition may grow meanwhile.
+   */
   endAsked(): void {
     this.#asked = this.wantedEnd;
     for (const waiting of this.#ahead) if (this.#partitionOf(waiting.answer) === this.#asked) waiting.inquiry = 'open';
   }
 
   /**
-   * Takes the partition's end as Kafka has reported it. Peers' answers that came before the request and lie beyond this end cannot be true, and are dropped.
+   * Call this when Kafka has reported the end of the partition that was asked for. Peers' answers with a position up to `end` are then accepted. An answer with
+   * a higher position is dropped as false if it arrived before Kafka was asked.
    */
   endIs(end: number, here: LocalView): void {
     const partition = this.#asked!;
@@ -174,8 +187,9 @@ export class LookupRace {
   }
 
   /**
-   * Accepts the waiting answers that now lie within the known ends of the topic, by moving them from `#ahead` to
-   * `#states`. Drops from both lists the answers that are older than this node's memory.
+   * Sorts out the peers' answers. An answer waits in `#ahead` while the peer's position is beyond the partition's end as this node knows it. This method moves
+   * an answer to `#states`, the accepted answers, once the known end has reached that position. It drops from both lists the answers that are older than this
+   * node's memory.
    */
   #admit(here: LocalView): void {
     this.#ahead = this.#ahead.filter(({ answer }) => {
@@ -242,7 +256,8 @@ export class LookupRace {
     const partition = this.#partitionOf(a.value === undefined ? b : a);
     const [inA, inB] = [positionIn(a, partition), positionIn(b, partition)];
     if (inA !== inB) return inA > inB;
-    // At the same position, a value beats "not found", because the value proves that its record exists.
+    // Both peers have read equally far. A value then beats "not found", because a peer can miss a record but cannot invent one. Of two values, the later record
+    // wins.
     return (a.value?.offset ?? -1) > (b.value?.offset ?? -1);
   }
 }

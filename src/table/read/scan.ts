@@ -26,7 +26,7 @@ export function checkLimit(limit: number): void {
 
 export type ScanOptions = Pick<ReplicaParts, 'store' | 'replica' | 'readTimeoutMs' | 'clock'>;
 
-/** Reads the keys of all partitions in byte order, from this node's memory. Every method throws a `BitacoraError`. */
+/** Reads the keys of all partitions in byte order, from this node's memory. Any method may throw a `BitacoraError`. */
 export class Scan {
   protected readonly options: ScanOptions;
 

@@ -33,8 +33,8 @@ const skipFactor = 2;
 const searchStepsMax = 24;
 
 /**
- * Decides the first offset that a table of records keeps in each partition, and tracks the time since which the table is complete. To the follower, the
- * records before that offset look as if Kafka's retention had deleted them. See docs/adr/0033-tables-of-records.md.
+ * Decides the first offset that a table of records keeps in each partition, and tracks the time since which the table is complete. To the node's reader of the
+ * topic, the records before that offset look as if Kafka's retention had deleted them. See docs/adr/0033-tables-of-records.md.
  */
 export class RecordWindow {
   readonly #options: RecordWindowOptions;
@@ -72,7 +72,10 @@ export class RecordWindow {
     return this.#aged !== undefined && this.#completeMs <= Math.max(0, this.#aged.atMs - this.#options.sinceMs!);
   }
 
-  /** Whether the table wants to skip old records. The follower should then ask Kafka for the partitions' ends, which makes `narrow` do the skip. */
+  /**
+   * Whether the node should jump over old records that would not fit into memory anyway. If so, the caller should make the node ask Kafka for the partitions'
+   * ends. Each such reply passes through the method `narrow`, which then raises the offsets at which the partitions begin.
+   */
   get wantsToSkip(): boolean {
     return this.#fitting !== undefined;
   }
@@ -150,8 +153,11 @@ export class RecordWindow {
   }
 
   /**
-   * Raises `#floors`, so that each partition begins at its first record since `time`. One record with a future timestamp can make that time far too late, so
-   * each partition keeps at least its share of `keptOffsets`. Returns false if memory was cleared meanwhile.
+   * Raises the first offset that the table keeps in each partition (`#floors`) to the partition's first record since `time`. Returns false if memory was
+   * cleared meanwhile.
+   *
+   * At least `keptOffsets` offsets stay, divided among the partitions by their lengths. This limit is needed when `time` was found by a search for the newest
+   * records, because one record with a future timestamp can mislead that search into a time that is far too late.
    */
   async #raiseFloors(ends: readonly PartitionEnds[], time: () => Promise<number>, keptOffsets = 0): Promise<boolean> {
     const stretches = this.#stretches;

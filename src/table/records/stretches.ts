@@ -13,13 +13,16 @@ export interface Stretch {
 /** The approximate overhead of a row in the store, besides its key, value and headers. */
 const rowBytes = headBytes + 64;
 
-/** Tracks the approximate size and age of the records in memory, in groups of consecutive records. */
+/** Tracks the approximate size and age of the records in memory, by stretch. A stretch is a run of consecutive records of one partition. */
 export class Stretches {
-  /** For each partition, its groups of consecutive records, oldest first. */
+  /** For each partition, its stretches (runs of consecutive records), oldest first. */
   readonly #all: Stretch[][] = [];
   bytes = 0;
 
-  /** Accounts for newly applied records. They extend the last group of their partition; a new group begins whenever the last one has reached `bytesMax`. */
+  /**
+   * Accounts for newly applied records. They extend the last stretch (run of consecutive records) of their partition. A new stretch begins whenever the last
+   * one has reached `bytesMax`.
+   */
   add(records: RecordSlices, bytesMax: number): void {
     const { partition, count, offsets, timestampsMs, keyLengths, valueLengths, headers } = records;
     this.#all[partition] ??= [];
@@ -41,8 +44,10 @@ export class Stretches {
   }
 
   /**
-   * Removes and returns the oldest group of records of any partition, or undefined if none is left. A group's age is that of its newest record. If the next
-   * group has an older record, that time counts instead, so that one record with a future timestamp cannot keep all later records in memory.
+   * Removes and returns the oldest stretch (run of consecutive records) among all partitions, or undefined if none is left.
+   *
+   * A stretch is dated by its newest record, but no later than the oldest record of the partition's next stretch. Otherwise one record with a future timestamp
+   * would keep all later records of its partition in memory.
    */
   takeOldest(): { readonly partition: number; readonly stretch: Stretch } | undefined {
     let [partition, earliestMs] = [-1, Number.POSITIVE_INFINITY];

@@ -14,7 +14,7 @@ interface DropperParts extends Pick<Basics, 'store' | 'logger'> {
   readonly waits: OffsetWaits;
   readonly counters: ApplyCounters;
   lineage(): Lineage | undefined;
-  /** Makes the follower ask Kafka for the ends of the partitions. */
+  /** Makes the node's reader of the topic ask Kafka for the ends of the partitions now. */
   look(): void;
   /** Whether the table has stopped or failed. */
   hasEnded(): boolean;

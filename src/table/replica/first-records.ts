@@ -1,16 +1,19 @@
 import type { RecordView } from '../../store/store.ts';
 
-/** Maps each key of an owner's batch to the offset of its first record since the watch began, or to infinity if it has had none. */
+/**
+ * The keys that an owner checks for writes by other producers while it commits a batch of operations. Each key maps to the offset of the first record of it
+ * that the node has applied since the operations ran, or to infinity if there is none yet.
+ */
 export type KeyWatch = Map<string, number>;
 
 /**
- * Records the first offset at which each watched key is written. The owner of a partition uses it to detect that another producer wrote a key after an
+ * Notes the first offset at which each of some chosen keys is written. The owner of a partition uses it to detect that another producer wrote a key after an
  * operation ran, but before the operation's batch was appended.
  */
 export class FirstRecords {
   readonly #byPartition = new Map<number, KeyWatch>();
 
-  /** Sets the partition's watch, in place of any earlier one. Pass undefined to end the watch. */
+  /** Starts to note the records of these keys in the partition, in place of any earlier set of keys. Pass undefined to stop. */
   watch(partition: number, watch: KeyWatch | undefined): void {
     if (watch === undefined) this.#byPartition.delete(partition);
     else this.#byPartition.set(partition, watch);

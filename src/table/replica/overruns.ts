@@ -7,8 +7,8 @@ import { type Version, versionOf } from '../protocol/operation.ts';
 export interface Overrun extends Version {
   readonly key: Buffer;
   /**
-   * The offset of the owner's record that overwrote this one. If the tombstone was written under another spelling of
-   * the key, no record of this key overwrote it, and `by` equals `offset`.
+   * The offset of the record that overwrote the overrun by mistake: an expiry's tombstone, or the value that a restore wrote right after its tombstone. If the
+   * tombstone has another spelling of the key, it only hides the overrun, and `by` is the overrun's own offset.
    */
   readonly by: number;
 }
@@ -61,8 +61,8 @@ export class Overruns {
   }
 
   /**
-   * Whether the overrun still needs a restore: it is still listed, and the key has had no record in the partition after the offset `by`. Returns false if the
-   * key has no record in the partition at all.
+   * Whether the overrun still needs a restore. It does if this object has not forgotten it, and the key has had no record in that partition since the one that
+   * overwrote it (at offset `overrun.by`). Returns false if the key has no record in the partition at all.
    */
   isOpen(overrun: Overrun): boolean {
     const last = this.#copyIn(overrun.partition, overrun.key);
@@ -91,7 +91,7 @@ export class Overruns {
     return records.length === 0 ? undefined : JSON.stringify({ version: 1, records });
   }
 
-  /** Takes the overruns of a snapshot. Throws if the text is of another version. */
+  /** Replaces the list of overruns by the one that `toText` has saved in a snapshot. Throws if the text has an unknown format version. */
   resumed(text: string | undefined): void {
     this.clear();
     if (text === undefined) return;

@@ -42,7 +42,10 @@ export interface ReplicaOptions
   /** Without these options, every start reads the whole topic. */
   readonly snapshots?: SnapshotOptions | undefined;
   readonly homes: Homes;
-  /** Whether to accept a topic from which Kafka deletes old records by age or size. By default, such a topic is refused. */
+  /**
+   * The rule for a topic from which Kafka deletes old records by age or size. Its `isAllowed` says whether the node serves such a topic. Without a rule, the
+   * node refuses it.
+   */
   readonly retention?: RetentionRule | undefined;
   /** If true, the node waits for a topic that is missing or unusable. Otherwise such a topic is a fatal error at the start. */
   readonly waitsForTopic?: boolean;
@@ -75,7 +78,10 @@ export type ReplicaParts = Basics & { readonly replica: Replica; readonly homes:
 /** The maintenance tasks that a table of keys and a table of records do differently. */
 interface Upkeep extends Pick<FollowerOptions, 'narrow'>, Pick<TopicMemory, 'prepare'> {
   apply(context: ApplyContext, records: RecordSlices, nowMs: number): void;
-  /** Takes one step of the periodic sweep. Returns true at the end of a pass. */
+  /**
+   * Takes one step of the periodic clean-up, and returns true when a pass over the table is complete. A table of keys removes expired values and old
+   * tombstones. A table of records only checks its memory limit.
+   */
   sweep(lineage: Lineage | undefined): boolean;
   /** This is absent if other threads cannot read the table. */
   readonly share?: Share | undefined;
@@ -164,7 +170,8 @@ export class Replica implements Service {
       resume: (opening, signal) => this.#resume(opening, signal),
       resumeEarly: async (signal) => {
         const early = await this.#snapshots?.resumeEarly(signal);
-        // Sort the keys only in the next turn of the event loop. By then, the follower (the topic's reader) has taken over the snapshot's positions.
+        // Begin to sort the keys only in the next turn of the event loop, when the topic's reader has adopted the snapshot's positions. A sort that began
+        // earlier would mistake the new positions for a rebuild, and stop.
         if (early !== undefined) this.sorting = yieldToEventLoop().then(() => this.#orderKeys());
         return early;
       },
@@ -423,7 +430,8 @@ export class Replica implements Service {
     if (resumed === undefined) return undefined;
     const starts = opening.ends.map(({ earliest }) => earliest);
     const hasMoved = resumed.logStarts.some((start, partition) => start < starts[partition]!);
-    // Wake the watchers after the drop. There can be some already, if the node has served the snapshot while Kafka was unreachable.
+    // Drop the records that Kafka has deleted since the snapshot, and then wake all watchers, because no record will tell them of these deletions. Watchers may
+    // be waiting already if the node has served the snapshot while Kafka was unreachable.
     if (hasMoved && (await this.dropper.drop(starts))) this.changes.endRemovals();
     return resumed;
   }
@@ -442,7 +450,10 @@ export class Replica implements Service {
     }
   }
 
-  /** Sweeps a part of the store every two seconds. */
+  /**
+   * Cleans up until the table stops. Every two seconds, it begins the restores of overruns that are due, and checks the next part of the store for expired
+   * values and old tombstones.
+   */
   async #sweep(): Promise<void> {
     try {
       while (!this.#hasEnded) {
@@ -462,7 +473,7 @@ export class Replica implements Service {
     const { lineage, refusal } = this.#follower;
     // While the topic is unusable or has lost records, memory may be wrong and must not be saved.
     if (!lineage?.hasCaughtUp || lineage.loss !== undefined || refusal !== undefined) return undefined;
-    // Memory must not be saved if the node may have missed tombstones. The follower notices that too, but only at its next check.
+    // Memory must not be saved if the node may have missed tombstones. The topic's reader also detects that, but only at its next periodic check.
     return lineage.cutOff(lineage.positions) === undefined ? lineage : undefined;
   }
 

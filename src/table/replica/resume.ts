@@ -5,7 +5,7 @@ import { entryLayoutVersion } from '../../store/entry-layout.ts';
 import type { SnapshotHeader, SnapshotSummary } from '../../store/snapshot/snapshot-format.ts';
 import { tombstonesLast } from '../protocol/records.ts';
 
-/** The coverage text of a node without SHARD, which keeps all partitions. */
+/** A snapshot's header has a text, `coverage`, that names the partitions that its node keeps. This is the text for a node without SHARD, which keeps all. */
 const whole = 'no SHARD';
 
 export interface NodeNow {
@@ -83,7 +83,10 @@ export async function unrecognized(header: SnapshotHeader, log: Log): Promise<Re
   return { code: 'no_topic_id', reason };
 }
 
-/** Returns the coverage text to store in a snapshot. It names the partitions that the node keeps, followed by the `TableKind.settings`. */
+/**
+ * Returns the text `coverage` for a snapshot's header. It names the partitions that the node keeps, followed by the table's settings that decide what memory
+ * holds.
+ */
 export function snapshotCoverage(coverage: string | undefined, settings: readonly string[]): string | undefined {
   return settings.length === 0 ? coverage : [coverage ?? whole, ...settings].join(' and ');
 }
@@ -104,7 +107,10 @@ export function otherCoverage({ coverage: then = whole }: SnapshotHeader, now = 
   return { code: 'other_settings', reason: `the snapshot is of a node with ${then}, and this one has ${now}` };
 }
 
-/** Whether the snapshot was written with the same settings, ignoring the versions of the rules by which rows are made. */
+/**
+ * Whether the snapshot was written with the same partitions and table settings as `now` names. The settings text may have markers such as ` (paths 3)`, which
+ * change when a release decodes rows differently. They are ignored here, because the user has not set them.
+ */
 export function hasSameSettings({ coverage: then = whole }: SnapshotHeader, now = whole): boolean {
   const ruleVersions = / \((?:paths|columns) \d+\)/g;
   return then.replace(ruleVersions, '') === now.replace(ruleVersions, '');

@@ -274,10 +274,11 @@ export class SnapshotKeeper {
     const saved = this.#saved;
     if (saved === undefined || saved.topicId !== topicId || file.hasNewOrders) return true;
     if (positions.some((position, partition) => position !== saved.positions[partition])) return true;
-    // Values that Kafka has deleted must leave the disk too.
+    // A new snapshot is due if Kafka's retention has deleted records, so that their values do not stay on this node's disk.
     if (logStarts.some((start, partition) => start !== saved.logStarts[partition])) return true;
     const ageMs = clock.nowMs() - saved.caughtUpAtMs;
-    // A negative age means that the clock was set back.
+    // A new snapshot is due if the saved one is getting too old to resume from, and a new one would be more recent. It is also due if the clock was set back,
+    // because a node refuses a snapshot from the future.
     return ageMs < 0 || (caughtUpAtMs > saved.caughtUpAtMs && ageMs > deleteRetentionMs * refreshPart);
   }
 
@@ -314,7 +315,8 @@ export class SnapshotKeeper {
     });
     try {
       const { bytes, keys } = await file.write({ ...about, createdAtMs: clock.nowMs() }, reach, signal);
-      // If the abort came just after the file was complete, do not record the snapshot as saved, because the file may be about to be removed.
+      // The abort may have come just after the file was complete. Do not count the file as saved then: a rebuild aborts the write, and later deletes the file
+      // or moves it aside.
       if (signal.aborted) return;
       const durationMs = clock.monotonicMs() - startedMs;
       this.#saved = saved;

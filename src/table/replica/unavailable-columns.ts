@@ -4,7 +4,7 @@ import type { Query } from '../../formats/query/query.ts';
 import type { Logger } from '../../runtime/logger.ts';
 import { withCommas } from '../../runtime/with-commas.ts';
 
-/** Limits the number of columns that are counted. The counts go into the header of each snapshot, which has to stay small. */
+/** The most columns for which missing Debezium values are counted. The counts go into the header of each snapshot, which has to stay small. */
 const columnsMax = 32;
 const nameLengthMax = 128;
 
@@ -13,7 +13,7 @@ export class UnavailableColumns {
   #counts = new Map<string, number>();
   readonly #logged = new Set<string>();
 
-  /** Returns the count of each column, or undefined if no record had a placeholder. */
+  /** For each column, the number of records in which Debezium sent its placeholder for an unavailable value. It is undefined if there was no such record. */
   get counts(): Readonly<Record<string, number>> | undefined {
     return this.#counts.size === 0 ? undefined : Object.fromEntries(this.#counts);
   }
@@ -31,7 +31,7 @@ export class UnavailableColumns {
     }
   }
 
-  /** Logs each column once. */
+  /** Logs a warning for each column for which Debezium has left out values, but only once per column. */
   log(logger: Logger, topic: string): void {
     for (const name of this.#counts.keys()) {
       if (this.#logged.has(name)) continue;
@@ -40,7 +40,10 @@ export class UnavailableColumns {
     }
   }
 
-  /** Returns a hint for each column that had placeholders and by which the query filters, sorts or groups. */
+  /**
+   * Returns a hint for each column that the query filters, sorts or groups by, if Debezium has ever sent its placeholder for an unavailable value in that
+   * column.
+   */
   hints({ filter, grouping, order }: Query): { code: 'value_unavailable'; field: string; message: string }[] {
     if (this.#counts.size === 0) return [];
     const paths = [

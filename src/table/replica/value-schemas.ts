@@ -18,7 +18,10 @@ function framingBytes(buffer: Buffer, start: number, length: number): number {
 export interface SchemaWait {
   readonly clock: Clock;
   readonly signal: AbortSignal;
-  /** Called with true each time that the registry has not returned a schema, and with false when the wait is over. */
+  /**
+   * Reports that reading the topic is paused for a schema. It is called with true after each failed attempt to fetch the schema from the registry, and with
+   * false when reading can go on.
+   */
   readonly onWait?: (isWaiting: boolean) => void;
 }
 
@@ -43,7 +46,8 @@ export function awaitValueSchemas(
     const framing = buffer.toString('latin1', start, start + framingBytes(buffer, start, valueLengths[i]!));
     lacking.set(`${contentType} ${framing}`, [framing, contentType]);
   }
-  // For values without a schema id, the format `registry` needs the subject's latest schema. An empty prefix stands for that schema here.
+  // `lacking` lists the needed schemas by the leading bytes of a value that hold the schema id. A value without an id needs the subject's latest schema if the
+  // format is `registry`. An empty string stands for that schema.
   if (hasUnframed) lacking.set('', ['', undefined]);
   const missing = () => [...lacking.values()].filter((each) => format.lacksSchema?.(...each));
   if (missing().length === 0) return undefined;

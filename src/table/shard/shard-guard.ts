@@ -10,7 +10,7 @@ import type { ReplicaParts } from '../replica/replica.ts';
 
 export interface ShardGuardParts extends Pick<ReplicaParts, 'replica' | 'clock' | 'readTimeoutMs'> {
   readonly holders: Holders;
-  /** A table whose keys are only bytes has no finder. */
+  /** Finds the stored spellings of a key. It is undefined if the table's format does not decode keys, so that keys are compared as bytes. */
   readonly finder: KeyFinder | undefined;
 }
 
@@ -25,8 +25,9 @@ const copyBytes = 250;
 const hidingMax = 100_000;
 const askAgainMs = 60_000;
 /**
- * If other nodes have not answered for this long, tombstones and expired values are dropped without their confirmation.
- * This applies only if each key has one spelling and can only be in its home.
+ * Before this node drops a tombstone or an expired value from memory, it asks other nodes whether that would bring back an older value in their partitions. If
+ * they have not answered for this long, it drops such records anyway. It does so only if each key has one spelling and can only be in its home, because no
+ * older value is expected elsewhere then.
  */
 const unansweredMsMax = 3_600_000;
 
@@ -34,8 +35,8 @@ const unansweredMsMax = 3_600_000;
 export class ShardGuard implements DropGuard {
   readonly #parts: ShardGuardParts;
   /**
-   * The versions of all tombstones and expired values that this guard is handling: waiting for a check with other
-   * nodes, being checked, or cleared for dropping.
+   * The versions of the tombstones and expired values that the store has asked to drop and has not dropped yet. Each stays here while other nodes are asked
+   * whether it hides one of their values, and if it hides none, until the store takes it.
    */
   #offered = new Set<string>();
   #offeredBytes = 0;
@@ -133,7 +134,8 @@ export class ShardGuard implements DropGuard {
     const partitions = holders.all.filter((partition) => !holders.holds(partition));
     if (partitions.length === 0) return copies.map(() => false);
     const keys = copies.map(({ key }) => key);
-    // The read is linearizable, because a node that is behind may not have read the hidden value yet.
+    // Fetch the keys' copies from the other partitions by a linearizable read. A holder that lags could miss an older value, which would come back once this
+    // node drops the tombstone that hides it.
     const held = await holders.copies(keys, { partitions, consistency: { level: 'linearizable' } });
     if (held.partitions > count || held.copies.some((each) => each instanceof BitacoraError)) return undefined;
     const positions = new Map([...held.places].map(([partition, { position }]) => [partition, position]));

@@ -8,7 +8,10 @@ import type { KeyFinder } from '../keys/key-finder.ts';
 import type { Lookup } from '../keys/row.ts';
 import type { Holders } from '../read/holders.ts';
 
-/** One request to another node asks for at most this many key texts and this many keys in bytes, so that all their spellings fit into the answer. */
+/**
+ * A key is looked up at another node either by its text or by its stored bytes. One request has at most this many keys of each kind, so that all their
+ * spellings fit into the answer.
+ */
 const askedMax = 100;
 
 /**
@@ -24,10 +27,11 @@ export async function gatherKeys(
 ): Promise<Lookup> {
   const partitions = holders.all;
   const { values } = finder;
-  // Send a plain-text key both as text and as bytes. This node may have seen no schema and so cannot decode it, while another node can.
+  // Choose the keys to look up by their text. If the caller gave only stored bytes, use those keys that are plain text. Another node may have the same key
+  // encoded with a schema that this node has not seen, and can find it by the text.
   const texts = values.takesText && given.length === 0 ? keys.filter((key) => !values.mayHaveValue(key)) : given;
-  // Also look up the given keys and texts exactly as they are. A node of release 0.1.0 returns no spellings, and with
-  // the format `auto` a text may itself be a stored key.
+  // Besides the spellings that other nodes report, try each of the caller's keys unchanged, whether it was given as bytes or as text. A node of release 0.1.0
+  // reports no spellings, and with the format `auto` a key's text may itself be a stored key.
   const candidates = new Map([...keys, ...texts].map((key) => [key.toString('latin1'), key]));
   const named: Buffer[] = [];
   const needsAllKeys = consistency.level !== 'local' && consistency.deadline !== undefined;
@@ -42,15 +46,15 @@ export async function gatherKeys(
     const text = (await finder.valueOf(key)) === undefined ? key : Buffer.from(values.textOf(key));
     candidates.set(text.toString('latin1'), text);
   }
-  // A text may be empty or longer than `keyBytesMax`, but no stored key is.
+  // Some candidates were made from a key's text, and may be empty or too long. Skip them, because no stored key is like that.
   const asked = [...candidates.values()].filter(({ length }) => length > 0 && length <= keyBytesMax);
   const { copies } = await holders.copies(asked, { partitions, consistency });
   const stored = copies.flatMap((each, i): Spelled[] => {
     const bestFirst = orThrow(each).toSorted((a, b) => (beats(a, b) ? -1 : 1));
     return bestFirst.length === 0 ? [] : [spelledOf(asked[i]!, bestFirst)];
   });
-  // If this node knows no key schema yet, learn it from all keys that the other nodes returned, not only from `stored`.
-  // A node may have returned an example key that no longer has a record.
+  // `placesOf` decodes keys, and this node learns their schema that way. If it knows no key schema yet, decode all keys that other nodes reported, even those
+  // without a record. A node may have added an unrelated key just to show how keys are encoded.
   if (values.takesText && !values.hasAny) await finder.placesOf(named);
   await finder.placesOf(stored.map(({ key }) => key));
   const byKey = new Map(stored.map((each) => [each.key.toString('latin1'), each]));
@@ -58,8 +62,8 @@ export async function gatherKeys(
   let version: number | undefined;
   return {
     spellings(value) {
-      // Regroup the spellings if the sort order of keys has changed since the last call. It changes when this node sees
-      // a key whose fields are in another order.
+      // `byPlace` groups the spellings of a row under the key's sort text, a string that all its spellings share. Build it again if sort texts have changed, as
+      // they do when this node meets a key with a new order of fields.
       if (version !== finder.placesVersion) {
         version = finder.placesVersion;
         byPlace.clear();

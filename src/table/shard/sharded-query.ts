@@ -64,7 +64,8 @@ export class ShardedQuery {
   }
 
   /**
-   * Returns one page of matches. A candidate may turn out to have a newer record at another node, so further candidates are requested until the page is full.
+   * Returns one page of matches. Each node reports candidates: the keys that match in its own partitions. A candidate is dropped if it has a newer record at
+   * another node that does not match. The page may then be short, so more candidates are requested.
    */
   async page(): Promise<QueryResult> {
     const { order, limit, texts } = this.#query;
@@ -140,7 +141,8 @@ export class ShardedQuery {
         shares = await this.#ask({ count: true, [hasRanges ? 'rangeGroup' : 'group']: json }, holds);
         if (!isHolding) return undefined;
       } finally {
-        // Make `holds` discard the groups of any answer that comes from now on. A slow node may still answer after another node has answered in its place.
+        // The request is over, so make the callback `holds` above discard the groups of any further answer. A slow node may still answer after another node has
+        // answered in its place, and its groups would only take memory.
         isHolding = false;
       }
       for (const [member, kinds] of sink.groups.passedOver.entries())
@@ -161,7 +163,10 @@ export class ShardedQuery {
     return sink.result(this.#facts);
   }
 
-  /** Yields all candidates in the order of their keys, up to `count` at a time. A key comes once for each node at which it matches. */
+  /**
+   * Yields all candidates (keys that match in the partitions of some node) in key order, up to `count` at a time. A key comes once for each node at which it
+   * matches.
+   */
   async *#allCandidates(count: number): AsyncGenerator<readonly Candidate[], void> {
     const { timeoutMs } = this.#deadline;
     let after: string | undefined;
@@ -176,7 +181,7 @@ export class ShardedQuery {
     } while (after !== undefined);
   }
 
-  /** Yields the candidates whose latest value across all partitions matches the filter. */
+  /** Takes keys that matched in the partitions of some node, and yields those whose latest value across all partitions matches the filter. */
   async *#matching(candidates: readonly Candidate[]): AsyncGenerator<[Candidate, StoredValue, Document], void> {
     const { filter } = this.#query;
     const { key: keyFormat, value: format } = this.#format;
@@ -236,7 +241,10 @@ export class ShardedQuery {
     });
   }
 
-  /** Returns each candidate with its latest value across all partitions. Candidates without a value, and older spellings, are left out. */
+  /**
+   * Takes keys that matched in the partitions of some node, and returns each with its latest value across all partitions. It leaves out a key that has no value
+   * any more, or whose row has a later record under another spelling.
+   */
   async #values(candidates: readonly Candidate[], valueBytesMax: number): Promise<[Candidate, StoredValue][]> {
     const keysOf = (some: readonly Candidate[]): Buffer[] => some.map(({ key }) => key);
     const spellings = await this.#finder?.spellingsEverywhere(keysOf(candidates), this.#consistency);

@@ -69,7 +69,10 @@ export class ShardedTable extends Table {
     return reading.then((found) => (replica.partitions === partitions ? found : this.#readOne(key, consistency)));
   }
 
-  /** Always returns undefined, because the value may be at another node. */
+  /**
+   * `Table.view` returns a key's value straight from this node's memory. With SHARD, the key's latest value may be at another node, so this override always
+   * returns undefined, and the caller falls back to `read`.
+   */
   override view(): undefined {
     return undefined;
   }

@@ -21,7 +21,10 @@ export interface ChangesOptions extends PositionsOptions {
 
 interface SharedPage {
   readonly after: WatchPosition;
-  /** A cache key that encodes the watched keys, the page's limit, and whether the watcher has a live query. */
+  /**
+   * Identifies the request that this cached page of changes answers. It encodes the watched keys, the most changes in a page, and whether the watcher filters
+   * the changes by a query.
+   */
   readonly name: string;
   readonly page: ChangePage;
 }
@@ -32,8 +35,8 @@ const keptWithoutWatchersMs = 120_000;
 /** The most pages in the cache of shared pages. Watchers that keep pace with each other need no more. */
 const sharedPagesMax = 32;
 /**
- * How many waiting live queries are woken in one turn of the event loop. It can be high, because they are woken only by
- * changes that have their constants, so each usually has just one change to send.
+ * How many waiting live queries are woken in one turn of the event loop, among those whose filter requires a field to equal a constant. The number can be high,
+ * because only a change of a row with that constant wakes such a query, so each usually has just one change to send.
  */
 const interestedPerTurn = 256;
 
@@ -150,8 +153,8 @@ export class Changes {
     if (this.#options.onlyGrows) return;
     const { logStarts, positions } = this.#options.lineage()!;
     for (const [partition, start] of starts.entries()) {
-      // Collect the dropped keys only if this node has read all the deleted records. Otherwise the list would be
-      // incomplete for a watcher that comes from another node.
+      // List the keys that Kafka's retention removes only if this node has read all the deleted records. Otherwise the list would be incomplete: a watcher that
+      // comes from another node may have seen keys that this node never read.
       const isRead = start <= positions[partition]!;
       if (isRead && start > logStarts[partition]!) this.#removals.begin(partition, logStarts[partition]!, start);
     }
@@ -164,7 +167,10 @@ export class Changes {
     if (!isIdle) this.#tell(name, undefined);
   }
 
-  /** Wakes all watchers. Call it when memory has dropped all records that Kafka has deleted. */
+  /**
+   * Call this when memory has finished dropping the records that Kafka's retention has deleted. It completes the list of their keys, and wakes all watchers so
+   * that they are told of these keys.
+   */
   endRemovals(): void {
     this.#removals.end([...(this.#options.lineage()?.positions ?? [])]);
     this.#lastBase = undefined;
@@ -193,8 +199,10 @@ export class Changes {
   }
 
   /**
-   * Returns the next page of changes as soon as there is one. Memory must have reached the position. Rejects with `position_gone` if changes since
-   * the position may be missing. With a query, the page also has changes that do not concern it: `changesOfMatches` leaves them out.
+   * Returns the next page of changes after the watcher's position `after`, as soon as there is one. The node must already have read up to that position.
+   * Rejects with `position_gone` if changes since then may be missing.
+   *
+   * The page may have changes that do not match `query`. The caller must filter them with `changesOfMatches`.
    */
   async next({ keys, after, query, needsAll, limit, waitMs, signal }: WatchRequest): Promise<ChangePage> {
     const { clock } = this.#options;
@@ -205,7 +213,7 @@ export class Changes {
     let position = after;
     for (;;) {
       const page = this.#page(position, selection);
-      // A long walk must not block the event loop.
+      // The watcher is not up to date yet, and this loop may have to go through many more keys of the store. Let other work run between the pages.
       if (!page.isCurrent) await nextTurn();
       const leftMs = untilMs - clock.monotonicMs();
       if (page.changes.length > 0 || position === 'now' || leftMs <= 0 || signal?.aborted) return page;
@@ -274,7 +282,10 @@ export class Changes {
     this.#dropped();
   }
 
-  /** Removes the changes that `#recent` has dropped from the live queries' index, and clears the cache of shared pages. */
+  /**
+   * Call this after old changes were dropped from the list of recent changes. It removes them from the index of live queries too, and clears the cache of pages
+   * that watchers share.
+   */
   #dropped(): void {
     this.#interests.dropBefore(this.#recent.first);
     this.#sharedPages.length = 0;

@@ -7,10 +7,13 @@ import { getOrAdd } from '../../runtime/maps.ts';
 
 /** Limits the bytes that are searched for one change. The search for each field may pass over the whole value. */
 const searchedBytesMax = 2 * 1024 * 1024;
-/** A field's value is encoded only up to this length before it is looked up, because no constant in a filter has a longer encoding (sort text). */
+/**
+ * A field's value is compared with the filters' constants by its sort text, a string that encodes the value. That text may be cut at this length, because even
+ * a constant that fills a whole filter has a shorter one.
+ */
 const textLengthMax = 4 * filterLimits.bytes;
 
-/** A field and the sort text of a constant that a filter compares it with. */
+/** A condition that a field equals a constant. The constant is given as its sort text, a string that is the same for equal values. */
 type Point = readonly [path: Path, text: string];
 
 interface Shared<Posting> {
@@ -25,20 +28,28 @@ interface Field<Posting> {
 }
 
 export interface Entered<Posting> {
-  /** The index entries under which the filter is listed. If a document matches the filter, `search` reports at least one of them. */
+  /**
+   * The caller's objects for the conditions `field = constant` under which the filter is indexed. If a row matches the filter, `search` reports at least one of
+   * them.
+   */
   readonly postings: readonly Posting[];
   leave(): void;
 }
 
 /**
- * Finds the filters that a document may match. It has one posting (an entry that the caller defines) for each pair of field and constant that a filter needs.
+ * Finds the filters that a row may match, without evaluating them all. Each filter is indexed under conditions of the form `field = constant`, one of which
+ * every matching row must meet. For each such condition, the index keeps one `Posting`: an object of the caller's, which a search reports if the row meets the
+ * condition.
  */
 export class ConstantIndex<Posting> {
   readonly #fields = new Map<string, Field<Posting>>();
   readonly #newPosting: () => Posting;
   readonly #found: (posting: Posting) => void;
 
-  /** `found` is called in the middle of a search, so it must not evaluate a filter. It may get the same posting twice. */
+  /**
+   * `newPosting` creates the caller's object for a new condition `field = constant`. A search calls `found` with that object if the row meets the condition,
+   * possibly twice. `found` must not evaluate a filter, because that would overwrite the state of the running search, which is kept in shared `Path` objects.
+   */
   constructor(newPosting: () => Posting, found: (posting: Posting) => void) {
     this.#newPosting = newPosting;
     this.#found = found;
@@ -52,7 +63,10 @@ export class ConstantIndex<Posting> {
     for (const { byText } of this.#fields.values()) for (const { posting } of byText.values()) yield posting;
   }
 
-  /** Adds the filter to the index. Returns undefined if the filter needs no constant, so that any document may match it. */
+  /**
+   * Indexes the filter under conditions of the form `field = constant`, one of which every matching row must meet. Returns undefined if the filter has no such
+   * conditions; the index then cannot rule out any row for it.
+   */
   enter(filter: Clause): Entered<Posting> | undefined {
     const points = this.#pointsOf(filter);
     if (points === undefined) return undefined;
@@ -63,8 +77,8 @@ export class ConstantIndex<Posting> {
   }
 
   /**
-   * Calls `found` for each posting whose constant the document has in the posting's field. If the document is too large to search for every field, the
-   * fields with the fewest constants are not searched, and all their postings count as found.
+   * Finds the indexed conditions `field = constant` that this decoded row meets, and passes the caller's object for each to the callback `found`. If the row is
+   * too large to search for every field, the fields with the fewest constants are skipped, and all their conditions count as met.
    */
   search(document: Document): void {
     let searchesLeft = Math.max(1, Math.floor(searchedBytesMax / (document.end - document.start)));
@@ -78,8 +92,11 @@ export class ConstantIndex<Posting> {
   }
 
   /**
-   * Chooses the points (pairs of field and constant) under which to index a filter. Every matching document has at least one of them. If several lists
-   * qualify, it takes the one that the fewest filters share, as likely the most selective. Returns undefined if no list qualifies.
+   * Chooses the conditions `field = constant` under which to index a filter. Every row that matches the filter meets at least one of them. Returns undefined if
+   * there is no such list.
+   *
+   * Each `$eq` or `$in` of the filter offers a list, and so does an `$or` whose branches all have one. The list that the fewest other filters share is chosen,
+   * because it is likely the most selective.
    */
   #pointsOf({ conditions, alternatives }: Clause): readonly Point[] | undefined {
     const choices: (readonly Point[])[] = [];

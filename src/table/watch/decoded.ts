@@ -48,5 +48,8 @@ export interface Transition {
   readonly value: Decoded | undefined;
 }
 
-/** The transition of an entry that already exists when a watch begins. */
+/**
+ * The values before and after a change, for a row that a new watcher gets in its first listing of the table. `former` is undefined because the watcher had no
+ * value before, and `value` because the row has not been decoded yet.
+ */
 export const firstSight: Transition = { former: undefined, value: undefined };

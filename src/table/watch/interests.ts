@@ -4,29 +4,38 @@ import { ConstantIndex } from './constant-index.ts';
 import type { Decoded, Transition } from './decoded.ts';
 import type { WatchFilter } from './watch-filter.ts';
 
-/** If a live query depends on more lists of changes than this, they are merged into one. That is cheaper than searching every list for each next change. */
+/**
+ * A live query has one list of recent changes for each constant under which its filter is indexed. If it has more lists than this, they are merged into one.
+ * That is cheaper than searching every list for each next change.
+ */
 const listsMax = 16;
 
 /**
- * An index entry for one field and one constant, such as `status` and "open". It lists the recent changes whose old or new value has that constant in
- * that field.
+ * Lists the recent changes for one condition `field = constant` of a live query, such as `status = "open"`. A change is listed if the row met the condition
+ * before or after it.
  */
 interface Posting {
-  /** A unique name for this entry. Watchers register under it to be woken when the entry gets a change. */
+  /**
+   * A unique name for the condition `field = constant` that this object stands for. Watchers wait under this name, and are woken when a row that meets the
+   * condition changes.
+   */
   readonly name: string;
-  /** The sequence numbers that these changes have in `RecentChanges`, ascending. */
+  /** The sequence numbers in `RecentChanges` of the changes whose old or new value meets this object's condition `field = constant`, ascending. */
   readonly numbers: number[];
 }
 
 /** The changes that may concern one live query. */
 export interface Interest {
-  /** The sequence number of the first change after the query was registered. `lists` says nothing about earlier changes. */
+  /** The sequence number of the first change after the query was registered. Earlier changes were not indexed for this query, so any of them may concern it. */
   readonly since: number;
   readonly names: readonly string[];
   readonly lists: readonly (readonly number[])[];
 }
 
-/** Indexes a table's live queries by the constants that they compare with, so that a change finds its watchers and a watcher finds its changes. */
+/**
+ * Saves a table's live queries from looking at every change. It indexes each query by conditions `field = constant` of its filter, and keeps a list of the
+ * recent changes that meet each condition. A change then wakes only the queries whose conditions it meets, and a query reads only the changes in its lists.
+ */
 export class Interests {
   /**
    * Maps each live query to the changes that may concern it. The value is undefined if the filter does not require any
@@ -48,7 +57,10 @@ export class Interests {
   #nextName = 0;
   #number = 0;
 
-  /** `wake` wakes the watchers that wait for a change. It gets the name of an index entry that has a new change, or undefined to wake all watchers. */
+  /**
+   * `wake` is called to wake the waiting live queries that a new change may concern. It gets the name of a condition `field = constant` that the changed row
+   * meets or met, or undefined to wake all queries.
+   */
   constructor(wake: (name: string | undefined) => void) {
     this.#wake = wake;
   }
@@ -59,8 +71,9 @@ export class Interests {
   }
 
   /**
-   * Returns the lists of changes that may concern the query, or undefined if any change may. It registers the query if
-   * it is new. `next` is the sequence number that the next change will have.
+   * Returns the recent changes that may concern the query, as one list for each condition `field = constant` under which its filter is indexed. Returns
+   * undefined if the filter has no such condition, so that any change may concern it. A new query is registered first; `next` is the sequence number that the
+   * next change will have.
    */
   of(query: WatchFilter, next: number): Interest | undefined {
     const known = this.#queries.get(query);
@@ -82,8 +95,8 @@ export class Interests {
   }
 
   /**
-   * Lists a change under the constants that its old and new values have, and wakes the watchers of those constants. If the values are unknown or cannot be
-   * decoded yet, the change concerns all queries.
+   * Adds a change to the list of each indexed condition `field = constant` that the row's old or new value meets, and wakes the live queries with that
+   * condition. If the values are unknown or cannot be decoded yet, the change counts for all queries.
    */
   add(number: number, transition: Transition | undefined): void {
     if (this.#constants.isEmpty) return;
@@ -105,7 +118,10 @@ export class Interests {
     for (const { numbers } of this.#constants.postings()) drop(numbers);
   }
 
-  /** Lists the current change under each constant that the value has. Returns false if the value's schema has not been fetched yet. */
+  /**
+   * Adds the number of the change that is being indexed to the list of each condition `field = constant` that this value meets. Returns false if the value's
+   * schema has not been fetched yet.
+   */
   #post(value: Decoded | undefined): boolean {
     const document = value?.peek(this.#reader!);
     if (typeof document !== 'object') return document !== 'lacking';

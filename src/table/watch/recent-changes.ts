@@ -13,7 +13,7 @@ export interface Selection {
   readonly matches: (name: string) => boolean;
   /** The most changes in a page. */
   readonly limit: number;
-  /** Whether the watcher has a live query. Its changes then come with their transitions. */
+  /** Whether the watcher has a live query. Each change then comes with the row's values before and after it. */
   readonly isLive: boolean;
   /** The changes that may concern the watcher's query, or undefined if any change may. */
   readonly interest: Interest | undefined;
@@ -22,7 +22,7 @@ export interface Selection {
 export const pageBytesMax = 64 * 1024;
 /** Memory that a change takes besides its key and value. */
 const changeBytes = 400;
-/** Memory that a transition takes besides its values. */
+/** The extra memory, besides the values themselves, for keeping a row's values before and after a change. */
 const transitionBytes = 400;
 
 /**
@@ -57,7 +57,8 @@ export class Recorded implements Version {
     this.partition = partition;
     this.offset = offset;
     this.bytes = changeBytes + 2 * name.length + record.latin1.length + 8 * base.seen.length;
-    // With a transition, each value counts twice, because it is also kept as a decoded document.
+    // For live queries, a change also keeps the row's old and new value (`transition`). Both count twice toward the memory limit of recent changes, because
+    // each is kept as bytes and in decoded form.
     if (transition !== undefined)
       this.bytes += transitionBytes + record.latin1.length + 2 * (transition.former?.stored.latin1.length ?? 0);
     this.transition = transition;
@@ -73,13 +74,13 @@ export class Recorded implements Version {
     return this.#position;
   }
 
-  /** Whether the position is after `seen` in any partition. */
+  /** Whether this node, right after this change, had read further than `seen` in some partition. */
   isBeyond(seen: readonly number[]): boolean {
     for (let i = 0; i < this.#base.seen.length; i += 1) if (this.#seenIn(i) > (seen[i] ?? 0)) return true;
     return false;
   }
 
-  /** Whether the position has reached `seen` in all partitions. */
+  /** Whether this node, right after this change, had read at least as far as `seen` in all partitions. */
   covers(seen: readonly number[]): boolean {
     for (let i = 0; i < seen.length; i += 1) if (this.#seenIn(i) < seen[i]!) return false;
     return true;
@@ -139,17 +140,20 @@ export class RecentChanges {
   }
 
   /**
-   * Returns a page of the selected changes since `seen`. The watcher may come from a node that applied the partitions in another order, so the list may mix
-   * changes that it has seen with ones that it has not. That mix ends at the first change with which this node had everything that the watcher has seen.
-   * Within the mix, the page omits the seen changes, and shows each key as it was at the end of the mix.
+   * Returns a page of the selected changes that are new to a watcher, which has read each partition up to `seen`.
+   *
+   * The watcher may come from a node that applied the partitions in another order. Changes that it has seen are then interleaved with new ones, up to the point
+   * at which this node had applied everything in `seen`. Before that point, the page omits the seen changes, and shows each key as it was at that point, so
+   * that no key goes back to an older value.
    */
   page(seen: readonly number[], now: WatchPosition, { matches, limit, isLive, interest }: Selection): ChangePage {
     const recent = this.#changes;
     const isNew = ({ partition, offset }: Recorded): boolean => offset >= (seen[partition] ?? 0);
     const first = firstWhere(recent, (change) => change.isBeyond(seen));
     const meeting = firstWhere(recent, (change) => change.covers(seen));
-    // From the index `inStep` on, the watcher has seen none of the changes and everything before them. The former value of such a change is thus the one that
-    // the watcher has, and can be sent along.
+    // Find the index from which the watcher follows this node's order of changes. It must lie after `meeting`, the change with which this node reached the
+    // watcher's position, unless the watcher's new changes begin no earlier. From there on, a key's value before a change is the value that the watcher has, so
+    // a live query can rely on it.
     const inStep = first >= meeting ? first : meeting + 1;
     const mixed = first < meeting ? mixedChanges(recent.slice(first, inStep), first, isNew) : undefined;
     const changes: Change[] = [];
@@ -166,8 +170,11 @@ export class RecentChanges {
       if (i >= meeting) changes.push(change.at(change.position, isLive && i >= inStep));
       else {
         const { last, lastNew, lastSeen } = mixed!.get(change.name)!;
-        // Where seen and unseen changes are mixed, a key is normally sent once, in its last state. A live query also gets the key's earlier unseen changes.
-        // Otherwise, if the page ended here, it could keep an outdated value, because the next node may omit the change that replaces that value.
+        // The watcher comes from a node that applied these changes in another order, and has seen some of them. Send each key once, at its last unseen change,
+        // with its last state.
+        // A live query also needs the key's earlier unseen changes. Suppose that one of them takes the row out of the result, is skipped, and the page ends.
+        // The node that serves the next page would omit the key's last change, because neither its old nor its new value matches. The watcher would then keep
+        // the outdated row.
         const shown = change === lastNew ? last : isLive && i > lastSeen ? change : undefined;
         if (shown === undefined) continue;
         changes.push(shown.at({ ...change.position, seen: [...known] }, false));
@@ -180,7 +187,10 @@ export class RecentChanges {
   }
 }
 
-/** The changes of one key, of which the watcher may have seen some. */
+/**
+ * Sums up one key's recent changes for a watcher that comes from another node. That node may have applied the partitions in another order, so the watcher may
+ * have seen some of these changes and missed earlier ones.
+ */
 interface Mixed {
   last: Recorded;
   lastNew: Recorded | undefined;

@@ -8,8 +8,10 @@ export interface Removal {
   /** The record, without its value. */
   readonly record: StoredValue;
   /**
-   * True for a tombstone whose removal changed nothing at this node. At a node that dropped it later, it may have hidden a record that arrived in the
-   * meantime, so that node's watchers may still need the key's state.
+   * True if the dropped record was a tombstone and the key's only copy, so that dropping it changed nothing at this node.
+   *
+   * The record is still listed, for watchers that come from another node. That node may have read an older value of the key in another partition while it still
+   * had the tombstone, and so hidden that value. Its watchers must be sent the value, which counts now.
    */
   readonly isIdle?: boolean;
 }
@@ -30,14 +32,18 @@ const defaultBytesMax = 16 * 1024 * 1024;
 const removalBytes = 140;
 
 /**
- * Remembers, for watchers, the keys that were recently dropped because Kafka deleted their records. No record announces such a removal, so a
- * watcher's position includes the start of each partition up to which the watcher has been told. See docs/adr/0024-retention.md.
+ * Remembers the keys that this node has recently dropped because Kafka's retention deleted their records, so that watchers can be told. No record announces
+ * such a deletion. A watcher's position therefore has a second offset for each partition: the watcher knows that all records below it are deleted. See
+ * docs/adr/0024-retention.md.
  */
 export class Removals {
   readonly #bytesMax: number;
-  /** The completed lists of dropped records, oldest first. */
+  /** The completed lists of records that this node has dropped because Kafka's retention deleted them, oldest first. */
   #runs: Run[] = [];
-  /** For each partition, the list of dropped records that is still being filled. A list is discarded if it outgrows the memory limit. */
+  /**
+   * While the node is dropping records that Kafka's retention has deleted, this collects them in one list for each partition. A list is discarded if it
+   * outgrows the memory limit.
+   */
   readonly #open = new Map<number, Run>();
   #bytes = 0;
 
@@ -45,7 +51,10 @@ export class Removals {
     this.#bytesMax = bytesMax;
   }
 
-  /** Starts a list of dropped records, because the partition's first offset moves from `from` to `to`. Call `add` next for each record that memory drops. */
+  /**
+   * Starts to list the records of a partition that Kafka's retention has deleted, from offset `from` up to `to`. Call `add` next for each record that the node
+   * drops from memory.
+   */
   begin(partition: number, from: number, to: number): void {
     this.#open.set(partition, { partition, from, to, removals: [], bytes: 0, seen: [] });
   }
@@ -61,12 +70,15 @@ export class Removals {
     this.#open.delete(run.partition);
   }
 
-  /** Completes the lists that `begin` has started. Call it when all dropped records have been added. `seen` is how far this node has read each partition. */
+  /**
+   * Call this when the node has dropped all records that Kafka's retention has deleted, and has passed each to `add`. It sorts each partition's list of these
+   * records, and makes it available to watchers. `seen` is how far this node has read each partition.
+   */
   end(seen: readonly number[] = []): void {
     for (const run of this.#open.values()) {
       run.seen = seen;
       run.removals.sort((a, b) => a.record.offset - b.record.offset);
-      // Count the list itself toward the memory limit, so that empty lists cannot pile up.
+      // Charge each list (`run`) the memory of one more record, so that empty lists cannot pile up without limit.
       this.#count(run, removalBytes);
       this.#runs.push(run);
     }
@@ -75,9 +87,11 @@ export class Removals {
   }
 
   /**
-   * Returns, for each partition, the offset from which dropped records must be reported to a watcher. Normally that is the watcher's own `starts`. It is
-   * lower if this node dropped records after applying changes that the watcher has not seen. A dropped record may have hidden those changes, so it is
-   * reported again, even if another node has reported it.
+   * Returns, for each partition, the offset from which a watcher must be told of the records that Kafka's retention has deleted. Normally that is `starts`, the
+   * offsets below which the watcher has been told already.
+   *
+   * `seen` is how far the watcher has read. If this node applied changes beyond `seen` before it dropped a record, that record may have beaten them, and the
+   * watcher would get the dropped record as the key's state. The result is then lower, so that the deletion is reported again.
    */
   untold(starts: readonly number[], seen: readonly number[]): readonly number[] {
     let untold = starts;

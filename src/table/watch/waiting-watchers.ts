@@ -30,12 +30,18 @@ export class WaitingWatchers {
     this.#wokenPerTurn = wokenPerTurn;
   }
 
-  /** Whether a watcher waits for exactly this key, or for the entry of `Interests` with this name. Prefixes are not checked. */
+  /**
+   * Whether a watcher waits under exactly this name. A name is a key or, for live queries, the id of a condition `field = constant` of their filter. Watchers
+   * of prefixes are not checked.
+   */
   has(name: string): boolean {
     return this.#byKey.has(name);
   }
 
-  /** Waits until `wake` is called with a watched key, or with one of the names. */
+  /**
+   * Waits until `wake` is called with a watched key, or until `waitMs` has passed. A live query may pass `names` instead of keys: the ids of conditions `field
+   * = constant` of its filter. It then waits until `wake` is called with one of these ids.
+   */
   wait(
     watched: WatchedKeys | Pick<Interest, 'names'>,
     clock: Clock,

@@ -34,8 +34,9 @@ export function walkPage(
   const { keys, limit, isLive } = selection;
   const changes: Change[] = [];
   let { timeMs, seen } = from;
-  // If some changes since `seen` are no longer kept, send none of them, and leave them to a second walk. The remaining
-  // ones could be older than the states that this walk has already sent.
+  // A walk sends the current state of each key in order, and between its pages the new changes to keys that were already sent. If some of these changes are no
+  // longer kept, send none: the remaining ones could be older than the states that were sent. A second walk over the keys delivers them later. `reached` is set
+  // if an earlier page has already skipped changes.
   const isMissing = from.walk!.reached !== undefined || !recent.hasAllSince(seen);
   if (!isMissing) {
     const passed = recent.page(seen, now, { ...selection, matches: matcher(keys, after) });
@@ -88,8 +89,8 @@ export function withRemovals(
   const starts = now.starts!;
   const known = typeof after === 'string' ? starts : removals.untold(after.starts ?? [], after.seen);
   if (known === starts) return pageWithStarts(page, starts);
-  // Use the lower of the watcher's and this node's first offset for each partition. If the watcher has heard of more deletions than this node, this node may
-  // send it values that Kafka has deleted, and must later report their removal again.
+  // `told` is, for each partition, the offset below which the watcher knows that Kafka has deleted all records. Cap it at this node's own first offset. This
+  // node may still hold such deleted values and send them, and the cap makes it report their deletion again once it drops them.
   const told = starts.map((start, partition) => Math.min(start, known[partition] ?? 0));
   if (told.every((start, partition) => start === starts[partition])) return pageWithStarts(page, starts);
   if (!removals.hasAll(told, starts))

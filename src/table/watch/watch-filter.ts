@@ -15,15 +15,15 @@ export interface WatchRequest {
   /** The filter of a live query. Only values that match it count. */
   readonly query?: WatchFilter | undefined;
   /**
-   * If true, the watcher gets every change. Otherwise the node skips changes that cannot match `query`, because their
-   * values lack a constant that it requires.
+   * If true, the watcher gets every change. Otherwise the node skips a change if neither the old nor the new value meets a condition `field = constant` that
+   * `query` requires.
    */
   readonly needsAll?: boolean;
   /** The most changes in a page. */
   readonly limit: number;
   /** How long to wait for a change before returning an empty page. */
   readonly waitMs: number;
-  /** Ends the wait. */
+  /** If this signal aborts, the request stops waiting for a change and returns at once. */
   readonly signal?: AbortSignal | undefined;
 }
 

@@ -21,16 +21,16 @@ export interface WatchPosition {
 }
 
 export interface Walk {
-  /** The last key that was sent. It is empty before the first key. */
+  /** The last key that was sent in this walk, which lists the table's keys to a watcher in order. It is empty before the first key. */
   readonly after: Buffer;
   /**
-   * How far the watcher had read each partition before the walk began. Of the keys after `after`, the walk sends only those that have changed since. It is
-   * undefined for a new watcher, which gets all keys.
+   * How far the watcher had read each partition before this walk began. A walk goes through the table's keys in order, and sends those that have changed since
+   * these offsets. It is undefined for a new watcher, which gets all keys.
    */
   readonly since: readonly number[] | undefined;
   /**
-   * How far the node had read when it sent the last keys. It is set only if that is beyond `seen`. A node that
-   * continues the walk must read this far first, or it would send older states.
+   * How far the node had read each partition when it sent the latest page of this walk (a listing of the table's keys in order). It is set only if the watcher
+   * was too slow to get all changes up to there. A node that continues the walk must read this far first, or it would send older states.
    */
   readonly reached?: readonly number[] | undefined;
 }
@@ -40,8 +40,8 @@ const partitionsMax = 100_000;
 const separator = '~';
 
 /**
- * Formats a position as text that is short enough for an HTTP header, with numbers in base 36. `starts` is appended to
- * the field that has the time, because nodes of older releases ignore it there.
+ * Formats a position as text that is short enough for an HTTP header: fields separated by `~`, with numbers in base 36. The partitions' first offsets
+ * (`starts`) share a field with the time, because nodes of older releases ignore extra numbers in that field.
  */
 export function formatWatchPosition({ topic, timeMs, seen, starts, walk }: WatchPosition): string {
   const time = starts === undefined ? timeMs.toString(36) : vectorText([timeMs, ...starts]);
@@ -78,8 +78,8 @@ export function withStarts(position: WatchPosition, starts: WatchPosition['start
 }
 
 /**
- * Removes from a client's position the offsets of partitions that the topic does not have. The position is repeated
- * with every key that a walk sends, so an oversized one would inflate the response.
+ * Removes from a client's position the offsets of partitions that the topic does not have. When the node lists the table's keys to a watcher, it repeats the
+ * position with every key, so an oversized position would inflate the response.
  */
 export function withinPartitions(position: WatchPosition, partitions: number): WatchPosition {
   const { seen, walk } = position;

@@ -34,7 +34,10 @@ export class Admission {
     return notAfterMs ?? clock.monotonicMs() + writeTimeoutMs;
   }
 
-  /** Returns a promise if the table holds writes back, or undefined if the write need not wait. After the wait, the caller must call `begin` again. */
+  /**
+   * Returns a promise if writes must wait until the node has checked for a swap, as after its start or a freeze of the process. Returns undefined otherwise.
+   * After the wait, the caller must call `begin` again.
+   */
   hold(deadlineMs: number): Promise<void> | undefined {
     const held = this.#parts.holdWrites?.();
     return held && this.released(held, deadlineMs);
@@ -43,7 +46,7 @@ export class Admission {
   /** Whether `hold` would make a write wait. */
   get isHeld(): boolean {
     const held = this.#parts.holdWrites?.();
-    // A rejection is ignored here, because each held write reports it.
+    // `held` is the promise that writes must await before they are sent. Ignore its rejection here, because each write that awaits it reports the error.
     held?.catch(() => {});
     return held !== undefined;
   }
@@ -64,8 +67,8 @@ export class Admission {
   }
 
   /**
-   * Checks that the table takes writes, and calls `work` with the write's deadline. If the table is holding writes
-   * back, it first waits for that to end, but only once.
+   * Checks that the table takes writes, and calls `work` with the write's deadline. If the node is still checking whether the table was swapped, it waits for
+   * that check first. It does not wait for a further check that begins meanwhile.
    */
   async admit<T>(work: (deadlineMs: number) => Promise<T>): Promise<T> {
     const deadlineMs = this.begin();

@@ -4,7 +4,8 @@ import type { Outcome, WrittenRecord } from '../protocol/operation.ts';
 import { headersOf } from '../protocol/records.ts';
 import type { WriteParts } from './parts.ts';
 
-// Once Kafka has acknowledged a write, the node waits until its own reads see it, and completes a deletion.
+// These functions finish a write that Kafka has acknowledged. They wait until this node's own reads see the write. After a deletion, they also write tombstones
+// for the key's older values in other partitions.
 
 /** Says when a write resolves: `applied` when this node's own reads see it, and `logged` as soon as Kafka has it. */
 export type Wait = 'applied' | 'logged';

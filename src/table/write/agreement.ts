@@ -20,14 +20,17 @@ export interface OwnerParts extends WriteParts {
   readonly agreement: Agreement;
 }
 
-/** The state that an owner depends on. If any of it changes, the owner's tenure ends. */
+/** The state that an owner depends on. If any of it changes, the owner must take its partition over again. */
 interface Terms {
   readonly active: Generation | undefined;
   readonly old: AgreedHomes | undefined;
   readonly writesOldRecords: boolean;
 }
 
-/** If a generation stays pending for longer than this, the node that began it has probably died, and other nodes finish it. */
+/**
+ * A proposed change of the agreement is pending until the node that proposed it has fenced the owners of all partitions. If that takes longer than this, plus
+ * some time for each partition, the node has probably died, and other nodes finish the change.
+ */
 const pendingMs = 4_000;
 const pendingMsPerPartition = 50;
 
@@ -112,7 +115,7 @@ export class Agreement {
     return this.#settling.join(() => this.#settle());
   }
 
-  /** Waits until the node has applied everything that owners wrote under the previous generation of the agreement. */
+  /** Waits until the node has applied everything that owners wrote before the last change of the agreement. */
   async reachMarkers(): Promise<void> {
     const { shard } = this.#options;
     for (const [partition, end] of (this.active?.markers ?? []).entries())
@@ -120,8 +123,9 @@ export class Agreement {
   }
 
   /**
-   * Tells other nodes that this node now owns the partition. Returns the offset at which its own writes can begin: after the fence, or after the announcement
-   * if that had to go into the table's topic.
+   * Tells other nodes that this node now owns the partition, and returns the offset at which the new owner's writes can begin. Normally the notice goes into
+   * the side topic, and the offset is the one after the fence. While owners must write old records, the notice is a record in the partition itself, and the
+   * offset is the one after that record.
    */
   async announce(partition: number, epoch: Epoch): Promise<number> {
     const { side, replica, peers } = this.#options;
@@ -131,7 +135,7 @@ export class Agreement {
     return epoch.end;
   }
 
-  /** Changes the agreement to other homes while nodes run. If another node begins a change at the same moment, the first proposal wins. */
+  /** Changes the agreed partitioner and number of partitions while nodes run. If another node begins a change at the same moment, the first proposal wins. */
   async move(homes: AgreedHomes): Promise<void> {
     await this.#propose('pending', { ...homes, generation: (this.active?.generation ?? 0) + 1 });
     await this.#activate();

@@ -26,12 +26,15 @@ export class Call {
   deadlineMs: number;
   /** The ticket that came with a forwarded call. It is null if the sender has none yet and asks for one, and undefined if the call needs none. */
   ticket: ShownTicket | null | undefined;
-  /** A timestamp that the call's records must outrank, if the arguments give one. See `KeyWrite.beatsMs`. */
+  /**
+   * The `beatsMs` of the operation's arguments, if they have one. It is the timestamp of another spelling of the key. The call's records must be dated later,
+   * so that they win over that spelling.
+   */
   readonly beatsMs: number | undefined;
   readonly author: string | undefined;
   /**
-   * True for a plain write that could go straight to Kafka. It is queued like an owner's call only so that it does not overtake earlier calls for its key,
-   * which began before the table had owners.
+   * True for a plain write that needs no owner, and is queued only to keep its order. A table gets owners with its first operation, such as a conditional
+   * write. While that operation waits for an owner, a later write of the same key must not overtake it by going straight to Kafka.
    */
   onlyFollows = false;
   /**
@@ -94,7 +97,7 @@ export class Job implements QueuedWrite {
   /** The job's records are the `count` records of the batch from the index `first` on. */
   first = 0;
   count = 0;
-  /** Whether the job has read a write of the same batch. */
+  /** Whether the job's operation has read a key whose value comes from an earlier write in the same batch, which Kafka has not acknowledged yet. */
   hasReadPending = false;
   records = noRecords;
   readonly #resolve: Resolve;

@@ -36,7 +36,7 @@ export class Expiry implements Pick<ExpiredValues, 'found'> {
     if (!isInCharge(key, partition)) return;
     this.#deleting.add(name);
     expire({ key, value: null, expiresAtMs, onlyIf: { partition, offset } })
-      // If the value is still there, it is found again.
+      // Ignore a failure to write the tombstone. The store's next periodic sweep finds the expired value again, and retries.
       .catch(() => {})
       .finally(() => this.#deleting.delete(name));
   };
@@ -67,7 +67,7 @@ export class Expiry implements Pick<ExpiredValues, 'found'> {
       const { partition, offset, expiresAtMs } = found;
       return [{ key, value: null, expiresAtMs, onlyIf: { partition, offset } }];
     });
-    // If a value is still there, the sweep finds it again.
+    // Ignore a failure to write a tombstone. The store's next periodic sweep finds the expired value again, and retries.
     await inSlices(tombstones, (tombstone) => expire(tombstone).catch(() => {}));
     return tombstones.length > 0;
   }

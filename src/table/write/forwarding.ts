@@ -27,8 +27,8 @@ const waitingBytesMax = 64 * 1024 * 1024;
 /** The lowest assumed ratio of the owner's clock rate to the sender's. NTP changes the rate of each clock by at most 0.05 %. */
 const clockRateMin = 0.999;
 /**
- * To stop an owner that has not answered from writing later, the sender fences it. If less than this time is left, the
- * sender just waits until the call's deadline has passed.
+ * If an owner does not answer a forwarded call, the sender fences it, so that it cannot make the write later. If the call's deadline is closer than this, the
+ * sender just waits for the deadline instead, because the owner cannot write after it either.
  */
 const fenceMsMin = 1_000;
 
@@ -90,7 +90,7 @@ export class Forwarding {
    */
   async #request(peer: Peer, partition: number, sent: readonly Waiting[], nowMs: number): Promise<Forwarded[]> {
     const { isCandidate, replica } = this.#options;
-    // There is no topic while the node opens it again.
+    // `replica.topic` is undefined for a moment during a rebuild. The calls then count as not sent.
     const topic = replica.topic && topicName(replica.topic);
     if (topic === undefined || !isCandidate(peer, partition)) return sent.map(() => 'unsent');
     const deadlineMs = Math.max(...sent.map(({ call }) => call.deadlineMs));

@@ -11,16 +11,21 @@ export interface Try {
 }
 
 export interface LaneOptions {
-  /** Chooses the node that is to run the call. Returns undefined if `recover` has to run first. */
+  /** Chooses the node that is to run the call. Returns undefined if no node can be chosen until `recover` has settled who owns the partition. */
   plan(call: Call): Try | undefined;
   /**
-   * Whether the call has to run at an owner. If `recover` fails, a call that needs no owner is passed to `fail`, unless
-   * it must stay queued behind an earlier call for one of its keys.
+   * Whether the call can run only at the partition's owner. A plain write that is queued just to keep its order needs no owner.
+   *
+   * This matters when the oldest queued call times out while no owner is found. Calls that need an owner then stay queued while they have time. The others are
+   * given up at once, so that their sender can write them straight to Kafka, unless they must stay behind an earlier call for the same key.
    */
   needsOwner(call: Call): boolean;
   /** Whether to try the call again after this error. `failingSinceMs` is the time of the call's first error. */
   mayRetry(call: Call, error: unknown, failingSinceMs: number): boolean;
-  /** Prepares for more tries, and gives up at the call's deadline. `errors` has the errors of the failed tries. */
+  /**
+   * Makes the nodes agree on the partition's owner, or finds out who the owner is now, so that the queued calls can be sent again. `errors` has the errors of
+   * their failed attempts. Rejects if the deadline of `call` passes first.
+   */
   recover(call: Call, errors: readonly unknown[]): Promise<void>;
   /** Handles a call that the lane has given up after an error. The returned promise becomes the call's outcome. */
   fail(call: Call, error: unknown): Promise<Outcome>;
@@ -38,7 +43,10 @@ interface Turn {
   isOvertaken?: boolean;
 }
 
-/** When `recover` fails, a queued call counts as out of time if its deadline is at most this far away. Such calls then fail together instead of one by one. */
+/**
+ * If the search for a partition's owner fails, a queued call counts as timed out if its deadline is at most this far away. Otherwise each nearly expired call
+ * would start a search of its own, only to fail too.
+ */
 const lateWithinMs = 100;
 
 /**
@@ -142,8 +150,8 @@ export class Lane {
   }
 
   /**
-   * Calls `recover` for the oldest queued call, and returns whether it succeeded. If it fails, normally all queued calls fail. But if the oldest call has
-   * merely run out of time, calls that still have time may stay queued.
+   * Looks for the partition's owner (`recover`) within the deadline of the oldest queued call, and returns whether that succeeded. If it fails, normally all
+   * queued calls fail. But if the oldest call has merely run out of time, calls that still have time may stay queued.
    */
   async #recover(errors: readonly unknown[]): Promise<boolean> {
     const { recover, needsOwner, clock } = this.#options;

@@ -19,9 +19,9 @@ export interface OldOwner {
 }
 
 /**
- * Runs an operation for an owner of release 0.1.0. During an upgrade with SHARD, all holders of a partition may still run that release. The operation runs
- * here, and its writes go to the owner on the condition that their keys have not changed. As in that release, the records lose the headers of other
- * producers.
+ * Runs an operation on this node, because the partition's owner has release 0.1.0 and cannot run it. That happens during an upgrade with SHARD, while no
+ * upgraded node keeps the partition. The operation's writes go to the owner, on the condition that their keys have not changed since they were read. As in that
+ * release, the records lose the headers of other producers.
  */
 export async function runForOldOwner(call: Call, owner: OldOwner): Promise<Outcome> {
   for (;;) {

@@ -17,12 +17,16 @@ import { PendingState } from './pending-state.ts';
 import type { PartitionParts, Tenure } from './tenure.ts';
 import { bytesOfHeaders } from './write-checks.ts';
 
-/** Operations that read wait at most this long for the node to read the partition. Other operations are held up meanwhile. */
+/**
+ * Before an operation reads a key, the owner must have applied the partition up to its own last write. It waits at most this long for that, because the
+ * partition's other operations are held up meanwhile.
+ */
 export const readBackMsMax = 1_000;
 
 /**
- * Runs operations one after the other, and collects their records. A result is returned only after Kafka has shown that no other producer wrote the keys that
- * it depends on. That is certain if the batch lands directly after the last applied record. Otherwise the node reads the records in between.
+ * Runs operations one after the other, and collects their records into one batch for Kafka. An operation's result is returned only when it is certain that no
+ * other producer wrote its keys in the meantime. If Kafka appends the batch at the position up to which this node had read, nobody wrote in between. Otherwise
+ * the node reads the records in between, and checks their keys.
  */
 export class OperationBatch implements Batch<Job> {
   readonly records: HomeRecord[] = [];
@@ -31,7 +35,7 @@ export class OperationBatch implements Batch<Job> {
   readonly #room: BatchRoom;
   readonly #state: PendingState;
   readonly #canRead: boolean;
-  /** The keys of the operations that read, or undefined if no operation reads. */
+  /** Detects writes by other producers to the keys that this batch's operations have read. It is undefined until an operation of the batch has read a key. */
   #watch: KeyWatch | undefined;
   /** The keys of the operations that must wait. Later operations on these keys wait too. */
   readonly #blocked = new Set<string>();
@@ -59,8 +63,8 @@ export class OperationBatch implements Batch<Job> {
       return 'later';
     }
     if (job.isBlind) state.run(job);
-    // If the node is pausing CPU-heavy work (see long-work.ts), leave this operation to the next batch. The batch's first operation that reads is exempt,
-    // because it has already waited in `OwnedPartition.prepare`.
+    // While the node pauses CPU-heavy work (see long-work.ts), end the batch and leave this operation to the next one. Do so only if another operation of the
+    // batch has read keys already, which `#watch` shows. The first such operation always runs, because it has already waited in `OwnedPartition.prepare`.
     else if (this.#watch !== undefined && isResting()) return 'full';
     else asLongWork(() => state.run(job));
     if (!this.#fits(job)) {
@@ -149,8 +153,8 @@ export class OperationBatch implements Batch<Job> {
       return new Map(jobs.map((job) => [job, error as BitacoraError]));
     }
     const leftMs = Math.max(...jobs.map(({ deadlineMs }) => deadlineMs)) - clock.monotonicMs();
-    // Read the records that other producers wrote before the batch. If `to` is below the position at which the
-    // operations ran, the topic was recreated, and nothing can be confirmed.
+    // Read the partition up to `to`, the offset at which the batch landed (or the partition's end if it wrote nothing). That shows whether another producer
+    // wrote the operations' keys. If `to` is below the position at which the operations ran, the topic was recreated, and the check is impossible.
     const isRead =
       to >= this.#state.from &&
       (await replica.reaches(partition, to, appended === undefined ? readBackMsMax : Math.max(0, leftMs))) &&
@@ -159,8 +163,8 @@ export class OperationBatch implements Batch<Job> {
   }
 
   /**
-   * Asks Kafka for the partition's end, for a batch that wrote nothing. Throws `owner_changed` if the agreement has
-   * changed, because the keys may then belong to another partition.
+   * Asks Kafka for the partition's end. A batch that wrote nothing gets no offset from Kafka, so only the end shows how far to check for other producers'
+   * writes. Throws `owner_changed` if the agreement has changed, because the keys may then belong to another partition.
    */
   async #provenEnd(): Promise<number> {
     const { partition, log, replica, agreement } = this.#options;

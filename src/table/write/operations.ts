@@ -45,7 +45,7 @@ export interface NewExpiry {
   readonly beatsMs?: number | undefined;
 }
 
-/** Changes when a value expires. */
+/** The operation that sets or removes the expiry time of a key's value. */
 export const expireOperation: Operation<NewExpiry, undefined> = {
   name: 'expire',
   keys: ({ key }) => ({ reads: none, writes: [key] }),

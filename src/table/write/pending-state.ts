@@ -49,7 +49,7 @@ export class PendingValue implements StoredValue {
 /** The table as the operations of one batch see it: the store plus the writes of earlier operations in the batch. It is discarded with its batch. */
 export class PendingState implements Transaction {
   readonly nowMs: number;
-  /** The batch's writes in order, including those of the running job. */
+  /** The batch's writes in order, including those that the operation now running has made so far. */
   readonly writes: PendingValue[] = [];
   /** The node's position in the partition when the batch was begun. The batch's first record gets this offset, unless another producer writes first. */
   readonly from: number;
@@ -126,7 +126,7 @@ export class PendingState implements Transaction {
     if (at >= this.#job.call.declared.writes.length) throw new Error('it has not declared that it writes the key');
     const write = given.keepsHeaders ? this.#withHeaders(given) : given;
     const isRestore = write.restoredAsOfMs !== undefined;
-    // A restore is exempt from the limits on clients' writes, because the topic has had its value before.
+    // The restore of an overrun skips the limits on value size and memory, because it only writes a value again that was in the topic before.
     if (!isRestore && write.value !== null) {
       checkValueSize(write, valueBytesMax);
       const bytes = write.key.length + write.value.length;

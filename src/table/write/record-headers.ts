@@ -45,7 +45,8 @@ export class RecordHeaders {
 
   set(version: Version, headers: HeaderList | BitacoraError): void {
     this.#known.set(versionOf(version), headers);
-    // An error makes `trim` drop everything, so that the next batch asks again.
+    // After a failed fetch, count the cache as over its limit. It is then emptied after the current batch, and the next batch fetches the headers from Kafka
+    // again.
     if (headers instanceof BitacoraError) this.#bytes = Number.POSITIVE_INFINITY;
     else this.#bytes += bytesOfHeaders(headers) + entryBytes * (headers.length + 1);
   }

@@ -12,7 +12,10 @@ export interface RehomeRequest {
 }
 
 export interface Rehomed {
-  /** The agreement before the rehome. It is undefined if the table had no owners; nodes then use new partitions without a rehome. */
+  /**
+   * The agreement before the rehome. It is undefined if the table had no owners, and so no agreement. Such a table needs no rehome, because its nodes use added
+   * partitions at once.
+   */
   readonly before: AgreedHomes | undefined;
   readonly after: AgreedHomes | undefined;
   readonly removedRecords: number;
@@ -59,7 +62,8 @@ async function changing<Result>({ homes }: OwnerParts, work: () => Promise<Resul
     return await work();
   } catch (error) {
     if (!(error instanceof BitacoraError)) throw error;
-    // If Kafka refused the first record, nothing has changed. Its own error is passed on, because it tells the user what to do.
+    // Rethrow the error if the rehome has changed nothing: the error is a definite refusal, and no old record has been removed yet. Such an error tells the
+    // user what to do. Any other error with status 503 may have come after a write.
     const isRefusal = errorTable[error.code].status !== 503 || error.code === 'log_rejected';
     if (isRefusal && homes.records.all.length >= oldRecords) throw error;
     const detail = `The rehome has stopped with ${error.code}, and may be partly done. Repeat it.`;
@@ -81,8 +85,8 @@ async function settledPartitions({ log, agreement, writeTimeoutMs, clock }: Owne
 async function removeOldRecords(parts: OwnerParts): Promise<number> {
   const { log, replica, homes, agreement, writeTimeoutMs, clock } = parts;
   const { homes: old, all } = homes.records;
-  // First make the side topic's agreement equal to the one in the old record. Nodes then choose the same homes whether
-  // or not they have read that record's tombstone yet.
+  // The old record with the agreement is about to be deleted, and nodes then fall back to the agreement in the side topic. Make the two equal first, so that
+  // all nodes choose the same homes while only some have read the deletion.
   if (old !== undefined && !isSame(old, agreement.active!)) await agreement.move(old);
   for (const { partition, key } of all) {
     const { offset } = await log.append({ partition, key, value: null, timestampMs: clock.nowMs() });

@@ -37,7 +37,8 @@ export class Restorer {
   #waiting: Overrun[] = [];
   #running = 0;
   /**
-   * The versions of the values that `ended` has already checked, or is checking. This keeps later sweeps from fetching the same tombstone from Kafka again.
+   * The versions of the values that have been checked, or are being checked, for whether an expiry's tombstone under another spelling hides them by mistake.
+   * The check fetches the tombstone from Kafka, so later sweeps of the store should not repeat it.
    */
   readonly #examined = new Set<string>();
   #examining = 0;
@@ -85,8 +86,9 @@ export class Restorer {
   }
 
   /**
-   * Whether a tombstone under one spelling of a key wrongly hides the record `hidden`, which has another spelling. It does if it was written for an expiry,
-   * and `hidden` is newer than every record that the tombstone replaced.
+   * Whether a tombstone wrongly hides `hidden`, a record of the same key under another spelling. An expiry should delete only the expired value, not a later
+   * write. So the result is true if the tombstone was written for an expiry, `hidden` is newer than the expired value, and the tombstone has overwritten no
+   * record that is newer still.
    */
   async #hidesByMistake({ key, copy: tombstone }: Spelled, hidden: Omit<Copy, 'isTombstone'>): Promise<boolean> {
     const { log, replica } = this.#options;
@@ -95,8 +97,8 @@ export class Restorer {
       return headers && readEnding(headers, replica.topic?.topicId, slices);
     });
     if (ending === undefined) return false;
-    // Check that `hidden` is newer than the expired record. In the same partition, compare offsets. Otherwise compare times; the tombstone's time serves for
-    // that, because it is set to just after the expired record's.
+    // Check that the hidden record is newer than the value that expired. In the same partition, compare their offsets. Across partitions, compare times. The
+    // expired value's time is unknown here, so use that of its tombstone, which is dated just after it.
     const isNewer =
       ending.ended.partition === hidden.partition
         ? hidden.offset > ending.ended.offset
@@ -167,15 +169,16 @@ export class Restorer {
       run: (transaction) => {
         const last = transaction.last(key);
         if (!this.#isWanted(overrun, home, last)) return;
-        // Fail if another spelling of the key has got a tombstone that has not been checked yet. The next attempt checks it.
+        // `mistaken` has the tombstones under other spellings that are known to hide the record by mistake. Fail if a further tombstone has arrived since,
+        // because it may be a valid deletion. The next attempt examines it.
         if (this.#laterSpellings(overrun).some(({ copy }) => !mistaken.has(versionOf(copy))))
           throw new BitacoraError('condition_failed', 'Another spelling of the key has just expired.');
-        // If the record goes back into its original partition, it keeps its original time, so that it hides no additional copies in other partitions.
-        // Otherwise it is dated late enough to beat the key's current copy.
+        // Among a key's copies in different partitions, the latest timestamp wins. If the record goes back into its original partition, keep its time, so that
+        // it beats no copy that it did not beat before. If it goes into another partition, date it late enough to beat the key's current copy.
         const toBeatMs = home === overrun.partition ? 0 : rankMs(last!.timestampMs) + 1;
         const restoredAsOfMs = Math.max(rankMs(record.timestampMs), toBeatMs);
-        // The restore can itself overwrite a record that another producer writes at the same moment. Write a tombstone first, because its `bitacora-ends`
-        // header lets nodes detect that, as for any expiry.
+        // The restore can itself overwrite a record that another producer writes at the same moment. So write an expiry's tombstone first. Its header
+        // `bitacora-ends` says how far this node had read, which lets all nodes detect a record that came in between, and restore it in turn.
         transaction.write({ key, value: null, expiresAtMs: transaction.nowMs, ends: last, restoredAsOfMs });
         transaction.write({ key, value, expiresAtMs, contentType, headers: kept, restoredAsOfMs });
       },
@@ -190,8 +193,9 @@ export class Restorer {
     const { store, replica } = this.#options;
     const { partition, by } = overrun;
     if (last === undefined || !replica.overruns.isOpen(overrun)) return false;
-    // If the copy that counts is in another partition, restore only if the record goes back into its original
-    // partition. There it keeps its original time, so it cannot wrongly win over that copy.
+    // Give up if the restore could overwrite a later write. If the key's winning copy (`last`) is in the overrun's partition, it is a later write if it comes
+    // after the offset `by`. If it is in another partition, the key's home must be the overrun's partition. Only there does the restored record keep its
+    // original time; in any other home it would be dated to beat `last`.
     if (last.partition === partition ? last.offset > by : home !== partition) return false;
     return this.#laterSpellings(overrun).every(
       ({ key, copy }) => copy.isTombstone && store.state(key, 0)?.gone === 'expired',

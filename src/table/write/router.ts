@@ -12,7 +12,10 @@ import { Lane, type Try } from './lane.ts';
 import { type OldOwner, runForOldOwner, suitsOldOwner } from './old-owners.ts';
 import { OwnedPartition } from './owned-partition.ts';
 
-/** An owner's announcement is ignored once it is this old. An active owner takes its partition over again at this interval, and so renews the announcement. */
+/**
+ * A node that takes over a partition announces that in a record. Once the record is this old, other nodes no longer prefer its writer as the owner. An owner
+ * that is still in use takes the partition over again at its first write after this time, and so writes a new record.
+ */
 const ownerMsMax = 3_600_000;
 /**
  * How long a call is retried while no holder of its partition is known. In a rolling restart, one holder may stop before this node has heard that the
@@ -56,8 +59,8 @@ export class Router {
   /** Whether this node is the one to expire or restore the key, whose record is in this partition. */
   readonly isInCharge = (key: Buffer, partition: number): boolean => {
     const { replica, homes, holders } = this.#options;
-    // Normally the preferred owner of the key's home is in charge. With SHARD, use the record's partition instead,
-    // because the nodes that keep the home may not have the record.
+    // One node should write the key's expiry or restore: the first candidate for owning the key's home. With SHARD, use the partition that has the key's record
+    // instead, because the nodes that keep the home may not see that record.
     const seenIn = holders === undefined ? homes.of(key, replica.partitions ?? 1) : partition;
     return replica.staleMs === undefined && !this.isRetiring && this.candidates(seenIn)[0] === 'self';
   };
@@ -111,7 +114,7 @@ export class Router {
     // The topic is undefined while the node opens a recreated topic.
     if (replica.topic === undefined) return [];
     const ranked = peers.ranked(replica.topic.topic, partition);
-    // Put the current owner first, because each change of owner delays writes.
+    // Rank the current owner first among the candidates, because each change of owner delays writes.
     const ownerId = this.#ownerIdOf(partition);
     const rank = (node: Peer | 'self'): number => {
       if (node === 'self' && this.isRetiring) return 2;
@@ -123,8 +126,8 @@ export class Router {
   #ownerIdOf(partition: number): string | undefined {
     const { agreement, peers, holders, clock } = this.#options;
     if (this.#partitions.get(partition)?.isOwned) return peers?.ownId;
-    // While owners announce themselves in the table's own topic, a node sees the announcement only if it keeps the
-    // partition. Otherwise it relies on what the holders report.
+    // While owners write old records, a new owner announces itself in the partition that it has taken over. A node that does not keep this partition cannot
+    // read that record, so it relies on what the holders report.
     if (!this.#keeps(partition) && agreement.whyOldRecords !== undefined) return holders!.ownerOf(partition);
     const owner = agreement.ownerOf(partition);
     return owner !== undefined && Math.abs(clock.nowMs() - owner.timestampMs) < ownerMsMax ? owner.node : undefined;

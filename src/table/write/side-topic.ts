@@ -43,7 +43,7 @@ export class SideTopic {
     this.#waits = new OffsetWaits(options.clock);
   }
 
-  /** Says why this node cannot keep an agreement in the topic and how to fix that, as text for users. It is undefined if the node can. */
+  /** Says why this node cannot use the side topic for the agreement, and how to fix that, as text for users. It is undefined if the node can use it. */
   get refusal(): string | undefined {
     const { hasForeign, isEmpty } = this.records;
     if (hasForeign && isEmpty) return `${this.#options.log.name} has records of another program. Rename that topic`;
@@ -124,7 +124,7 @@ export class SideTopic {
     const { signal } = this.#stopping;
     while (!signal.aborted) {
       if (clock.monotonicMs() - (this.#refusal?.atMs ?? 0) > lookAfterRefusalMs) this.#refusal = undefined;
-      // Errors are ignored here, because the table's own follower reports problems with Kafka.
+      // Errors are ignored here, because the reader of the table's own topic reports problems with Kafka.
       const look = this.isKnown ? this.#find() : this.refresh();
       await unlessAborted(look, signal).catch(() => {});
       await pause(clock, lookEveryMs, signal);

@@ -40,7 +40,8 @@ export function checkHash({ value, contentType }: KeyWrite): void {
 
 /** Throws if no client may make these writes together. */
 export function checkGroup(group: WriteGroup, rules: WriteRules): void {
-  // Only the owner knows whether a record needs the `asOf` header, so its size is always counted.
+  // The owner may add a header with a timestamp (`asOf`) to a record, and only the owner knows whether it will. Always count that header, by passing `ttlMsMax`
+  // as a stand-in for the longest timestamp.
   const bytesOf = (write: KeyWrite): number => bytesOfHeaders(headersOf(write, ttlMsMax));
   const isTooLarge =
     group.length > togetherMax ||

@@ -51,7 +51,7 @@ export interface WritesOptions extends WriteParts {
   readonly operations?: readonly Operation[] | undefined;
 }
 
-/** How the owners of a table keep their agreement. */
+/** A status report on a table's agreement: how many partitions it covers, and whether owners store it as old records in the table's topic. */
 export interface Ownership {
   /** The number of partitions that keys are written to. It is undefined if the table has no owners; nodes then use all partitions. */
   readonly partitions: number | undefined;
@@ -100,8 +100,8 @@ export class Writes {
   readonly #expiry: Expiry;
   readonly #restorer: Restorer;
   /**
-   * For each key, the number of running calls that began before the table had owners. While a key has any, its plain writes go through the router too,
-   * because a write straight to Kafka would overtake those calls.
+   * For each key, the number of running calls that began before the table had owners. A table gets owners with its first operation, such as a conditional
+   * write; until then, plain writes go straight to Kafka. While a key has such calls, its plain writes queue behind them instead, so as not to overtake them.
    */
   readonly #firstCalls = new Map<string, number>();
   #isRunning = false;
@@ -152,7 +152,10 @@ export class Writes {
     return this.#options.isOwner !== false && this.#options.homes.agreed !== undefined;
   }
 
-  /** Returns the last mark that `bitacora load --topic` wrote to the side topic. Rejects with `log_unavailable`. */
+  /**
+   * Returns the last record that `bitacora load --topic` wrote to the side topic, which says whether that load has only started or has finished. Rejects with
+   * `log_unavailable`.
+   */
   async lastLoad(): Promise<LoadMark | undefined> {
     await this.#side.refresh();
     return this.#side.records.load;
@@ -289,8 +292,8 @@ export class Writes {
     }
     const call = new Call(writeOperation, [write], deadlineMs, write.author);
     call.onlyFollows = !needsOwner;
-    // Let later writes overtake an expiry's tombstone only if this node is to be the owner. Another node might check the tombstone's condition before it has
-    // read a write that this node sent straight to Kafka.
+    // Later writes of the key may go straight to Kafka, ahead of an expiry's tombstone, only if this node will own the partition. Another owner might not have
+    // read such a write yet. It would still see the expired value, write the tombstone, and so delete the newer value.
     call.mayBeOvertaken = isExpiry(write) && write.onlyIf !== undefined && this.#router.candidates(home)[0] === 'self';
     const resolve = ({ records }: Outcome): void => this.#complete(records[0]!, start, caller, place);
     const reject = (error: unknown): void => {
@@ -307,8 +310,9 @@ export class Writes {
   }
 
   /**
-   * Whether to send a failed plain write again, straight to Kafka. The write was only queued behind the table's first conditional write, and needs no owner
-   * itself. The error must show that nothing was written.
+   * Whether a plain write that failed in the queue for the owner may now go straight to Kafka. Such a write was queued only to stay behind an operation on its
+   * key, while the table was getting its first owners. Returns true if the write still needs no owner, the error shows that nothing was written, and enough
+   * time is left.
    */
   #mayGoWithoutOwner(write: OwnedWrite, deadlineMs: number, error: unknown): boolean {
     const { writeTimeoutMs, clock } = this.#options;
@@ -339,8 +343,8 @@ export class Writes {
   }
 
   /**
-   * Runs the operation at the owner of its keys' partition. Throws or rejects with what it throws, with `partitions_differ`, or with
-   * `condition_unconfirmed` if another producer wrote one of its keys at the same moment.
+   * Runs the operation at the owner of its keys' partition. Throws or rejects with the operation's own error, with `partitions_differ`, or with
+   * `condition_unconfirmed` if another producer wrote one of the keys at the same moment.
    */
   execute<Args, Result>(
     operation: Operation<Args, Result>,
@@ -384,7 +388,7 @@ export class Writes {
     for (const call of calls) if (call instanceof Call) guard?.(call.declared);
     const run = (call: Call | BitacoraError): Promise<Outcome> => {
       if (call instanceof BitacoraError) throw call;
-      // Clients with the right to write can send this request too, so it is checked like any write.
+      // Check a forwarded call like any client's write. The endpoint for forwarding is meant for nodes, but any client with the right to write can call it.
       for (const key of call.keys) checkWrittenKey(key);
       if (call.operation === writeOperation) checkGroup(call.args, this.#options);
       return this.#router.runForwarded(call, request);
@@ -392,7 +396,10 @@ export class Writes {
     return Promise.all(calls.map((call) => errorAsAnswer(() => run(call))));
   }
 
-  /** Rejects with `rehome_refused` if the nodes cannot move to other homes. */
+  /**
+   * Changes the agreement, so that all nodes choose homes by the topic's current number of partitions and the requested partitioner. Rejects with
+   * `rehome_refused` if old records are in the way.
+   */
   rehome(request: RehomeRequest): Promise<Rehomed> {
     return this.admission.admit(() => rehome({ ...this.#options, agreement: this.agreement }, request));
   }
@@ -402,7 +409,10 @@ export class Writes {
     return isOwner && (holders !== undefined || homes.agreed !== undefined || onlyIf !== undefined || keepsHeaders);
   }
 
-  /** Runs an operation that no other node knows. This node takes the partition over if it has to. */
+  /**
+   * Runs an operation at this node, which takes the partition over if it has to. It serves operations that cannot be forwarded to another owner, such as the
+   * restore of an overrun.
+   */
   #runHere(operation: Operation<undefined>, partition: number): Promise<Outcome> {
     return this.admission.admit((deadlineMs) =>
       this.#router.runForwarded(new Call(operation, undefined, deadlineMs), { partition }),

@@ -36,9 +36,11 @@ export function formatHeartbeat(
 }
 
 /**
- * Parses a heartbeat. Returns undefined for any other record, since anybody with access to the topic can write anything. With `signing`, it also returns
- * undefined if the signature is invalid, and `replayed` if the record is a copy of an old heartbeat. A signed heartbeat says how far its sender had read
- * the topic. It counts as a copy if that position is below `freshFrom`, or beyond `offset`.
+ * Parses the record at `offset` as a heartbeat. Returns undefined for any other record, since anybody with access to the topic can write anything.
+ *
+ * With `signing`, it also returns undefined if the signature is invalid, and `replayed` if somebody has written an old heartbeat again. To detect that, a
+ * signed heartbeat says how far its sender had read the topic. A position below `freshFrom` shows that the heartbeat is old. A position beyond the record's own
+ * offset is impossible in this topic, so the heartbeat comes from a deleted topic of the same name.
  */
 export function parseHeartbeat(
   key: string,

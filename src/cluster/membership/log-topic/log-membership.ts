@@ -41,12 +41,13 @@ const removedAtOnceMax = 16;
 const leaveWithinMs = 1_000;
 
 /**
- * Finds members by their heartbeats in a compacted topic. The key is a node's id, the value is JSON, and a node that leaves writes a tombstone. A node is
- * alive while its heartbeats arrive. Timestamps are ignored, because a node's clock may be hours off.
+ * Finds members by their heartbeats in a compacted topic. The key is a node's id, the value is JSON, and a node that leaves writes a tombstone. A node is alive
+ * while its heartbeats arrive. Timestamps are ignored, because a node's clock may be hours off.
  *
- * With CLUSTER_SECRET, heartbeats are signed, and each includes the position up to which its sender had read the topic. This node compares that with a
- * position of its own, from up to ten seconds ago or from its start, and ignores a heartbeat with a lower one. So a replayed heartbeat cannot stop a node.
- * At worst, a departed node stays listed for ten more seconds, or a starting node lists it for five seconds.
+ * A node exits if another process sends heartbeats under its id. So an attacker could try to stop a node by writing old heartbeats again. With CLUSTER_SECRET,
+ * that fails: heartbeats are signed, and each says how far its sender had read the topic. This node ignores a heartbeat if that position is older than what
+ * this node had read up to ten seconds ago, or at its start. At worst, a replayed heartbeat keeps a departed node listed for ten more seconds, or for five
+ * seconds at a starting node.
  *
  * Tombstones cannot be signed. A forged tombstone hides a node until its next heartbeat, a second later.
  */
@@ -60,9 +61,15 @@ export class LogMembership implements Membership {
   #own: Heartbeat | undefined;
   /** The keys whose last record is not a heartbeat, or lacks a valid signature. */
   readonly #ignored = new Set<string>();
-  /** The threshold for detecting replays. A signed heartbeat says how far its sender had read the topic, and is ignored if that is below this position. */
+  /**
+   * A signed heartbeat says how far its sender had read the topic. If that is below this position, the record is an old heartbeat that somebody has written
+   * again, and is ignored.
+   */
   #freshFrom = 0;
-  /** How far this node had read the topic at the time `atMs`. A few seconds later, this position becomes the threshold for replays (`#freshFrom`). */
+  /**
+   * How far this node had read the topic at the time `atMs`. A few seconds later, this position becomes `#freshFrom`. From then on, a signed heartbeat is
+   * ignored as outdated if its sender had read less.
+   */
   #mark: { readonly position: number; readonly atMs: number } | undefined;
   readonly #withdrawing = new AbortController();
   readonly #stopping = new AbortController();
@@ -190,7 +197,8 @@ export class LogMembership implements Membership {
     if (id !== this.#self?.id) return;
     this.#own = heartbeat;
     if (instance === this.#self.instance) this.#ownHeardAtMs = this.#heardAtMs;
-    // Check now whether another process uses this node's id. By the next periodic check, another heartbeat may have replaced this one.
+    // A heartbeat with this node's id has arrived, possibly from another process that uses the same id. Check that now, because this node's next heartbeat may
+    // overwrite `#own` before the periodic check runs.
     if (this.#follower.lineage?.hasCaughtUp) this.#observe(this.#self, this.#claim!, 0);
   }
 

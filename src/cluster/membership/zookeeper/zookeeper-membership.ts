@@ -21,7 +21,7 @@ export interface ZookeeperMembershipOptions {
   };
   /** The session timeout to ask for. The servers may choose another. */
   readonly sessionTimeoutMs: number;
-  /** CLUSTER_SECRET. If it is set, only entries that are signed with it count. */
+  /** CLUSTER_SECRET. If it is set, only znodes that are signed with it count as members. */
   readonly secret?: string | undefined;
   readonly clock: Clock;
   readonly logger: Logger;
@@ -29,18 +29,19 @@ export interface ZookeeperMembershipOptions {
   readonly onFatal: (error: FatalError) => void;
 }
 
-/** The most entries whose signatures a node reads. The limit keeps an attacker from making nodes read millions. */
+/** The most znodes whose signatures a node reads. The limit keeps an attacker from making nodes read millions. */
 const readMax = 4 * membersMax;
 
-/** An ephemeral entry that this node keeps in ZooKeeper. Its data is its name, or a signature if CLUSTER_SECRET is set. */
+/** An ephemeral znode by which this node registers in ZooKeeper. Its data is its name, or a signature if CLUSTER_SECRET is set. */
 interface Entry {
   readonly path: string;
   readonly name: string;
-  /** Set if another session holds the entry. This node waits until `deadlineMs` for that session to end. */
+  /** Set if another ZooKeeper session owns the znode. This node waits until `deadlineMs` for that session to end. */
   other?: { readonly owner: Buffer; readonly connection: Connection; readonly deadlineMs: number };
   /**
-   * Whether another node uses this entry, because its session still held the entry after the wait. It is false if that session's entry lacks a valid
-   * signature. This node then keeps waiting.
+   * Whether another live node has registered under this path. It becomes true if another ZooKeeper session still owns the znode after a killed process's
+   * session would have expired. A znode without a valid signature proves no such node, so this stays false, and this node keeps waiting for the znode to
+   * vanish.
    */
   isTaken?: boolean;
 }
@@ -52,9 +53,9 @@ interface Entry {
 type Step = (connection: Connection, changed: () => void) => Promise<number>;
 
 /**
- * Finds members in ZooKeeper. Each member has an entry there that vanishes when its session ends. With CLUSTER_SECRET, the entry's data is a signature of
- * its path and session, so a copied entry is invalid. Anybody who may write to ZooKeeper can still remove or replace entries. That hides nodes from each
- * other, but does not stop them.
+ * Finds members in ZooKeeper. Each member has an ephemeral znode there, which vanishes when its session ends. With CLUSTER_SECRET, the znode's data is a
+ * signature of its path and session, so a copied znode is invalid. Anybody who may write to ZooKeeper can still remove or replace znodes. That hides nodes from
+ * each other, but does not stop them.
  */
 export class ZookeeperMembership implements Membership {
   readonly registry = 'zookeeper';
@@ -98,7 +99,7 @@ export class ZookeeperMembership implements Membership {
     this.#running = this.#session.run((connection) => this.#serve(connection, steps), this.#leaving.signal);
   }
 
-  /** Ends the session, which removes this node's entries. The list of members is no longer updated. */
+  /** Ends the ZooKeeper session, which removes this node's znodes. The list of members is no longer updated. */
   withdraw(): Promise<void> {
     this.#withdrawn ??= this.#endSession();
     return this.#withdrawn;
@@ -113,7 +114,10 @@ export class ZookeeperMembership implements Membership {
     return this.#registeredOver !== undefined && !this.#registeredOver.over.aborted;
   }
 
-  /** Runs all steps again after every change, until the connection ends. */
+  /**
+   * Runs the `steps`, which list the members and register this node, until the connection ends. They all run again whenever a ZooKeeper watch fires, when the
+   * wait that a step asked for is over, and after a failure.
+   */
   async #serve(connection: Connection, steps: readonly Step[]): Promise<void> {
     const { clock } = this.#options;
     const backoff = new Backoff(250, 10_000);
@@ -163,7 +167,7 @@ export class ZookeeperMembership implements Membership {
     const { ids } = this.members;
     const others = names.filter((name) => name !== ownId);
     const possible = others.filter((name) => canonicalHostPort(name) !== undefined);
-    // Only `readMax` entries are read. Put the known members first, so that a flood of forged entries cannot push them out.
+    // Only `readMax` znodes are read. Put the known members first, so that a flood of forged znodes cannot push them out.
     const inOrder = [...possible.filter((name) => ids.has(name)), ...possible.filter((name) => !ids.has(name))];
     const signed: string[] = [];
     let vanished = 0;
@@ -184,15 +188,15 @@ export class ZookeeperMembership implements Membership {
     );
   }
 
-  /** Whether the entry has a node's signature. Without CLUSTER_SECRET, every entry passes. */
+  /** Whether the znode at `path` was signed with CLUSTER_SECRET for the session that owns it. Without CLUSTER_SECRET, every znode passes. */
   #isAuthentic(path: string, { data, owner }: Node): boolean {
     const { secret } = this.#options;
     return secret === undefined || isSame(data, signatureOf(path, owner, secret));
   }
 
   /**
-   * Creates the entry if it is missing. If another session holds it, waits for that session to end, and never deletes it. Returns the most milliseconds
-   * to wait before the next call.
+   * Creates this node's znode if it is missing. If another session owns the znode, waits for that session to end, and never deletes the znode. Returns the most
+   * milliseconds to wait before the next call.
    */
   async #register(entry: Entry, connection: Connection, changed: () => void): Promise<number> {
     const { secret, clock, logger } = this.#options;
@@ -200,7 +204,7 @@ export class ZookeeperMembership implements Membership {
     const node = await connection.read(path, changed);
     if (node === undefined) {
       await create(connection, path, secret === undefined ? name : signatureOf(path, connection.session.id, secret));
-      // Run again immediately, to find out which session owns the entry now, and to watch it.
+      // Run again immediately, to find out which session owns the znode now, and to watch the znode.
       return 0;
     }
     const { owner } = node;
@@ -208,10 +212,11 @@ export class ZookeeperMembership implements Membership {
       this.#registeredOver = connection;
       return Number.POSITIVE_INFINITY;
     }
-    // Let the entry of this node's previous session expire. Deleting it is unsafe: it could expire first, and the deletion would hit another node's entry.
+    // Let the znode of this node's previous session expire. Deleting it is unsafe: it could expire first, and the deletion would hit another node's znode.
     if (this.#session.isFormer(owner)) return Number.POSITIVE_INFINITY;
     const nowMs = clock.monotonicMs();
-    // Start waiting if the entry has a new owner. Start over after a reconnect too, because a restarted server gives all sessions their full timeout again.
+    // Another ZooKeeper session owns the znode, so wait for that session to expire. Set a new deadline if the session differs from the one seen last time. Do
+    // so after a reconnect too, because a restarted server gives all sessions their full timeout again.
     if (other?.connection !== connection || !other.owner.equals(owner)) {
       logger.info(`another session holds ${path} in ZooKeeper; waiting for it to end`);
       const waitMs = connection.session.timeoutMs * sessionTimeoutsToWait;
@@ -274,7 +279,10 @@ function parentOf(path: string): string {
   return path.slice(0, path.lastIndexOf('/'));
 }
 
-/** Returns a signature that is valid for one path and one session. ZooKeeper itself reports which session owns an entry. */
+/**
+ * Signs a znode's path and the session that creates the znode. ZooKeeper itself reports which session owns a znode, so the signature is invalid if another
+ * session copies it.
+ */
 function signatureOf(path: string, session: Buffer, secret: string): string {
   return entrySignature(`${path} ${session.toString('hex')}`, secret);
 }

@@ -8,7 +8,7 @@ import { type Ranges, rangesOf } from './ranges.ts';
 const operators = ['$count', '$sum', '$avg', '$min', '$max'] as const;
 const example = '{"by":["category"],"values":{"products":{"$count":{}},"worth":{"$sum":"price"}}}';
 
-/** A member of `values`. */
+/** One aggregate that a query computes for each group, such as `"worth":{"$sum":"price"}`. A query lists them in `group.values`. */
 export interface Aggregate {
   readonly name: string;
   readonly operator: (typeof operators)[number];
@@ -24,10 +24,10 @@ export class Grouping {
   /** For each field of `by`, its `every`, if it has one. */
   readonly ranges: readonly (Ranges | undefined)[];
   readonly values: readonly Aggregate[];
-  /** The names of each group's members: first the fields of `by`, then the members of `values`. */
+  /** The names of the output fields of each group: first the fields to group by, then the aggregates. */
   readonly names: readonly string[];
 
-  /** Throws `parameter_invalid`. */
+  /** Parses a query's `group`, such as `{"by":["category"]}`. Throws `parameter_invalid` if it is not valid. */
   constructor(json: string) {
     if (Buffer.byteLength(json) > groupLimits.bytes)
       throw invalid(`"group" may have up to ${groupLimits.bytes} bytes.`);

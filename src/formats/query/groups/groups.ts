@@ -33,9 +33,15 @@ export class Groups {
   readonly grouping: Grouping;
   /** The number of rows in each group. */
   readonly counts: number[] = [];
-  /** The totals of each member of `values`. A `$count` has undefined. */
+  /**
+   * The running totals of all groups, with one item for each aggregate of the query, such as a `$sum`. The item for a `$count` is undefined, because `counts`
+   * has its result.
+   */
   readonly totals: readonly (Totals | undefined)[];
-  /** The kinds of values that were skipped: one set for each member of `values`, then one for each field of `by`. `passedOverHints` explains them. */
+  /**
+   * The kinds of values that the query could not use, such as text in a `$sum`. The response reports them as hints. There is one set for each aggregate, and
+   * then one for each field to group by, with the values that fit none of its ranges.
+   */
   readonly passedOver: readonly Set<string>[];
   /** The ids of the ranges for each field of `by`. A field without `every` has undefined. */
   readonly rangeIds: readonly (RangeIds | undefined)[];
@@ -126,7 +132,10 @@ export class Groups {
     return this.idOf(field, nullValue);
   }
 
-  /** Returns the id of a value text in a field of `by`, and adds the value if it is new. With only one field, this is also the id of the group. */
+  /**
+   * Returns the id of a value in one of the fields to group by, and adds the value if it is new. `text` is the value as `valueTextAt` encodes it. With only one
+   * such field, the result is also the id of the group.
+   */
   idOf(field: number, text: string): number {
     const { idOfValue, values } = this.#levels[field]!;
     const known = idOfValue.get(text);
@@ -154,7 +163,8 @@ export class Groups {
     const combination = pairs.push(pair) - 1;
     if (field < this.#levels.length - 1) return combination;
     this.#addGroup();
-    // Count the group's values toward the memory limit. Groups share them here, but each gets its own copy when it is sorted or serialized.
+    // The combination is complete, so it is a new group. Count its value in each field toward the memory limit. Groups share equal values for now, but each
+    // group gets its own copies when it is sorted or serialized.
     for (let each = 0; each <= field; each += 1) this.#grow(this.textOf(combination, each).length);
     return combination;
   }
@@ -170,7 +180,10 @@ export class Groups {
     return combinations;
   }
 
-  /** Returns the value text of a group's member. `member` is an index into `Grouping.names`. */
+  /**
+   * Returns one output field of a group, encoded as a string that sorts like the value. `member` is the output field's index: the fields to group by come
+   * first, and then the aggregates.
+   */
   textOf(group: number, member: number): string {
     const levels = this.#levels;
     if (member >= levels.length)

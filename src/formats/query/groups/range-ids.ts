@@ -10,8 +10,9 @@ const sparsenessMax = 64;
 const rangeBytes = 64;
 
 /**
- * Caches the ids of one field's ranges in a query, so that a row needs neither calendar arithmetic nor a text. It cuts an interval of points,
- * the *window*, into equal slots. A slot that lies wholly inside a range holds that range's id.
+ * Finds the range to which a number or time belongs, for one field of a query that groups with `every`. Computing a range's bounds and its label for each row
+ * would be slow, so this class keeps a look-up table. The table divides an interval of values into slots of equal width. A slot that lies wholly inside a range
+ * holds that range's id.
  */
 export class RangeIds {
   /** A look-up table from values to ranges. Each slot covers a short interval of values, and holds its range's id plus 1, or 0 if that is not known. */
@@ -25,11 +26,11 @@ export class RangeIds {
   /** These two lists hold the bounds of each range, indexed by its id. */
   readonly #starts: number[] = [];
   readonly #ends: number[] = [];
-  /** Counts the points that fell outside of the window since it last moved. */
+  /** Counts the values that fell outside the interval that the look-up table `slots` covers, since that table was last rebuilt. */
   #windowMisses = 0;
   /**
-   * Caches the last value whose range's bounds are not exact doubles, together with that range's id. The slots cannot cache such a range, yet many
-   * rows may have the same extreme value, such as the largest double for "no limit".
+   * Caches the range id of one extreme value, such as the largest double, which many rows may use to mean "no limit". Doubles cannot represent the bounds of
+   * such a value's range exactly, so the other caches of this class, which compare bounds, cannot hold it.
    */
   #inexact = { point: Number.NaN, id: 0 };
 
@@ -43,12 +44,13 @@ export class RangeIds {
     return this.slots.byteLength + rangeBytes * this.#idOfStart.size;
   }
 
-  /** Returns the id of the range that contains the point. */
+  /** Returns the id of the range that contains `point`, which is a number, or a time in ms since 1970. */
   idOf(point: number): number {
     const { slots } = this;
     const slot = this.#slotOf(point);
     const isInside = slot > 0 && slot < slots.length - 1;
-    // A slot that straddles two ranges holds no id, so the ranges of the neighboring slots are tried too.
+    // `slots` divides the values into equal intervals, and caches the id of the range that contains each interval. An interval that straddles two ranges has no
+    // id, so also try the ranges of its two neighbors.
     for (let near = slot - 1; isInside && near <= slot + 1; near += 1) {
       const id = slots[near]! - 1;
       if (id >= 0 && point >= this.#starts[id]! && point < this.#ends[id]!) return id;
@@ -60,7 +62,8 @@ export class RangeIds {
       return this.#inexact.id;
     }
     const id = this.#idOfStart.get(start) ?? this.#add(this.#idOfText(text()), start, end);
-    // Moving the window takes time, so it moves only after enough points have missed it.
+    // The look-up table `slots` covers only a limited interval of values. Rebuilding it around this range is slow, so do that only after enough values have
+    // fallen outside it.
     if (!isInside && ++this.#windowMisses > slots.length / 256 + this.#starts.length / 8) this.#moveTo(start);
     return id;
   }
@@ -80,8 +83,8 @@ export class RangeIds {
   }
 
   /**
-   * Stores the range's id in each slot that lies wholly inside the range. Rounding cannot send a value of another range to such a slot, because
-   * `#slotOf` never gives a larger value a lower slot.
+   * Enters a range into the look-up table `slots`, in which each slot covers a short interval of values. Only the slots that lie wholly inside the range get
+   * its id. The slots at the range's two edges are left out, because values of the neighboring ranges may map to them too.
    */
   #fill(id: number): void {
     const first = Math.max(0, this.#slotOf(this.#starts[id]! - this.#ranges.grain) + 1);
@@ -90,8 +93,8 @@ export class RangeIds {
   }
 
   /**
-   * Rebuilds `slots` so that they cover an interval around `start`. The interval extends twice as far as the farthest range seen so far, unless
-   * `slotsMax` or `sparsenessMax` limits it.
+   * Rebuilds `slots`, the look-up table from values to range ids, with the value `start` at its center. On each side, the table covers twice the distance from
+   * `start` to the farthest range seen so far, unless `slotsMax` or `sparsenessMax` limits its size.
    */
   #moveTo(start: number): void {
     const { slotsPerRange, grain } = this.#ranges;
@@ -100,7 +103,8 @@ export class RangeIds {
     for (const other of this.#idOfStart.keys()) reach = Math.max(reach, Math.abs(other - start) * this.slotsPerPoint);
     reach = Math.min(reachMax, Math.ceil(2 * reach));
     this.slots = new Int32Array(2 * reach);
-    // Align the slots with the ranges, so that few slots straddle two ranges.
+    // Center the look-up table on `start`, with `reach` slots of equal width on each side. The range at `start` then begins at a slot's boundary, so most other
+    // ranges do too, and few slots straddle two ranges.
     this.base = start - reach / this.slotsPerPoint - grain / 2;
     this.#windowMisses = 0;
     for (const id of this.#idOfStart.values()) this.#fill(id);

@@ -13,7 +13,7 @@ import { valueTextOf, valueTextOfTime } from './value-texts.ts';
 export interface Range {
   /** Returns the start of the range, encoded as in value-texts.ts. */
   readonly text: () => string;
-  /** The range has the points from `start` up to, but not including, `end`. Both are NaN if doubles cannot represent the bounds exactly. */
+  /** The range has the numbers or times from `start` up to, but not including, `end`. Both are NaN if doubles cannot represent the bounds exactly. */
   readonly start: number;
   readonly end: number;
 }
@@ -29,7 +29,10 @@ export interface Ranges {
   readonly slotsPerRange: number;
   /** The smallest possible difference between two results of `pointAt`: 0.5 ms for times, and 0 for numbers. */
   readonly grain: number;
-  /** Returns the value as a double that locates its range: the number itself, or a time in ms. Returns NaN if there is none; call `textAt` then. */
+  /**
+   * Returns the value at `at` as a double, for `around` to find its range: a number as it is, or a time in ms since 1970. Returns NaN if the value cannot be
+   * expressed as such a double. Call `textAt` then.
+   */
   pointAt(document: Document, at: number): number;
   around(point: number): Range;
   /**
@@ -76,13 +79,17 @@ class TimeRanges implements Ranges {
   constructor(members: Ranges['members'], span: Span, zone: Zone) {
     this.members = members;
     this.width = span.ms;
-    // 48 slots divide a day into half hours. Clocks mostly change by multiples of that, so days still begin at a slot's boundary after a change.
+    // The look-up table in `RangeIds` divides each range into equal slots, and works best if ranges begin at slot boundaries. Daylight saving time shifts the
+    // start of a day by a multiple of half an hour, so long ranges get 48 slots. Ranges of up to an hour need only a few.
     this.slotsPerRange = span.ms > 3_600_000 ? 48 : 4;
     this.#span = span;
     this.#zone = zone;
   }
 
-  /** Returns NaN for a date without a time of day, because a time zone must not move a date to another day. */
+  /**
+   * Returns the time at `at` in ms since 1970, or NaN if the value is not a time. A date without a time of day also gives NaN. The caller then uses `textAt`,
+   * which ignores the query's time zone, so that the zone cannot move the date to another day.
+   */
   pointAt(document: Document, at: number): number {
     const moment = momentAt(document, at);
     return Number.isNaN(moment) || isDateAt(document, at) ? Number.NaN : moment;

@@ -9,8 +9,8 @@ import type { Aggregate } from './grouping.ts';
 import { nullValue, valueTextOf, wholeValue } from './value-texts.ts';
 
 /**
- * The value that a row adds to a total. It is a double if `doubleAt` can give one. Otherwise it is the number's digits for a sum, or a value text for
- * `$min` and `$max`.
+ * The value that one row contributes to an aggregate such as `$sum` or `$max`. A number that a double can represent exactly is passed as a double. Anything
+ * else is passed as a string: the number's digits for `$sum` and `$avg`, or the value's sortable encoding (see value-texts.ts) for `$min` and `$max`.
  */
 export type Operand = number | string;
 
@@ -21,14 +21,15 @@ export interface Pairs {
   readonly count: number;
 }
 
-/** Computes one member of `values` for all groups. The order of the rows never changes a result. */
+/** Computes one aggregate of a query, such as a `$sum` or a `$min`, for all groups. The order of the rows never changes a result. */
 export interface Totals {
   /** Makes room for a new group. Callers add groups in the order of their numbers. */
   addGroup(group: number): void;
   /** Adds an operand to a group's total, and returns by how many bytes the totals have grown. */
   add(group: number, operand: Operand): number;
   /**
-   * Adds a batch of rows from a column: each row's entry in `numbers` goes to its group. A row whose entry in `codes` is not 0 has no double, and is skipped.
+   * Adds many rows' numbers to the totals of their groups. `pairs` gives each row's group, and the row's index in `numbers` and `codes`. A code other than 0
+   * means that the row's value is not stored in `numbers`. Such rows are skipped, and the caller must pass their values to `add`.
    */
   addAll(pairs: Pairs, numbers: Float64Array, codes: Uint32Array): void;
   /** Serializes a group's total, so that another node can `merge` it. */
@@ -37,7 +38,7 @@ export interface Totals {
   merge(group: number, state: string): number;
   /** Whether no row has given the group a value that the operator could use. */
   isEmpty(group: number): boolean;
-  /** Returns the group's result as a value text. */
+  /** Returns the group's result in the sortable encoding of value-texts.ts. `jsonOfValue` converts that encoding to JSON. */
   textOf(group: number): string;
 }
 
@@ -113,7 +114,8 @@ function addUnits(cells: Float64Array, at: number, number: number): boolean {
   const count = cells[at + 2]!;
   const units = Math.floor(number * power + 0.5);
   const sum = cells[at]! + units;
-  // Accept only an exact result. Below 1e15, different decimals are different doubles, so `units / power` is then exactly the row's number.
+  // `units` is the number scaled to an integer, such as 1250 for 12.50 with a `power` of 100. Refuse the number if scaling has lost a digit. That test is
+  // reliable only up to 15 digits. Also refuse a sum that nears 2^53, where doubles stop being exact integers.
   if (!(units / power === number && Math.abs(units) < 1e15 && Math.abs(sum) < 9e15)) return false;
   cells[at] = sum;
   cells[at + 2] = count + 1;

@@ -12,10 +12,13 @@ import { groupLimits } from './limits.ts';
 const noMark = '\x00';
 const zonedMark = String.fromCharCode(timeForms.indexOf('zoned') + 1);
 export const nullValue = nullText + noMark;
-/** The exponent with which `numberText` encodes a number that is too large for it. Such a number stands for infinity. */
+/** `numberText` gives this exponent to all numbers that are too large to encode. They are decoded as infinity. */
 const infiniteExponent = 32_001;
 
-/** Returns the value text of the value at `at`. The text of a value longer than `groupLimits.valueBytes` may be cut after that limit. */
+/**
+ * Encodes the JSON value at `at` as a string by which groups are identified and sorted. Equal values get equal strings, and the strings sort as the values do.
+ * A string that would be longer than `groupLimits.valueBytes` may be cut short after that limit.
+ */
 export function valueTextAt(document: Document, at: number): string {
   return textAt(document, at, groupLimits.valueBytes + 1) + String.fromCharCode(timeMarkAt(document, at));
 }
@@ -28,7 +31,10 @@ export function valueTextOfTime(nanos: bigint): string {
   return `${tags.string}${comparableText({ form: 'zoned', nanos })}\x00\x01${zonedMark}`;
 }
 
-/** Returns the value text of a path's single value, or undefined if it is missing. As in MongoDB's `$group`, a path through an array gives an array. */
+/**
+ * Returns a field's value in the sortable encoding that groups use, or undefined if the field is missing. If the path leads through an array, the values in all
+ * items are combined into one array, as in MongoDB's `$group`.
+ */
 export function wholeValue(path: Path, reached: Reached): string | undefined {
   const { document, at, depth } = path.throughItems(reached);
   if (at === missing) return undefined;
@@ -95,7 +101,7 @@ class SortTextReader {
   }
 
   #member(): string {
-    // Skip the byte before the name, which tells the kind of the value.
+    // An object's member is encoded as one byte for the kind of its value, then its name, and then its value. Skip that first byte.
     this.#at += 1;
     return `${this.#string()}:${this.value()}`;
   }

@@ -124,7 +124,10 @@ export class FieldCheck {
     return this.#isPresent ? this.#unmet.length > 0 : this.#needsField;
   }
 
-  /** Whether the caller should collect the field names in the sample. The hint uses them to suggest a name, or to recognize a second condition in a text. */
+  /**
+   * Whether the caller should collect the field names of the sampled rows. The hint needs them to suggest a name for an unknown field. It also needs them to
+   * notice that a filter's constant, such as `bikes,price<5`, contains a condition on another field by mistake.
+   */
   get needsNames(): boolean {
     return !this.#isPresent || this.#joined !== undefined;
   }
@@ -162,7 +165,8 @@ export class FieldCheck {
       return { code: 'field_unknown', field, message: lack + question, suggestions };
     }
     const joined = this.#joined;
-    // Separators other than a space are common in texts such as URLs, so they count only before the name of a known field.
+    // Warn if a constant seems to contain a second condition, as `bikes price<5` does. URLs and similar texts often look like that with `&`, `,` or `;` in
+    // place of the space. In those cases, warn only if the second condition names an existing field.
     if (joined !== undefined && (joined.separator.trim() === '' || names.has(joined.field))) {
       const message = `${shown(joined.text)} was read as one value of ${shown(field)}. If it has a condition on ${shown(joined.field)}, give that separately.`;
       return { code: 'conditions_joined', field, message };

@@ -13,7 +13,10 @@ export type TypeCheck = (document: Document, at: number) => Hint | boolean;
 /** Matches a date with a time of day, and captures the separator between them and the zone. */
 const dateAndClock = /^\d{4}-\d\d-\d\d([T ])\d\d[\d:.,]* ?(Z|UTC|GMT|[+-][\d:]+)?$/i;
 
-/** Returns a check that finds a value which does not fit the type. It accepts missing, null and empty values, because a query loses nothing by them. */
+/**
+ * Returns a check that warns of a value that does not fit the field's configured type, because range filters and sums leave such values out. Missing fields,
+ * null and empty strings cause no warning, because they hold no data that could be left out.
+ */
 export function unfitCheck({ name: field }: Path, type: FieldType): TypeCheck {
   const hint = (problem: string): Hint => ({
     code: 'type_unfit',
@@ -34,7 +37,8 @@ export function unfitCheck({ name: field }: Path, type: FieldType): TypeCheck {
 /** Returns a larger epoch unit in which the stored number would be a time of this century, or undefined if there is none. */
 function largerUnitOf({ name }: FieldType, moment: number): string | undefined {
   const own = epochDigits.get(name) ?? 0;
-  // A number read in too small a unit rarely lands on a whole minute. Such a time is probably correct, for example a birthday in 1970.
+  // This function detects a wrong unit, such as seconds that are read as milliseconds and so give a time early in 1970. A misread number rarely falls on a
+  // whole minute. So assume that a time on a whole minute is correct, such as a birthday in 1970.
   if (moment % 60_000 === 0) return undefined;
   for (const [other, digits] of epochDigits) {
     const seconds = moment * 10 ** (own - digits - 3);
@@ -44,8 +48,9 @@ function largerUnitOf({ name }: FieldType, moment: number): string | undefined {
 }
 
 /**
- * Returns a check that finds a plain-text time with another separator or zone than a bound of the filter. Such texts do not compare as their times do.
- * Returns undefined if no bound has a time of day.
+ * Returns a check that warns if a filter compares times as plain text although they are written differently. The stored time and the filter's bound must have
+ * the same zone, and the same character (`T` or a space) after the date. Otherwise their text order is not their time order. Returns undefined if no bound of
+ * the filter has a time of day.
  */
 export function textTimeCheck({ path: { name: field }, json }: FieldFilter): TypeCheck | undefined {
   // Every query runs this code, and few have a time as a bound, so a cheap pattern is tried first.
@@ -71,7 +76,10 @@ function boundsIn(json: string): string[] {
   });
 }
 
-/** Returns a time's separator and its offset from UTC. Two times compare correctly as texts only if they agree in both. */
+/**
+ * Returns the character after a time's date (`T` or a space), followed by the time's offset from UTC. Two times compare correctly as texts only if they agree
+ * in both.
+ */
 function separatorAndZoneOf(time: string): string {
   const [, separator, zone = ''] = dateAndClock.exec(time)!;
   return separator + (/[1-9]/.test(zone) ? zone.replaceAll(':', '').padEnd(7, '0') : '');

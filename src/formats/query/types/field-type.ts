@@ -42,7 +42,8 @@ export class FieldType implements ValueType {
     if (at === missing) return undefined;
     const { bytes } = document;
     const isText = bytes[at] === quote;
-    // A time that a schema has decoded begins with a control byte, and needs no conversion.
+    // Skip values that need no conversion or cannot be converted. A string that begins with a control byte is already a time, because decoders mark times that
+    // way. Any value other than a string is converted only if it is a number and the type is an epoch type.
     if (isText ? bytes[at + 1]! < 0x20 : bytes[at]! > 0x39 || this.#unitDigits === undefined) return undefined;
     const end = skipValue(bytes, at, Math.min(document.end, at + valueBytesMax + 1));
     if (end - at > valueBytesMax) return undefined;
@@ -58,8 +59,9 @@ export class FieldType implements ValueType {
   }
 
   /**
-   * Converts a filter's constant to the field's type, and returns its JSON. A filter can thus use a value as responses show it, such as an epoch
-   * number. `isBound` says that the constant is a bound of a range.
+   * Converts a filter's constant in the same way as the field's values, so that the two can be compared, and returns its JSON. For example, an epoch number
+   * becomes an ISO 8601 time. Set `isBound` for the operand of `$gt`, `$lt` and the like. For an epoch type, "2026" then means that year, and a huge number
+   * means infinity.
    */
   constant(json: string, isBound: boolean): string {
     // A bound such as "2026" means that year, and not a number since 1970.

@@ -16,7 +16,10 @@ const cycleDays = 146_097;
 const daysBefore1970 = 719_468;
 const nanosOfDigit: readonly number[] = [1e8, 1e7, 1e6, 1e5, 1e4, 1e3, 100, 10, 1];
 
-/** Converts the ISO 8601 time in `bytes[start, end)`: a date such as `2026-03-01`, optionally with `T10:15:30`, a fraction and a zone. */
+/**
+ * Converts the ISO 8601 time in `bytes[start, end)` to the normalized JSON string that queries compare. Writes that string to the start of `to`, and returns
+ * its length. The input must be a date such as `2026-03-01`, optionally with `T10:15:30`, a fraction and a zone. Returns 0 for any other input.
+ */
 export function writeIsoTime(bytes: Buffer, start: number, end: number, to: Buffer): number {
   if (end - start < 10 || bytes[start + 4] !== 0x2d || bytes[start + 7] !== 0x2d) return 0;
   const year = pairAt(bytes, start) * 100 + pairAt(bytes, start + 2);
@@ -46,7 +49,10 @@ export function writeIsoTime(bytes: Buffer, start: number, end: number, to: Buff
   return Number.isNaN(offset) ? 0 : writeTime(zonedMark, seconds - offset, nanos, to, 0);
 }
 
-/** Converts the epoch time in `bytes[start, end)`, which may have a fraction. `unitDigits` gives its unit: 0 for seconds, 3 for milliseconds, and so on. */
+/**
+ * Converts the epoch time in `bytes[start, end)`, which may have a fraction, to the normalized JSON string that queries compare. Writes that string to the
+ * start of `to`, and returns its length, or 0 for an unusual input. `unitDigits` gives the unit: 0 for seconds, 3 for milliseconds, and so on.
+ */
 export function writeEpochTime(bytes: Buffer, start: number, end: number, unitDigits: number, to: Buffer): number {
   let point = start;
   while (point < end && isDigit(bytes[point]!)) point += 1;

@@ -135,7 +135,8 @@ export function expiryChangeOf(command: string, [key, time, ...given]: Args, now
   if (options.has('gt') && options.has('lt')) {
     throw new ErrorReply('ERR GT and LT options at the same time are not compatible');
   }
-  // Two options are either XX with GT, or XX with LT. XX with GT is the same as GT alone, because GT already skips a value that never expires.
+  // If the command has two options, the checks above leave only XX with GT, and XX with LT. XX with GT is the same as GT alone, because GT already skips a
+  // value that never expires.
   const both = options.has('gt') ? 'gt' : 'xx lt';
   const expiresAtMs = timeOf(integerOf(time!), expiryForms.get(command)!, nowMs, command);
   return { key: key!, expiresAtMs, option: options.size > 1 ? both : [...options][0] };

@@ -31,7 +31,7 @@ const timeForms: ReadonlyMap<string, TimeForm> = new Map<string, TimeForm>([
 ]);
 const plainSet = { expiresAtMs: undefined, onlyIf: undefined, returnsOld: false } as const;
 
-/** The commands whose arguments parse into a `Swap`, with their arities. */
+/** SET and its variants, which write one key and may return its old value. Each has its name, its arity, and a function that parses its arguments. */
 export const swaps: readonly (readonly [name: string, arity: number, parse: (args: Args, nowMs: number) => Swap])[] = [
   ['set', -3, setOf],
   ['setnx', 3, ([key, value]) => ({ ...plainSet, key: key!, value: value!, onlyIf: 'absent' })],

@@ -139,7 +139,8 @@ class Interpreter {
       const reply = this.#call!([name!, key]);
       const isError = reply instanceof ErrorReply;
       this.#push(state, isError ? reply : (reply as readonly Reply[])[0]!);
-      // Stop at the first error. It was just pushed on top of Lua's stack, so the script gets it in place of the table of values.
+      // If reading one key fails, the whole MGET fails. The error is now on top of Lua's stack, so the script gets it instead of the partly filled list of
+      // values.
       if (isError) return;
       this.#api.lua_rawseti(state, -2, i + 1);
     }

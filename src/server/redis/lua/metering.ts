@@ -20,7 +20,10 @@ const noResult = 0x40;
 /** The definition of the step counter: a mutable global 32-bit integer that begins as 1. */
 const counter = Buffer.of(0x7f, 1, op.int32, 1, op.end);
 
-/** Ranges of opcodes, each with the number of integer operands that follow. Bulk memory instructions are left out, since their time cannot be limited. */
+/**
+ * The supported ranges of opcodes, each with the number of integer operands that follow. An unknown opcode makes `metered` refuse the module. Bulk memory
+ * instructions are omitted on purpose, because their running time cannot be limited.
+ */
 const operands: readonly (readonly [first: number, last: number, count: number])[] = [
   [0x00, 0x01, 0],
   [0x02, 0x04, 1],

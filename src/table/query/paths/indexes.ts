@@ -11,8 +11,9 @@ import { ownCostsOf, ownEntryCount } from './own-sample.ts';
 import { entriesOf, indexesOf, isSorted, type Stretch, type Stretches, stretchesOf } from './stretches.ts';
 
 /**
- * Finds rows through the table's indexes. The response names the chosen index, so for a private view the choice must not depend on how many entries other
- * clients' rows have. A named view therefore chooses by fixed rules, and any other private view by a sample of its own rows.
+ * Plans a query that finds its rows through the table's indexes. By default it chooses the index with the fewest entries to read. The response names that
+ * index, which would tell a client with limited rights something about rows that it may not see. So for a named view the index is chosen by fixed rules, and
+ * for a client that is limited to key prefixes by a sample of the client's own rows.
  */
 export const throughIndexes: AccessPath = (search) => {
   const { query } = search;
@@ -33,8 +34,11 @@ export const throughIndexes: AccessPath = (search) => {
 };
 
 /**
- * Ranks the indexes for a named view by fixed rules, because the choice must not depend on other clients' rows. It prefers an index that begins with a field
- * that the view compares with the client's claims. Next it prefers more fields that are compared for equality, and then the order of the query's sort.
+ * Returns a function that ranks the candidate indexes for a named view. It uses fixed rules instead of index sizes, because the response names the chosen
+ * index, and must reveal nothing about hidden rows. In order of importance, it prefers an index that:
+ * 1. begins with a field that the view compares with the client's claims,
+ * 2. has more fields that the filter compares for equality,
+ * 3. is in the query's sort order.
  */
 function costsByRule({ claimed }: NamedView): (choices: readonly Stretches[]) => number[] {
   const meritOf = ({ index, fixed }: Stretch): number =>
@@ -43,7 +47,10 @@ function costsByRule({ claimed }: NamedView): (choices: readonly Stretches[]) =>
     choices.map((each) => -each.reduce((least, one) => Math.min(least, meritOf(one)), 1_000) - Number(isSorted(each)));
 }
 
-/** Serves follow-up pages from the paging index, which results do not name. Without an index in sort order, each page would pass over all matches again. */
+/**
+ * Plans a later page of a sorted query through the `PagingIndex`, a temporary index on the sort field. Without it, each page would examine all matches again.
+ * The index is internal, so the response does not report it.
+ */
 export const throughPagingIndex: AccessPath = (search, costToBeat) => {
   const { query, best } = search;
   const { rows, paging, format } = search.parts;
@@ -63,7 +70,7 @@ export const throughPagingIndex: AccessPath = (search, costToBeat) => {
  * query creates one and calls few of its methods.
  */
 class IndexOffer implements Offer {
-  /** The name of the index, or undefined for the paging index. */
+  /** The index's name for the response. It is undefined if the plan uses the `PagingIndex`, the internal index for clients that page through a sort. */
   readonly index: string | undefined;
   readonly #stretches: Stretches;
   readonly #search: Search;
@@ -83,8 +90,8 @@ class IndexOffer implements Offer {
 
   expectedRows(examined: number): number {
     const { best, query } = this.#search;
-    // Return 0 for a count or a grouped query, so that the planner never abandons this index: `cost` has already
-    // counted all entries. For a private view, `cost` has not.
+    // The planner abandons an index if too many rows are expected. For a count or a grouping, which has no page (`best`), return 0 to prevent that, because
+    // `cost` has already allowed for all index entries. The exception is a client that may see only some rows (`isPrivate`), for which `cost` is a constant.
     if (best === undefined && !query.view.isPrivate) return 0;
     this.#entries ??= best === undefined ? ownEntryCount(this.#search, this.#stretches) : entriesOf(this.#stretches);
     return best === undefined ? this.#entries : Math.min(examined, this.#entries);
@@ -99,11 +106,13 @@ class IndexOffer implements Offer {
     const { indexes, paging } = search.parts;
     const own = search.query.view.hasAllKeys ? undefined : new OwnEntries(this.#stretches, search);
     const walks: Walk[] = [];
-    // Changed rows are walked first, because the index does not have their current entries yet.
+    // First visit the rows that have changed and are not indexed again yet, because the index could miss them. A plan without an index name uses the temporary
+    // `PagingIndex`, which keeps its own list of such rows.
     if (this.index === undefined) walks.push(listWalk(paging!.changed));
     else if (indexes.backlog.size > 0) walks.push(listWalk(indexes.backlog.ids));
-    // Skip the ranges in an empty section of the index (see `sections`); most indexes fill only one section. If a row enters such a section during the query,
-    // the query still handles it, as it does any changed row.
+    // Read each index range (`stretch`), unless its section of the index is empty. An index has separate sections for rows with single values, rows with
+    // arrays, and rows that could not be indexed, and usually fills only one. If a row enters an empty section during the query, it is handled like any other
+    // changed row.
     for (const stretch of this.#stretches)
       if (stretch.index.texts.mayBeginWith(stretch.from.charCodeAt(0))) walks.push(indexWalk(stretch, search, own));
     return own?.beside(chained(walks)) ?? chained(walks);
@@ -139,7 +148,8 @@ function indexWalk(stretch: Stretch, { query, best }: Search, own: OwnEntries | 
         : sortedAfter === undefined
           ? ''
           : shortText(text, sortedAfter.length, length - idBytes);
-      // Check that the index still exists. Reading a row may fill columns, and the memory for them may evict the temporary paging index.
+      // Check after each row that the index still exists. Examining a row may add values to the column cache, and the memory budget may then evict this index,
+      // if it is the temporary `PagingIndex`.
       if (examine(id, first) && index.isBuilt) return true;
       if (descends) to = shortText(text, 0, length);
       else from = `${shortText(text, 0, length)}\0`;

@@ -6,33 +6,44 @@ import { keyWalk, type Walk } from '../../index/walk.ts';
 import type { Search } from '../search.ts';
 import { indexesOf, type Stretch, type Stretches } from './stretches.ts';
 
-/** Copying gets a turn each time that the walk has skipped this many entries of other keys. */
+/**
+ * A query with key prefixes skips the index entries of rows outside of them. Each time that it has skipped this many, it spends some time on building a smaller
+ * index of only its own rows (see `OwnEntries`).
+ */
 const turnEntries = 256;
-/** Copying one entry takes as long as skipping this many. */
+/** Adding one entry to the query's own small index takes as long as skipping this many entries in the table's index. */
 const copyCost = 8;
-/** Copying the index pays off only if, for each entry within the query's key prefixes, it has more than this many entries outside of them. */
+/**
+ * A query with key prefixes builds a small index of its own rows only if it has to skip more than this many index entries for each row that it finds within the
+ * prefixes.
+ */
 const othersPerOwn = 16;
-/** Reading this many bytes of a row takes as long as skipping one entry. */
+/** Reading this many bytes of a row takes as long as skipping one index entry. */
 const bytesPerEntry = 64;
 const copyBytesMax = 2 * 1024 * 1024;
 
 const list = new TextList();
 
 /**
- * Speeds up a query with key prefixes when most index entries belong to other keys. While the walk skips such entries, this class builds a copy of the
- * index with only the rows within the prefixes. The walk then continues in the copy. It visits the same rows in the same order, so the result reveals
- * nothing about other keys. The query itself handles rows that change meanwhile.
+ * Speeds up a query that is limited to key prefixes, when most entries of its index belong to rows outside of the prefixes. While the query skips those
+ * entries, this class builds a small index with only the rows within the prefixes. Once that index is complete, the query continues in it.
+ *
+ * Both indexes yield the query's rows in the same order. The switch thus does not show in the response, where it could tell the client about rows that it may
+ * not see. Rows that change meanwhile are handled by the query, not by this class.
  */
 export class OwnEntries {
   readonly #stretches: Stretches;
   readonly #search: Search;
-  /** `#copies` holds the partial copy of each index, and `#keys` iterates over the rows to copy. Both are created when copying begins. */
+  /**
+   * `#copies` maps each of the table's indexes to a small index with only the rows within the query's key prefixes. `#keys` iterates over those rows. Both are
+   * created when the build begins.
+   */
   #copies: Map<FieldIndex, SortedTexts> | undefined;
   #keys: Walk | undefined;
   #state: 'copying' | 'whole' | 'given up' = 'copying';
   /**
-   * The budget for copying, in units of the time that skipping one index entry takes. Skipping an entry of another key adds 1. Finding a row within the
-   * prefixes subtracts `othersPerOwn`, because the index then serves well as it is.
+   * The time that may be spent on building the small index of the query's own rows. The unit is the time to skip one index entry. Each skipped entry outside of
+   * the query's key prefixes adds 1. Each row found within them subtracts `othersPerOwn`, because the table's index then serves well enough.
    */
   #credit = 0;
 
@@ -45,7 +56,10 @@ export class OwnEntries {
     return this.#state === 'whole' ? this.#copies!.get(index)! : index.texts;
   }
 
-  /** Wraps the walk through the index, so that it stops to copy some rows whenever `#credit` has grown large enough. */
+  /**
+   * Wraps `walk`, the iteration over the table's index. Whenever it has skipped enough entries outside of the query's key prefixes, the wrapper interrupts it,
+   * and adds some rows to the small index that will replace the table's.
+   */
   beside(walk: Walk): Walk {
     return (examine) => {
       let goesOn = true;
@@ -67,7 +81,7 @@ export class OwnEntries {
     return this.#credit >= turnEntries && this.#state === 'copying';
   }
 
-  /** Copies rows until `#credit` is used up. Returns false if the query has to pause. */
+  /** Adds rows to the query's small indexes until the time in `#credit` is used up. Returns false if the query has to pause. */
   #takeTurn(): boolean {
     const { rows, format } = this.#search.parts;
     const reader = new DocumentReader(format);
@@ -85,13 +99,13 @@ export class OwnEntries {
     return goesOn;
   }
 
-  /** Adds a row's index entries to the copies. Returns the work done, in the unit of `#credit`. */
+  /** Adds a row to the small indexes that hold only the query's own rows. Returns the work done, where skipping one index entry counts as 1. */
   #copyRow(id: number, reader: DocumentReader): number {
     const entry = this.#search.parts.rows.valueOf(id);
     if (entry === undefined) return 1;
     const document = documentIn(reader, entry);
-    // If the row's schema was missing when it was indexed, the index lists it as unindexed, and the copy must do the
-    // same. The row itself does not show that, so look in the index.
+    // If the row's schema was missing when the table's index took the row, that index lists it as unindexed. The query's small index must do the same, to keep
+    // the same order. The row itself does not show this, so look for that entry in the table's index.
     const unindexed = reader.decodes ? sections.unindexed + uint32Text(id) : undefined;
     let cost = 0;
     let copiedBytes = 0;

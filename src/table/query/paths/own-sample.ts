@@ -6,17 +6,17 @@ import type { Search } from '../search.ts';
 import { indexesOf, isSorted, type Stretches } from './stretches.ts';
 
 const [sampledRowsMax, sampledBytesMax] = [32, 64 * 1024];
-/** The cost of a sorted walk is divided by this factor, because that walk can stop at the query's limit. */
+/** The cost of an index that is in the query's sort order is divided by this factor, because reading can stop at the query's limit. */
 const sortedFactor = 8;
 /** The golden ratio's fraction. The fractional parts of its multiples spread evenly between 0 and 1, even the first few. */
 const goldenPart = (Math.sqrt(5) - 1) / 2;
 
-/** Maps each index to the entries that a few rows of a private view have in it. */
+/** Maps each index to the index entries of a few sampled rows. The rows are taken only from those that the client may see. */
 type Sample = Map<FieldIndex, string[]>;
 
 /**
- * Returns a function that estimates what each candidate set of index ranges costs for a private view. The estimate uses
- * only the view's first rows, which are read when a cost is first needed.
+ * Returns a function that estimates the cost of each candidate set of index ranges, for a client that is limited to key prefixes. The choice of index must
+ * reveal nothing about other rows, so the estimate uses only a sample: the first rows that the client may see. They are read when a cost is first needed.
  */
 export function ownCostsOf(search: Search): (choices: readonly Stretches[]) => number[] {
   const { view } = search.query;
@@ -24,17 +24,19 @@ export function ownCostsOf(search: Search): (choices: readonly Stretches[]) => n
   const costOf = (stretches: Stretches): number => {
     addTo(sample, stretches, search, keyWalk(search.parts.rows, view));
     let rows = countCovered(stretches, sample);
-    // Break ties, as when no sampled row falls into any range: an index with more distinct values is likely to have fewer matches.
+    // Add a fraction of a row to break ties between candidate indexes, as when no sampled row matches. The fraction is smaller for an index with more distinct
+    // values, because that index is likely to have fewer matches.
     for (const index of indexesOf(stretches)) rows += 1 / (new Set(sample.get(index)).size + 1);
     return isSorted(stretches) ? rows / sortedFactor : rows;
   };
-  // In a table of records, all choices cost the same. Sampling is too expensive there, because the client's first records may lie anywhere in the table.
+  // In a table of records, skip the sampling and give every candidate index the cost 0. The records that the client may see can lie anywhere in the table, so
+  // finding a sample would take too long.
   return (choices) => choices.map((each) => (view.recordKeys === undefined ? costOf(each) : 0));
 }
 
 /**
- * Estimates how many entries in these index ranges belong to the view's rows. It samples evenly across the view's keys,
- * because field values often rise with the key, so the first rows would mislead.
+ * Estimates how many entries in the index ranges `stretches` belong to rows within the query's key prefixes. It samples rows within the prefixes, counts their
+ * index entries that fall into the ranges, and scales up. The sample is spread evenly over the keys, because field values often rise with the key.
  */
 export function ownEntryCount(search: Search, stretches: Stretches): number {
   const { rows } = search.parts;
@@ -54,7 +56,10 @@ export function ownEntryCount(search: Search, stretches: Stretches): number {
   return (keys * countCovered(stretches, sample)) / Math.max(1, drawn);
 }
 
-/** Extends the sample to those indexes in `stretches` that it lacks. For each, it stores the index entries of the first rows that `walk` visits. */
+/**
+ * Reads the first few rows that `walk` visits, and stores their index entries in `sample`. It does so for each index that the ranges `stretches` use, unless
+ * `sample` has that index already.
+ */
 function addTo(sample: Sample, stretches: Stretches, { parts: { rows, format } }: Search, walk: Walk): void {
   const lacking = indexesOf(stretches).filter((index) => !sample.has(index));
   if (lacking.length === 0) return;

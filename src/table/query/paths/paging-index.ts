@@ -18,12 +18,15 @@ export interface PagingIndexOptions extends IndexParts, Pick<Basics, 'logger'> {
 const pagesMin = 4;
 /** The index is dropped if no page has used it for this long. Writes then no longer update it, and another field can be indexed. */
 const idleMs = 30_000;
-/** The index is dropped if it lacks more changed rows than this, because each page has to examine all of them. */
+/**
+ * Rows that have changed wait in a list until they are indexed again, and each page has to examine all of them. The index is dropped if that list grows longer
+ * than this.
+ */
 const changedMax = 10_000;
 
 /**
- * A temporary index on the sort field that a client is paging through, so that each page need not scan all rows. A table has at most one, as a cache.
- * Entries of former values are never removed, so every row that the index finds must still pass the filter.
+ * A temporary index on the sort field that a client is paging through, so that each page need not scan all rows. A table has at most one, as a cache. When a
+ * row changes, the index entry for its old value is not removed. A query must therefore filter and sort each row that it finds by the row's current value.
  */
 export class PagingIndex implements Cache {
   /** The ids of changed rows whose new values are not indexed yet. */
@@ -57,13 +60,16 @@ export class PagingIndex implements Cache {
     }
     this.oldestUseMs = nowMs;
     this.#pages += 1;
-    // Build the index only when the count equals `pagesMin`, not when it is higher. A dropped index is thus not rebuilt
-    // until the count restarts, as after the client has paused.
+    // Build the index only at exactly the `pagesMin`th follow-up page of this sort. If the index is later dropped, for lack of memory or after too many
+    // changes, further pages do not rebuild it. The page count restarts after a long pause, or with another sort field.
     if (this.#pages === pagesMin) this.#open(field);
     return this.#index?.isBuilt ? this.#index : undefined;
   }
 
-  /** Drops the index. A running query notices this, because the index no longer counts as built. */
+  /**
+   * Drops the whole index. The name comes from the interface `Cache`, for which the index is a single part. A running query notices the drop, because `isBuilt`
+   * becomes false.
+   */
   dropOldest(): void {
     this.#index?.clear();
     this.#index = undefined;

@@ -1,10 +1,10 @@
 import { compareKey, idWalk, keyWalk } from '../../index/walk.ts';
 import { type AccessPath, costs } from '../search.ts';
 
-/** A view with up to this many keys is always walked by key. */
+/** A view with up to this many keys is always scanned in key order. */
 const fewKeys = 1_024;
 
-/** Walks the rows in key order, for a page without a sort. The walk ends as soon as the page is full. */
+/** Reads the rows in key order, for a page without a sort. It stops as soon as the page is full. */
 export const byKey: AccessPath = ({ parts: { rows }, query: { view, order, after, limit }, best }) => {
   if (best === undefined || order.fields.length > 0) return undefined;
   const isBeyondPage = (id: number): boolean =>
@@ -12,14 +12,15 @@ export const byKey: AccessPath = ({ parts: { rows }, query: { view, order, after
   return {
     cost: () => 2 * costs.triedRows * costs.jump,
     open: () => keyWalk(rows, view, after && Buffer.from(after.text, 'latin1'), isBeyondPage),
-    // Until the page is full, extrapolate from the share of matches so far: the rarer they are, the more rows the page needs.
+    // Estimate how many rows must be examined in all to fill the page, from the share of matches so far. `best.bound` is set once the page is full, and no
+    // further rows are needed then.
     expectedRows: (examined) => (best.bound === undefined ? (examined * limit) / (best.size + 1) : 0),
   };
 };
 
 /**
  * Scans all rows of the view. If the view is a small part of the table, it goes through the view's keys. Otherwise it reads columns, or goes through all row
- * ids if there are no columns. All three ways check the same rows, so the choice tells the client of a private view nothing about other rows.
+ * ids if there are no columns. All three ways check the same rows, so the choice tells a client nothing about rows that it may not see.
  */
 export const throughAllRows: AccessPath = (search, costToBeat) => {
   const { rows, columns } = search.parts;

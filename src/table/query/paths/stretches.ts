@@ -12,13 +12,16 @@ export interface Stretch {
   /** The number of the index's leading fields that the filter compares for equality. */
   readonly fixed: number;
   /**
-   * Set if the range's entries are in the order of the query's first sort field. It is the prefix that all of them
-   * share; the encoded value of the sort field comes right after it.
+   * The prefix that all index entries from `from` to `to` share, up to the value of the query's first sort field. An index entry is a string of encoded field
+   * values, so these entries are sorted by that field. It is undefined if they are not in the query's sort order.
    */
   readonly sortedAfter: string | undefined;
   /** Whether all rows in this index range match the filter. A row must still be tested if its value is not JSON or has changed since it was indexed. */
   readonly hasOnlyMatches: boolean;
-  /** Whether the query's first sort field is the index's last field. In each entry, only the row's id then follows that field's value. */
+  /**
+   * Whether the index entries are in the query's sort order, and the first sort field is the index's last field. An index entry then ends with that field's
+   * value and the row id, so the value can be taken from the entry without reading the row.
+   */
   readonly endsWithSort: boolean;
 }
 
@@ -84,7 +87,7 @@ export function indexesOf(stretches: Stretches): FieldIndex[] {
   return indexes;
 }
 
-/** Estimates how many index entries the ranges contain. */
+/** Estimates the total number of index entries in `stretches`, a list of index ranges. */
 export function entriesOf(stretches: Stretches): number {
   return stretches.reduce((sum, { index, from, to }) => sum + index.texts.bytesBetween(from, to), 1) / entryBytes;
 }
@@ -92,8 +95,8 @@ export function entriesOf(stretches: Stretches): number {
 function costsBySize(choices: readonly Stretches[], limit: number): number[] {
   const sizes = choices.map(entriesOf);
   const smallest = Math.min(...sizes);
-  // Ranges in the query's sort order cost less than their size, because reading stops once `limit` matches are found.
-  // The smallest choice serves as an estimate of the number of matches.
+  // Each candidate costs the number of index entries in its ranges. A candidate that is in the query's sort order costs less, because reading stops after
+  // `limit` matches. Every candidate contains all matches, so the smallest size is the best estimate of their number.
   return sizes.map((size, i) => (isSorted(choices[i]!) ? Math.min(size, (limit * size) / smallest) : size));
 }
 
@@ -105,7 +108,8 @@ function stretchesIn(
   combinationsMax: number,
 ): Stretches | undefined {
   let beginnings = [''];
-  // Only the product of several lists of values is limited here. The filter's own limits already keep each single list short.
+  // Whether combining a field's values, as from an `$in`, with the values of the index's earlier fields (`beginnings`) would give too many index ranges. One
+  // list of values by itself is never too many, because the filter's own limits keep it short.
   const areTooMany = ({ length }: readonly unknown[]): boolean =>
     length > 1 && beginnings.length > 1 && length * beginnings.length > combinationsMax;
   let fixed = 0;

@@ -1,6 +1,6 @@
 import type { Place } from '../../../formats/query/order.ts';
 
-/** Keeps the ids and places of the first `limit` matches in the query's order. Matches may arrive in any order. */
+/** Keeps the ids and sort positions of the first `limit` matches in the query's order. Matches may arrive in any order. */
 export class Best {
   /** The sort position of the page's last entry; matches that sort after it can be ignored. It is undefined until more than `limit` matches were found. */
   bound: Place | undefined;
@@ -9,7 +9,7 @@ export class Best {
   readonly #limit: number;
   readonly #after: Place | undefined;
   readonly #places = new Map<number, Place>();
-  /** Caches the result of `sorted` until a place is added or removed. */
+  /** The matches in sort order, each with its row id and sort position. This caches the result of `sorted` until a match is added or removed. */
   #sorted: [id: number, place: Place][] | undefined;
 
   constructor(limit: number, after: Place | undefined) {
@@ -26,7 +26,7 @@ export class Best {
     return (this.bound === undefined || text <= this.bound.text) && (!this.#after || text > this.#after.text);
   }
 
-  /** Adds a match. `admits` must have returned true for its place. */
+  /** Adds a match. `admits` must have returned true for its sort position, `place`. */
   add(id: number, place: Place): void {
     this.#places.set(id, place);
     this.#sorted = undefined;
