@@ -147,8 +147,9 @@ async function isAlive(
   }
   const started = await startTicksOf(owner.pid);
   if (owner.started !== '' && started !== '') return owner.started === started;
-  // The start times cannot be compared, so use the lock file's modification time, which a running owner refreshes. An old file may still belong to a
-  // suspended owner. So the owner counts as dead only if the process that now has its id started after the last refresh.
+  // A process with the lock's process id exists. It is either the broker that took the lock, or a later process that has reused the id. The system reports no
+  // start time to tell them apart, so use the lock file's modification time, which a running broker refreshes. An old file alone proves nothing, because the
+  // broker may be suspended. The broker counts as dead only if the process also started after the last refresh.
   const sinceTouchMs = await untouchedMs();
   return sinceTouchMs < untouchedStaleMs || sinceTouchMs < (await ageMsOf(owner.pid)) + ageErrorMs;
 }
@@ -163,16 +164,16 @@ async function isBeingCreated(path: string): Promise<boolean> {
 async function removeDeadLock(path: string, dead: Owner | undefined): Promise<boolean> {
   const claimPath = `${path}.${dead?.token ?? 'unreadable'}.dead`;
   if (!(await tryLink(path, claimPath))) {
-    // `claimPath` is a link to the lock, by which one broker claims the right to delete the lock. If it exists, another broker is already at work. If it is
-    // old, that broker was killed, so delete the claim.
+    // Brokers that find a dead broker's lock compete to create the file `claimPath`, and only the winner may delete the lock. This broker has lost. If
+    // `claimPath` is old, the winner was killed before it finished. Delete `claimPath` then, so that the next attempt can succeed.
     const { ctimeMs } = await stat(claimPath).catch(() => ({ ctimeMs: Number.POSITIVE_INFINITY }));
     if (Date.now() - ctimeMs > lockRemovalMaxMs) await rm(claimPath, { force: true });
     return false;
   }
   const namesDeadOwner = async (file: string) => (await ownerOf(file))?.token === dead?.token;
-  // This broker has linked the lock to `claimPath`, so no other broker is deleting the lock. But a new owner may have replaced the dead one before that, so
-  // check whom the link names. On a file system without hard links, `claimPath` is only a copy, possibly of a lock that a new owner was still writing. So check
-  // the lock file itself too.
+  // Delete the lock at `path` only if it still names the dead broker, because a live broker may have taken the lock meanwhile. `claimPath` is this broker's
+  // hard link to the lock, so it shows who had the lock when the link was made. On a file system without hard links, `claimPath` is only a copy, which may show
+  // a new lock half written. So `path` is checked as well.
   const isSame = (await namesDeadOwner(claimPath)) && !(await isBeingCreated(path)) && (await namesDeadOwner(path));
   if (isSame) await rm(path, { force: true });
   await rm(claimPath, { force: true });

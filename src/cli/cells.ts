@@ -15,7 +15,9 @@ export interface EntryColumns {
   cellsOf(entry: string): Cells;
 }
 
-/** The JSON member of an included row that holds the row's own, nested includes. */
+/**
+ * The flag --include joins related rows of other tables to a result. Such a row may have further rows joined to it, which are in its JSON member of this name.
+ */
 const nested = '$included';
 
 /**
@@ -30,9 +32,9 @@ export function entryColumns(entries: readonly string[], fields: readonly string
   const names = new Set<string>(own.names);
   const added = paths.map((path) => {
     const steps = JSON.parse(path) as string[];
-    // Name the column after its path. The path of a nested include has `$included` as its second element, which is left out of the name.
+    // Name the column after its path. If a row is joined to another joined row, its path has `$included` as the second element, which is left out of the name.
     let name = (steps.length > 2 ? steps.toSpliced(1, 1) : steps).join('.');
-    // Make the column name unique, because an include may have the same name as a field, such as its foreign key.
+    // Make the column name unique, because a relation in --include may have the same name as a field, such as its foreign key.
     while (names.has(name)) name += '_';
     names.add(name);
     return name;
@@ -45,7 +47,10 @@ export function entryColumns(entries: readonly string[], fields: readonly string
   return { names: [...own.names, ...added], hasOthers: own.hasOthers, fieldsLeftOut, cellsOf };
 }
 
-/** Returns the paths of all included fields that need a column, grouped by include. Each path is a JSON array of names, such as `["customer","name"]`. */
+/**
+ * Returns the paths of the fields that --include has joined to the entries and that need a column, grouped by relation. Each path is a JSON array of names,
+ * such as `["customer","name"]`.
+ */
 function includedPaths(entries: readonly string[]): string[] {
   const byInclude = new Map<string, Set<string>>();
   const filled = new Set<string>();
@@ -58,13 +63,15 @@ function includedPaths(entries: readonly string[]): string[] {
   const paths = [...byInclude.values()].flatMap((each) => [...each]);
   const above = (steps: string[]): string[] => steps.map((_, end) => JSON.stringify(steps.slice(0, end)));
   const parents = new Set(paths.flatMap((path) => above(JSON.parse(path))));
-  // An include that is null in some entries gets no column of its own if its fields have columns. Those columns just stay empty for these entries.
+  // A joined row is null in the entries that have no related row. If its fields have columns, add no column for the null. The fields' columns just stay empty
+  // for these entries.
   return paths.filter((path) => filled.has(path) || !parents.has(path));
 }
 
 /**
- * Flattens an entry's `included` object into cells: one for each field of an included row, and one for each included list. A cell has its path as a
- * JSON array of names, its JSON value, and the name of its top-level include.
+ * Flattens an entry's `included` object into cells. That object holds the related rows that --include has joined to the entry, by the name of each relation. A
+ * single related row gives one cell for each of its fields, and a list of rows gives one cell in all. Each cell has its path as a JSON array of names, its JSON
+ * value, and the relation's name with which the path begins.
  */
 function includedCells(
   included: string,

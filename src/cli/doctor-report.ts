@@ -84,8 +84,8 @@ function withKeys({ problem, advice }: Problem, keys: readonly string[]): Proble
 }
 
 /**
- * Returns the report's remarks that are not problems: suggestions for better settings, and when retention deletes a topic's values. Retention is mentioned
- * only if the nodes allow it. Otherwise `faultsOf` reports it as a problem.
+ * Returns the report's remarks that are not problems. They suggest better settings, or say when Kafka's retention deletes a topic's values. Retention is a mere
+ * remark only if all nodes of the topic have ALLOW_RETENTION. Otherwise `faultsOf` reports the retention as a problem.
  */
 export function notesOf({ facts: all, topics }: Examination): string[] {
   const facts = [...all].flatMap(([id, each]) => (typeof each === 'string' ? [] : [[id, each] as const]));

@@ -117,7 +117,10 @@ function dumpEntry(entry: ReadonlyMap<string, string>, isStoredAsText: boolean):
   return { key, json: object ?? compact(json), isText: object !== undefined };
 }
 
-/** Returns the text if it is valid JSON without extra whitespace, or else undefined. Only such text is unchanged after a dump and a `load`. */
+/**
+ * Returns `text` if it is valid JSON without extra whitespace, or else undefined. Only such text is unchanged after a dump and a `load`. The caller passes only
+ * text that begins with `{`, so the result is a JSON object.
+ */
 function compactObject(text: string): string | undefined {
   try {
     JSON.parse(text);

@@ -11,8 +11,8 @@ export interface NodeState {
   /** The age of the node's latest heartbeat in Kafka, or undefined if none was found. */
   readonly heardMs: number | undefined;
   /**
-   * The name of the node's cluster, taken from the topic `NAME-members` that has the node's heartbeat. By default, a cluster is named after the first topic of
-   * KAFKA_TOPIC. It is absent if no heartbeat was found.
+   * The name of the node's cluster. The field is called `firstTopic` because, by default, a cluster is named after the first topic in KAFKA_TOPIC. The name is
+   * taken from the topic `NAME-members` that has the node's heartbeat, so the field is absent if no heartbeat was found.
    */
   readonly firstTopic?: string | undefined;
   /** The node's tables. They are absent if the node does not list them. */

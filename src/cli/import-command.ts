@@ -105,8 +105,8 @@ class ImportTarget {
   readonly #writer: RecordWriter;
   readonly #present: ReadonlyMap<number, Present>;
   /**
-   * The partitions that already had records, and for which the import has yet to confirm that the last of them came from this export. New records are
-   * buffered until this set is empty.
+   * The partitions that still await the check for resuming an interrupted import. If a partition already has records, its last record must equal the record at
+   * the same position in the export file. The import buffers all new records until this set is empty.
    */
   readonly #unconfirmed: Set<number>;
   #held: ExportedRecord[] = [];
@@ -204,7 +204,7 @@ class ImportTarget {
     let compared = 0;
     await readToEnd(this.#options, { kind: 'beginning' }, (record) => {
       const { partition, offset } = record;
-      // Other producers may write to the topic once the import has finished, so later records are not compared.
+      // Skip the records that follow those from the export file. Other producers may have written them after the import finished.
       if (offset >= (this.#exported.get(partition) ?? 0)) return;
       if (fingerprint(record) !== this.#fingerprints.get(partition)?.[offset]) {
         throw new FatalError(

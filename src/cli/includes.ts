@@ -5,7 +5,7 @@ import { printable } from '../runtime/terminal-text.ts';
 import { memberOf } from './entry-text.ts';
 import { NodeError, olderNode } from './node-request.ts';
 
-// This file has the flag --include, and the messages of the commands about includes.
+// This file has the flag --include, which joins related rows of other tables to a result. It also has the errors and notes that commands print about that flag.
 
 export const includeFlag = {
   type: text(/^.+$/s, 'names of relations, such as customer,lines, or a JSON object', 'RELATION,...|JSON'),
@@ -14,9 +14,9 @@ export const includeFlag = {
 } as const;
 
 export interface Include {
-  /** The includes as the value of a URL parameter. */
+  /** The value of --include, in the form of a URL parameter. */
   readonly parameter: string;
-  /** The includes as JSON for the body of a query. */
+  /** The value of --include, as JSON for the body of a query. */
   readonly json: string;
 }
 
@@ -33,12 +33,12 @@ export function includeOf(values: readonly string[]): Include | undefined {
   } catch (error) {
     throw new UsageError(`--include is not JSON (${(error as Error).message}). Put it in single quotes for the shell`);
   }
-  // The include stays text, so that the numbers in its filters keep all their digits.
+  // Pass on the user's JSON as text. Parsing and serializing it again would round long numbers in its filters.
   const json = compact(values[0]!);
   return { parameter: json, json };
 }
 
-/** Converts the error of a node that is too old for includes into one that advises an upgrade. Returns any other error unchanged. */
+/** Converts the error of a node that is too old for --include into one that advises an upgrade. Returns any other error unchanged. */
 export function explainInclude<E>(flags: { readonly node: string }, error: E): E | NodeError {
   const isOlder =
     error instanceof NodeError &&
@@ -47,7 +47,10 @@ export function explainInclude<E>(flags: { readonly node: string }, error: E): E
   return isOlder ? olderNode(flags, 'includes', error) : error;
 }
 
-/** Returns the names of the included lists that were truncated in these entries. Array indexes are removed, so `lines.3.parts` becomes `lines.parts`. */
+/**
+ * Returns the names of the lists of related rows (from --include) that the node has truncated at their limit in these entries. Array indexes are removed from
+ * the names, so `lines.3.parts` becomes `lines.parts`.
+ */
 export function cutLists(entries: readonly string[]): string[] {
   const paths = entries.flatMap((entry) => JSON.parse(memberOf(entry, 'cut') || '[]') as string[]);
   return [...new Set(paths.map((path) => path.replace(/\.\d+\./, '.')))];

@@ -136,7 +136,7 @@ async function preview(file: RowFile, output: Output): Promise<void> {
 }
 
 /**
- * Checks that the target accepts all rows. With --sync, `stale` must hold the ids of all stored keys. The ids of the file's keys are removed from it,
+ * Checks that the target accepts all rows. With --sync, `stale` must hold the canonical texts of all stored keys. The file's keys are removed from that set,
  * which leaves the keys to delete.
  */
 async function check(
@@ -154,8 +154,11 @@ async function check(
 }
 
 /**
- * Writes the rows, deletes the `stale` keys, and then writes the rows with the `hidden` keys again. `hidden` has the file's keys of which a stale key may be
- * another spelling, such as `1` when `1.0` is deleted. Nodes may take that deletion for a deletion of the new row, so the row must be written after it.
+ * Writes the file's rows, and then deletes the `stale` keys, which are the stored keys that the file lacks. Last, it writes the rows with the `hidden` keys a
+ * second time.
+ *
+ * `hidden` has the keys of the file that a deletion may hit by accident. For example, nodes may treat the deleted key `1.0` and the file's key `1` as the same
+ * key.
  */
 async function write(
   file: RowFile,

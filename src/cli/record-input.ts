@@ -129,7 +129,10 @@ function doubtAboutBytes(line: Buffer): string | undefined {
   return isUtf8(line) ? undefined : `is not UTF-8. ${outcome}`;
 }
 
-/** Returns a warning if a line has quotes as in CSV. They cannot simply be removed, because a JSON string has the same quotes. */
+/**
+ * Returns a warning if an input line looks like CSV with a quoted key or value, as in `"a","b"`. The command writes such quotes as part of the record. It
+ * cannot strip them, because the user may mean a JSON string, which has the same quotes.
+ */
 function doubtAboutQuotes(line: Buffer, keySeparator: string | undefined): string | undefined {
   if (keySeparator !== ',' && keySeparator !== ';') return undefined;
   const quote = 0x22;

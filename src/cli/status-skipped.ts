@@ -21,8 +21,8 @@ export function parseSkipped(skipped: unknown): NodeSkipped | undefined {
 }
 
 /**
- * Reports the records that nodes have skipped. If a table is empty because of them, they are listed in `problems`. Otherwise they are only listed in
- * `notes`, because the user cannot remove them from the topic.
+ * Reports the records that nodes have skipped, with one message for each topic. The message goes into `problems` only if the table is empty because of the
+ * skipped records. Otherwise it goes into `notes`: the user cannot remove the records from the topic, so a problem would never go away.
  */
 export function skippedIn(nodes: readonly NodeState[]): { readonly problems: Problem[]; readonly notes: string[] } {
   const all = nodes.flatMap(({ id, served = [] }) => served.map((table) => ({ id, ...table })));

@@ -37,8 +37,11 @@ export class Call {
   /** How often the call was sent again because the session had to be restarted. */
   restarts = 0;
   /**
-   * The value of `SessionPositions.topicChanges` when the call was last queued. If a node refuses the positions that the call carries, the session resets them.
-   * This count lets it keep the positions that have moved to another topic since the call was queued.
+   * The value of the counter `SessionPositions.topicChanges` when the call was last queued. The counter rises when the client learns that the table has
+   * switched to another topic, as in a swap.
+   *
+   * If a node refuses the positions that this call carries, the session resets its positions. This value tells the session which positions it has learned in a
+   * new topic since the call was queued. Those must survive the reset.
    */
   topicChanges = 0;
   /** The connection on which the call was last sent, and its serial there. */
@@ -169,8 +172,8 @@ export class Deadlines {
 /** The size of the array in `PendingCalls`. It is a power of two, so that the low bits of a call's serial number are its index. */
 const slots = 1_024;
 /**
- * The most unanswered calls on one connection. This is below a node's limit of concurrent calls, so that the node still reads pings. It is also below
- * `slots`, so that a free slot is found quickly.
+ * The most unanswered calls on one connection. A node stops reading from a connection that has 1,024 calls in progress, so this limit is lower, and the node
+ * still reads pings. `PendingCalls` keeps the calls in an array of fixed size, and the limit also leaves enough of that array free.
  */
 export const pendingCallsMax = 1_000;
 
@@ -198,7 +201,10 @@ export class PendingCalls {
     return taken.sort((a, b) => ageOf(b) - ageOf(a)).map((slot) => this.#calls[slot]!);
   }
 
-  /** Returns the serial number for the next call. It skips numbers whose index in the array is still in use, and wraps to 0 after 2^31 - 1. */
+  /**
+   * Returns the serial number for the next call. A pending call is stored in an array, at the index `serial % slots`, so serials whose index is still in use
+   * are skipped. The serial wraps to 0 after 2^31 - 1.
+   */
   nextSerial(): number {
     do this.#serial = (this.#serial + 1) & 0x7fff_ffff;
     while (this.#calls[this.#serial % slots] !== undefined);

@@ -75,7 +75,10 @@ export { DatabaseError } from './errors.ts';
 export type * from './types.ts';
 export type { Change, MatchChange, WatchOptions } from './watches.ts';
 
-/** The types of the rows that `include` can add to a result. They are `Related` if the user has given that type, and otherwise any name is allowed. */
+/**
+ * Maps the name of each relation that a query may `include` to the type of its rows. It is the user's type argument `Related`. If the user has given none, it
+ * is `AnyRelated`, which allows any relation name.
+ */
 type Declared<Related> = unknown extends Related ? AnyRelated : Related;
 
 const defaultTimeoutMs = 15_000;

@@ -43,7 +43,10 @@ interface MessageCodec {
   readonly requestType: Type;
   readonly responses: CheckedType<unknown>;
   readonly errors: CheckedType<unknown>;
-  /** Whether the node's message has the parameter `table`. Older nodes serve one table, and would ignore that parameter. */
+  /**
+   * Whether this Avro message (an RPC method) has the parameter `table` in the protocol that the node declares. An older node serves only one table, and would
+   * silently ignore that parameter.
+   */
   readonly takesTable: boolean;
 }
 
@@ -69,7 +72,7 @@ export interface ConnectionEvents {
   lost(node: NodeConnection, calls: readonly Call[], error: Error): void;
   /** The node has stopped answering even pings. It may recover. */
   silent(node: NodeConnection): void;
-  /** The connection may be able to send more calls now. */
+  /** Called after data from the node has arrived, or the socket's send buffer has drained. The connection may now have room for calls that wait to be sent. */
   room(node: NodeConnection): void;
 }
 

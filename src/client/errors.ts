@@ -48,7 +48,8 @@ export class PositionUnknownError extends DatabaseError {
 export function errorOf(returned: unknown): DatabaseError {
   if (typeof returned === 'string') return errorOfText(returned);
   const record = returned as Record<string, unknown>;
-  // avsc wraps a value in an object under its type's name when the union has several records.
+  // An Avro error is a union of `string` and the error records. If that union has several records, avsc wraps each value in an object under its type's name. An
+  // error text then arrives as `{ string: TEXT }`.
   if (typeof record.string === 'string') return errorOfText(record.string);
   const [branch, ...others] = Object.values(record);
   const isWrapped = typeof branch === 'object' && branch !== null && others.length === 0;

@@ -9,7 +9,10 @@ interface SeenPosition {
   position: number;
   /** The position's topic, or '' if the topic has the table's name. */
   topic: string;
-  /** The value that `SessionPositions.topicChanges` got when `topic` last changed, as it does after a swap. It is 0 if `topic` has never changed. */
+  /**
+   * When `topic` last changed, as it does after a swap, given as a value of the counter `SessionPositions.topicChanges`. It is 0 if `topic` has never changed.
+   * It keeps the refusal of an earlier request from resetting a position in the new topic.
+   */
   since: number;
 }
 
@@ -20,7 +23,7 @@ export class SessionPositions {
   #hasOverflowed = false;
   #topicChanges = 0;
 
-  /** Counts how often the topic of a partition's position has changed, as it does after a swap. */
+  /** Counts how often the session has replaced a position with one in another topic. That happens when a table switches to a new topic, as in a swap. */
   get topicChanges(): number {
     return this.#topicChanges;
   }
@@ -49,11 +52,12 @@ export class SessionPositions {
   restart(ends: readonly PositionData[], topicChanges: number): void {
     for (const { partition, position, topic } of ends) {
       const known = this.#byPartition.get(partition);
-      // Reset only the positions that the node has refused. If a partition's topic has changed since the refused read was sent, its position comes from another
-      // response. That position may be newer than the end that the node reported, so keep it.
+      // Keep the known position if the client has seen the table switch to another topic since it sent the refused read. That position is already in the new
+      // topic, so the refusal does not concern it. It may even be newer than the end that the node reported.
       if (known === undefined || known.since > topicChanges) continue;
-      // `position` is the partition's end, as the node reports it. If the topic has changed, continue from that end. Otherwise, lower the known position to the
-      // end. A reset to 0 would let later reads miss the client's own latest writes.
+      // `position` is the partition's end, as the node reports it. If the table has switched to another topic, continue from that topic's end. Otherwise the
+      // topic was recreated or truncated, and the known position may lie beyond the end. Lower it only as far as the end, so that later reads still include the
+      // client's latest writes.
       if (known.topic !== (topic ?? '')) this.#move(known, Math.max(0, position), topic);
       else known.position = Math.max(0, Math.min(known.position, position));
     }
@@ -92,7 +96,7 @@ export interface Ticket {
  * its keys wait, because they could overtake it at the next node.
  */
 export class WriteOrder {
-  /** For each key, the `Ticket.number` of its latest write that is still in progress. */
+  /** For each key, the serial number of its latest write that is still in progress. The client numbers its writes in the order in which they are made. */
   readonly #latest = new Map<string, number>();
   /** For each key, how many writes are still unanswered at nodes from which the client has switched away. */
   readonly #left = new Map<string, number>();
@@ -124,9 +128,9 @@ export class WriteOrder {
   }
 
   /**
-   * Undoes `leave`. After a failover, a write that is unanswered at the previous node holds back later writes of its keys. Call this when the write has ended,
-   * or is queued again because that node has refused it. Returns true if the write was holding back its keys, so that the caller can send the writes that
-   * waited.
+   * Stops a write from blocking later writes of its keys. A write blocks them while it is unanswered at a node from which the client has switched away. Call
+   * this when the write has ended, or when that node has refused it and it is queued again. Returns true if the write was blocking its keys, so that the caller
+   * can send the writes that waited.
    */
   rejoin(ticket: Ticket): boolean {
     if (!ticket.isLeft) return false;

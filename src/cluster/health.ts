@@ -19,9 +19,12 @@ export interface Health {
   readonly splitKeys: number;
   /** Whether the node accepts no writes (`READ_ONLY`). */
   readonly readOnly: boolean;
-  /** The topics that the node can be asked about. */
+  /** The names of the topics that the node reads for its tables. Peers send the node look-ups and forwarded writes only for these topics. */
   readonly tables: ReadonlySet<string>;
-  /** The node's tables, by name. Nodes of older releases do not report this map, because each of their tables has the name of its topic. */
+  /**
+   * Maps the name of each of the node's tables to its topic and state. Nodes of older releases do not report this map. Their tables always have the name of
+   * their topic, so the set of topics in `tables` lists them.
+   */
   readonly named?: ReadonlyMap<string, NamedTable> | undefined;
   /** The partitions that the node keeps, or undefined if it keeps whole tables. */
   readonly shard: Shard | undefined;

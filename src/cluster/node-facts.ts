@@ -20,7 +20,10 @@ export interface NodeFacts {
   readonly ownership?: Readonly<Record<string, Partial<Ownership>>> | undefined;
   /** The format settings to recommend, such as `VALUE_FORMAT=debezium`, for each topic whose records come from Kafka Connect or Debezium. */
   readonly betterFormats?: Readonly<Record<string, string>> | undefined;
-  /** For each topic where `keep: rows` would save memory: how many times larger the stored values are than the rows inside them. */
+  /**
+   * For each topic whose values wrap their data in an envelope, such as a Debezium change event: how many times larger the values are than the data alone. A
+   * topic is listed only if the setting `keep: rows`, which stores just the data, would save memory.
+   */
   readonly envelopeRatios?: Readonly<Record<string, number>> | undefined;
   /** The partitions and offsets of some split keys, by topic. */
   readonly splitExamples?: Readonly<Record<string, readonly SplitKey[]>> | undefined;
@@ -80,7 +83,7 @@ export function parseFacts(text: string): NodeFacts | undefined {
     if (!reasons.every((each) => typeof each === 'string' && each.length <= reasonLengthMax)) return undefined;
     if (!counts.every((count) => Number.isSafeInteger(count) && count >= 0)) return undefined;
     if (!texts.every((each) => typeof each === 'string' && each.length <= textLengthMax)) return undefined;
-    // Settings have no length limit of their own, because one may list all tables. Only the size of the response limits them.
+    // Check the type of the settings, but not their length, because a single setting may list all tables. The size limit of the response is enough.
     if (!Object.values(settings).every((each) => typeof each === 'string')) return undefined;
     // Control characters are refused, because these texts are printed on a terminal.
     if (/\p{Cc}/u.test([...texts, ...reasons, ...Object.entries(settings).flat(), ...Object.keys(tables)].join('')))

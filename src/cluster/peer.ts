@@ -65,7 +65,10 @@ const answerGraceMs = 1_000;
  * of a value.
  */
 const problemBytesMax = 16 * 1024;
-/** The room in a holder's response for the values and metadata of a thousand keys. The response's size limit is this plus the largest allowed value. */
+/**
+ * The bytes allowed for the values and metadata in a holder's response. A node asks a holder for up to 1,000 keys in one request. The size limit of the
+ * response is this plus the size of the largest allowed value.
+ */
 const heldBytesMax = 16 * 1024 * 1024;
 const groupsBytesMax = 64 * 1024 * 1024;
 /** An empty shard, which stands in until the peer has reported which partitions it keeps. */
@@ -166,10 +169,12 @@ export class Peer implements AskedPeer, Holder {
     } catch (error) {
       const { fault = 'failed', head } = error instanceof PeerRequestError ? error : {};
       onOutcome(fault);
-      // A response that is too large still counts as a success for the breaker if its headers are valid. The peer works, and only its value is too large.
+      // If the response was too large, `head` has its status and headers. Parse them with an empty body. If they are those of a node's answer, the peer works
+      // and only its value is too large, so the peer's circuit breaker counts a success.
       const isNode = head !== undefined && typeof parseAnswer({ ...head, body: empty }, { topic }) === 'object';
       if (isNode) breaker.succeeded();
-      // Do not count this node's own full queue as a failure of the peer. A trial request of an open breaker is the exception, because the trial has to end.
+      // `overloaded` means that this node's own queue is full, which does not count as a failure of the peer. But if the circuit breaker is open, this was its
+      // one trial request. The breaker allows no further request until it gets the trial's outcome, so report a failure then.
       else if (fault !== 'overloaded' || breaker.isOpen) breaker.failed(clock.monotonicMs(), sentAtMs);
       return undefined;
     }

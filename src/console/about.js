@@ -25,8 +25,8 @@ export function completeNote(since, zone) {
 }
 
 /**
- * Says if an open transaction hides records, or if the oldest are left out. @param {import('./api.js').Table} table @param {string | undefined} since @param
- * {import('./time.js').Zone} zone
+ * Returns a note on which records are not shown.
+ * @param {import('./api.js').Table} table @param {string | undefined} since @param {import('./time.js').Zone} zone
  */
 export function coverageNote(table, since, zone) {
   const hidden = hiddenNote(table);

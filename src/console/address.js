@@ -17,7 +17,7 @@ const names = /** @type {const} */ ([
 
 export const unfiltered = { search: '', filter: '', from: '', to: '', sort: '', after: '' };
 
-/** Reads `#/PAGE/TABLE?PARAMETERS`. The filter is in `q`. Links of earlier releases have it in `filter`, in a syntax with times in UTC. @param {string} hash */
+/** Parses `#/PAGE/TABLE?PARAMETERS`. The filter is in `q`. Old links have it in `filter`, so convert its syntax, and default to UTC. @param {string} hash */
 export function readAddress(hash) {
   const [path = '', query = ''] = hash.slice(1).split('?');
   const [, page = '', table = ''] = path.split('/');
@@ -36,7 +36,7 @@ export function addressOf(page, place) {
   return `#/${page}/${place.table}${parts.length > 0 ? '?' : ''}${parts.join('&')}`;
 }
 
-/** Returns the current address with some parameters changed. @param {Partial<Place>} change */
+/** @param {Partial<Place>} change */
 export function changedAddress(change) {
   const { page, place } = readAddress(location.hash);
   return addressOf(page, { ...place, ...change });

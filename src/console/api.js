@@ -1,4 +1,4 @@
-// Speaks the public HTTP API (docs/API.md) and keeps the login. ADR 42 says why this is not `src/web`.
+// Calls the HTTP API and keeps the login. It does not use the client library in src/web: see ADR 42.
 import { pause } from './dom.js';
 
 /**
@@ -20,7 +20,6 @@ import { pause } from './dom.js';
  *   logAnswers?: boolean, partitions?: { table: string, topic?: string, partition: number, lag: number, position: number, end: number, blocked?: number }[] }} Member
  */
 
-/** An error response of the node. */
 export class ApiError extends Error {
   /** @param {number} status @param {{ title?: string, detail?: string, code?: string, position?: number, hint?: string }} problem */
   constructor(status, problem) {
@@ -43,7 +42,7 @@ export function login() {
   return stored === null ? undefined : JSON.parse(stored);
 }
 
-/** Stores the login, or forgets it if none is given. @param {Login} [next] */
+/** @param {Login} [next] */
 export function setLogin(next) {
   if (next === undefined) sessionStorage.removeItem(storageName);
   else sessionStorage.setItem(storageName, JSON.stringify(next));
@@ -73,7 +72,7 @@ export async function request(path, { headers = {}, ...options } = {}) {
       ...options,
       headers: { ...headers, ...authorization },
       cache: 'no-store',
-      // Only over TLS do browsers tell the node that a script is asking. Otherwise its 401 opens a password prompt, unless credentials are omitted.
+      // A 401 opens a password prompt unless `Sec-Fetch-Mode` tells the node that a script is asking. Insecure pages lack that header, so omit credentials.
       credentials: isSecureContext ? 'same-origin' : 'omit',
     });
   };
@@ -106,11 +105,11 @@ export function versionOf({ partition, offset, topic }) {
 }
 
 /**
- * Parses a response with entries. A non-string `value` is kept as text in `valueJson`, because the browser would round its numbers.
+ * Parses a response with entries. A non-string `value` stays text in `valueJson`, because the browser would round its numbers.
  * @param {string} text
  */
 export function parseEntries(text) {
-  // Finds non-string values. Strings are skipped lazily: a greedy match can overflow the stack.
+  // Finds each `"value":` that is not followed by a string. `.*?` skips strings, because a greedy pattern can overflow the stack.
   const opening = /"value":\s*(?=[^"\s])|".*?(?<!\\)(?:\\\\)*"/gs;
   const tokens = /".*?(?<!\\)(?:\\\\)*"|[[\]{},]/gs;
   let changed = '';

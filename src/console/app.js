@@ -35,7 +35,7 @@ export class Session {
   last = { table: '', prefix: '' };
   /** The last URL of the Keys page, to return to from other pages. */
   lastKeys = { table: '', prefix: '', hash: '' };
-  /** All tables seen so far. A URL that names one never falls back to another table, which may have the same keys. @type {Set<string>} */
+  /** All table names seen so far. A URL with an unknown name opens the default table, but a table that has vanished must not. @type {Set<string>} */
   seen = new Set();
   queries = new Queries();
   /** @type {import('./sql.js').SqlPage | undefined} */
@@ -72,7 +72,6 @@ const app = {
   explore: undefined,
   /** @type {import('./login.js').LoginPage | undefined} */
   loginPage: undefined,
-  /** Ends the pause before the next poll. */
   pollSoon: () => {},
 };
 
@@ -98,12 +97,12 @@ function hasOverview() {
   return app.session.status?.members.length !== 0;
 }
 
-/** Whether a table has a Changes page. A view has none, because it has no watches. @param {string} name */
+/** A view has no Changes page, because it has no watches. @param {string} name */
 function hasChanges(name) {
   return !app.host.tables().some(({ table, view }) => view && table === name);
 }
 
-/** Redirects to the keys if this login may not open the page. */
+/** Redirects to the Keys page if the URL's page is not available. */
 function leaveClosedPage() {
   const { name, place } = route();
   const isOpen = name === 'keys' || name === 'sql' || (name === 'changes' ? hasChanges(place.table) : hasOverview());
@@ -120,7 +119,6 @@ function followZone() {
     history.replaceState(null, '', changedAddress({ zone: encodeURIComponent(host.zone.name) }));
 }
 
-/** Returns a notice if the URL names an unknown time zone. */
 function zoneNotice() {
   const name = keyText(readAddress(location.hash).place.zone);
   if (name === '' || Zone.named(name)) return undefined;
@@ -168,11 +166,11 @@ function open() {
   leaveClosedPage();
   followZone();
   const named = route();
-  // Under `bitacora explore`, open the topic as a table. That may change the URL.
+  // Under `bitacora explore`, `visit` opens the topic as a table, returns false until it is ready, and may edit the URL.
   const hasTable = app.explore?.visit(named.name, named.place.table) !== false;
   const { name, place } = route();
   if (name !== session.name) scrollTo(0, 0);
-  // Cancel a pending change of the prefix, which would navigate back to the old page.
+  // Cancel the debounce timer of the key-prefix input, which would navigate back to the old page.
   if (name !== session.name || place.table !== session.shown) clearTimeout(app.host.prefixTimer);
   session.name = name;
   session.shown = name === 'keys' || name === 'changes' ? place.table : '';
@@ -263,7 +261,7 @@ function tableNotice() {
   return `The table “${shown}” is switching to topic “${table.swap.topic}”. Writes are refused until all nodes have switched.`;
 }
 
-/** Returns the shown table, if the node still serves it. @returns {import('./api.js').Table | undefined} */
+/** @returns {import('./api.js').Table | undefined} */
 function shownTable() {
   return app.host.tables().find((each) => each.table === app.session.shown);
 }
@@ -371,7 +369,6 @@ async function poll() {
 }
 
 addEventListener('hashchange', () => {
-  // Close any dialog when the URL changes.
   document.getElementById('dialog')?.remove();
   open();
 });
@@ -380,7 +377,6 @@ matchMedia('(max-width: 900px)').onchange = () => render();
 await takeCode();
 setLogin(takeToken() ?? login());
 for (;;) {
-  // Do not poll while the tab is hidden or the login form is open.
   if (!document.hidden && !needsLogin()) await poll();
   await new Promise((resolve) => {
     app.pollSoon = () => resolve(undefined);

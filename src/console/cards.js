@@ -21,10 +21,7 @@ export function chosenFields({ columns }) {
   return columns === '' ? [] : [...new Set(splitFields(keyText(columns)))].slice(0, cardsMax);
 }
 
-/**
- * Toggles a field in the URL parameter `columns`, which lists the fields that have a card. At the limit, the oldest is dropped. @param {Place} place @param
- * {string} field
- */
+/** Adds or removes a field's card in the URL parameter `columns`. At the limit, the oldest is dropped. @param {Place} place @param {string} field */
 export function toggledColumns(place, field) {
   const fields = chosenFields(place);
   const next = fields.includes(field) ? fields.filter((each) => each !== field) : [field, ...fields];
@@ -180,7 +177,7 @@ function histogramView(field, { ranges, min, max, average = Number.NaN }, { filt
       h('span.readout', text),
     );
   });
-  // Hide a huge average, because a double has too few digits for it.
+  // Hide an average of 1e15 or more, whose last digits would look exact but be wrong.
   const mean =
     Math.abs(average) < 1e15 &&
     String(Math.abs(average) < 1e3 ? Number(average.toPrecision(4)) : Number(average.toFixed(1)));

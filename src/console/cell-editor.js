@@ -73,7 +73,6 @@ export function editCell(table, { row, path, type, opener }, onSaved) {
       problem = explanation(/** @type {Error} */ (error));
     }
     isSaving = false;
-    // Reopen the dialog, so that the user sees the problem.
     if (!dialog.open) open();
     draw();
   };
@@ -82,11 +81,11 @@ export function editCell(table, { row, path, type, opener }, onSaved) {
     if (!isPatchable(based, path)) return;
     const data = new FormData(event.target);
     const [typed, chosen] = [String(data.get('value')).replaceAll('\r\n', '\n'), String(data.get('kind'))];
-    // Do not write an unedited value, because the text area may have changed its line ends.
+    // Close without saving if the user has not edited the text. A text area turns CRLF into LF, so a save could alter the value.
     if (!hasTried && !isEmpty && chosen === kind && typed === before.replace(/\r\n?/g, '\n')) return dialog.close();
     try {
       const json = jsonOf(before.includes('\r\n') ? typed.replaceAll('\n', '\r\n') : typed, chosen);
-      // A decimal or long that is shown in quotes is written in quotes.
+      // If the API returned the number as a JSON string, as for a decimal, save it as a string too.
       void save(isQuoted && isNumber && chosen === 'number' ? `"${json}"` : json);
     } catch (error) {
       problem = /** @type {Error} */ (error).message;
@@ -160,10 +159,8 @@ export function editCell(table, { row, path, type, opener }, onSaved) {
 }
 
 /**
- * Returns the JSON at a path, which is undefined if the row lacks the field.
- * `isBlocked` means that the path crosses a non-object, which a patch would replace.
- * @param {Row} row
- * @param {string[]} path
+ * Returns the row's JSON at a path. `isBlocked` means that a parent is not an object, so a merge patch of the cell would overwrite that parent.
+ * @param {Row} row @param {string[]} path
  * @returns {{ json: string | undefined, isBlocked: boolean }}
  */
 function cellAt({ fields }, [first = '', ...rest]) {

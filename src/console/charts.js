@@ -11,11 +11,11 @@ const windowMs = 5 * 60_000;
 export const readNames =
   /route="\/rpc(\/scan)?",method="(GET|HEAD)"|route="\/rpc\/(batch|query)"|message="(get|multiGet|scan|query|count|getValue)"|command="(h?(get|mget|strlen|exists|scan|keys)|h(getall|vals|len|randfield)|getrange|type|ttl|pttl|dbsize)"/;
 
-/** The state of the charts. It outlives the overview, so that the lines go on when the user returns. */
+/** The charts' data. It is kept while the user visits other pages. */
 export class Traffic {
   /** @type {Sample[]} */
   samples = [];
-  /** The last counts of writes and queries of each table, by their labels. @type {Record<'writes' | 'queries', Map<string, number>>} */
+  /** Each table's last write and query counters, by Prometheus label text. @type {Record<'writes' | 'queries', Map<string, number>>} */
   ofTables = { writes: new Map(), queries: new Map() };
   /** Where the pointer is on a chart, from 0 to 1. @type {{ title: string, at: number } | undefined} */
   pointer;
@@ -115,7 +115,7 @@ function chart(traffic, title, line, format) {
   );
   const shown = chosen?.value === undefined ? '–' : format(chosen.value);
   const when = chosen === undefined || chosen.atMs === lastMs ? 'now' : `${duration(lastMs - chosen.atMs)} ago`;
-  // A pause without requests leaves a gap in the line.
+  // Split the line at points without a value, to draw gaps there.
   /** @type {string[][]} */
   const parts = [[]];
   for (const { atMs, value } of line) {

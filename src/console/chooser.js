@@ -13,10 +13,8 @@ const listedMax = 300;
 const none = '%2C';
 
 /**
- * The columns to show. A record's time is not among them, since it heads the row.
- * @param {string[]} all the columns that the rows have
- * @param {string} fields the user's choice, as the address has it
- * @param {Lead} lead
+ * Returns the columns to show, except a record's time, which is the row's header cell.
+ * @param {string[]} all the rows' columns @param {string} fields the user's choice, from the URL @param {Lead} lead
  */
 export function shownColumns(all, fields, lead) {
   if (fields === none) return [];

@@ -138,7 +138,7 @@ export function openDialog(title, ...content) {
   return dialog;
 }
 
-/** A button that copies the text of the element before its own parent. @param {string} title */
+/** A button that copies the text of its parent's previous sibling. @param {string} title */
 export function copyButton(title) {
   const onclick = async (/** @type {{ target: HTMLElement }} */ { target }) => {
     const source = /** @type {Element} */ (target.parentElement?.previousElementSibling);

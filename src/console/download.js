@@ -6,7 +6,7 @@ import { namesOf } from './fields.js';
 import { readAll } from './query.js';
 
 const limits = { rows: 100_000, characters: 50_000_000 };
-/** If the rows have more distinct fields than this, they are probably maps, and each goes whole into the column `_value`. */
+/** With more fields than this, the field names are probably data, so the CSV has whole values in one column, `_value`. */
 const columnsMax = 200;
 
 /** @typedef {{ stop?: AbortController, text?: string, problem?: string }} Download `stop` is set while the download runs. */
@@ -15,7 +15,6 @@ const columnsMax = 200;
 export async function download(page, table) {
   if (page.download.stop) return;
   const { place, host } = page;
-  // If the user has chosen no fields, the file gets all of them.
   const chosen = place.fields === '' ? undefined : [...(page.lead ? [page.lead.time] : []), ...page.shownNames];
   const stop = new AbortController();
   const { signal } = stop;
@@ -23,7 +22,7 @@ export async function download(page, table) {
   host.render();
   try {
     const { rows, isWhole } = await readAll(place, limits, host.options(signal));
-    // Take the columns from all downloaded rows, not just the shown ones.
+    // If `names` is undefined, `csvOf` uses all fields of the rows.
     const names = chosen ?? (table.rows === 'records' ? recordColumns(rows) : undefined);
     saveFile(`${place.table}.csv`, csvOf(rows, names), 'text/csv');
     const cut = `The file has only the first ${count(rows.length)} rows: a download ends at 100,000 rows or 50 MB. Narrow the filter, or run "bitacora dump".`;

@@ -55,7 +55,7 @@ function addressedSettings() {
 }
 
 /**
- * Whether the open table has the `wanted` settings. Unless `wanted` is empty, a missing `since` means no time limit.
+ * Whether the open table has the `wanted` settings. `{}` matches any table. Otherwise `since` must match even if `wanted` omits it.
  * @param {Settings} wanted @param {Opening} opening
  */
 function fits(wanted, { settings }) {
@@ -96,7 +96,10 @@ export function openTopic(topic, isOpen, host) {
   return visit;
 }
 
-/** Opens the table with these choices. Without choices, asks the node for the settings of the open table. @param {Visit} at @param {Settings} [choices] @returns {Promise<void>} */
+/**
+ * Opens the topic with the settings that the user chose. Without `choices`, only fetches its current settings. @param {Visit} at @param {Settings} [choices]
+ * @returns {Promise<void>}
+ */
 async function ask(at, choices) {
   at.leave.abort();
   at.leave = new AbortController();
@@ -121,7 +124,7 @@ async function ask(at, choices) {
     if (isUnknown && choices === undefined) return ask(at, { ...choicesOf(at.topic), ...addressedSettings() });
     at.problem = /** @type {Error} */ (error);
   }
-  // `at.opening` survives a refusal of new settings, so an open table stays shown.
+  // If the node refused new settings, `at.opening` still describes the open table, so keep showing it.
   [at.phase, at.sinceMs, at.pending] = [at.opening ? 'reading' : 'refused', performance.now(), undefined];
   writeAddress(at);
   at.host.pollSoon();
@@ -140,7 +143,7 @@ function choose(at, change) {
   if (choices.rows === 'keys' || !choices.since) delete choices.since;
   // Any new setting but `since` or `types` changes what keys and fields mean, so clear the URL's parameters.
   if (!('since' in change || change.types)) history.replaceState(null, '', location.hash.split('?')[0]);
-  // Drop the range of time if the type of its field changes.
+  // If the time field gets another type, the URL's time filter no longer fits, so clear it.
   const field = keyText(readAddress(location.hash).place.time);
   if (change.types && change.types[field] !== at.opening?.settings.types?.[field])
     history.replaceState(null, '', changedAddress({ time: '', from: '', to: '', after: '' }));

@@ -211,7 +211,7 @@ function openMark({ table, state }, host) {
     state === 'refused' ? ['Cannot be shown', 'bad'] : state.endsWith('-up') ? ['Reading', 'warn'] : ['Open', 'good'];
   const close = async () => {
     await request(`/explore/table?topic=${encodeURIComponent(table)}`, { method: 'DELETE' }).catch(() => {
-      // Ignore the error: the table stays marked as open, and the next poll reports the problem.
+      // If closing the table fails, the next poll shows it as still open.
     });
     host.pollSoon();
   };

@@ -17,7 +17,7 @@ import { quoted } from './terminal.js';
  * @property {(user: { name: string, token: string }) => void} begin
  */
 
-/** A login is kept per tab, so new tabs get the token from `localStorage`, under this name. It is valid until `bitacora explore` exits. */
+/** The `localStorage` key that shares the token with new tabs, since a login is per tab. The token is valid until `bitacora explore` exits. */
 const tokenName = 'bitacora-explore-token';
 const withoutKafka = 'Kafka does not respond, so the rows may be out of date.';
 

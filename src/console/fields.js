@@ -14,7 +14,7 @@ import { parses } from './where.js';
  * @param {string | undefined} format of the table's values
  */
 export function fieldsOf({ value, valueJson, schema, encoding }, format) {
-  // With these formats, the node returns stored JSON as text.
+  // The formats `auto` and `string` return stored JSON as a string.
   const isJsonText =
     (format === 'auto' || format === 'string') && !schema && !encoding && /^\s*\{/.test(value) && parses(value);
   const json = compact(valueJson ?? (isJsonText ? value : ''));

@@ -8,7 +8,7 @@ const offersMax = 8;
 const namesMax = 2_000;
 
 export class Completion {
-  /** The fields of the rows that the page has shown of this table. @type {Set<string>} */
+  /** The field names seen so far in this table's rows. @type {Set<string>} */
   known = new Set();
   /** @type {string[]} */
   offers = [];

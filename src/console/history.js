@@ -30,7 +30,10 @@ export function openHistory(panel, news) {
   return search(panel.history);
 }
 
-/** Reloads the history. Does nothing while the user confirms a restore, which must fail if the key has changed since. @param {KeyPanel} panel */
+/**
+ * Reloads the history, unless the user is confirming a restore. The restore is conditional on the version that the user saw, which a reload would replace.
+ * @param {KeyPanel} panel
+ */
 export function refreshHistory(panel) {
   const { history } = panel;
   if (history && history.chosen === undefined) void openHistory(panel, { message: history.message ?? '' });
@@ -67,8 +70,7 @@ async function restore(own, { bytes = '', contentType, schema, decodeError }, fo
   const isLive = current !== undefined && (current.expiresAt ?? Number.POSITIVE_INFINITY) > Date.now();
   /** @type {Record<string, string>} */
   const headers = isLive ? { 'If-Match': `"${versionOf({ ...page, ...current })}"` } : { 'If-None-Match': '*' };
-  // Unless the bytes are text, send them as octet-stream, or the node would encode them again. Keep the old content type's parameters: they may name the
-  // schema.
+  // Send an encoded value as octet-stream, which the node stores without encoding it again. Keep the content type's parameters: they may name the schema.
   const isText = /^(auto|bytes|json)$/.test(format) && !schema && decodeError === undefined;
   const parameters = /;.*/.exec(contentType ?? '')?.[0] ?? '';
   const type = isText ? contentType : `application/octet-stream${parameters}`;

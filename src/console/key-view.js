@@ -146,7 +146,7 @@ function editor(panel, current) {
     event.preventDefault();
     const data = new FormData(/** @type {HTMLFormElement} */ (event.target));
     const given = (/** @type {string} */ name) => String(data.get(name) ?? '');
-    // Forms turn line ends into CRLF. Undo that, unless the old value had CRLF.
+    // An HTML form submits line ends as CRLF. Undo that, unless the old value had CRLF.
     const hasCrlf = based?.forms.text?.includes('\r\n');
     const written = hasCrlf ? given('value') : given('value').replaceAll('\r\n', '\n');
     const isJson = parses(written);

@@ -159,7 +159,7 @@ async function read(path, isView = false) {
       if (isView) return { entry, etag: '', forms: formsOf(entry, new Uint8Array()) };
       const raw = await request(path, { headers: { Accept: 'application/octet-stream' } });
       const forms = formsOf(entry, new Uint8Array(await raw.arrayBuffer()));
-      // Retry if the key changed between the two requests. If it keeps changing, the ETag is outdated, so a write fails safely.
+      // Retry if the key changed between reading its entry and its bytes. The last attempt keeps the older ETag, so an edit would fail safely.
       const isSame = raw.headers.get('bitacora-offset') === String(entry.offset);
       if (isSame || attempt === 5) return { entry, etag: response.headers.get('etag') ?? '', forms };
     }
@@ -212,7 +212,7 @@ export async function write(panel, current, over) {
     if (mine === undefined) {
       await request(panel.path(key), { method: 'DELETE', headers });
     } else {
-      // If the user kept the expiry, send it again. Otherwise the new value would never expire.
+      // A PUT without `ttlMs` removes the expiry. So if the user left the expiry unchanged, send the time that remains.
       const isSame = mine.seconds === seconds && based?.entry.expiresAt !== undefined;
       const ttlMs = isSame ? Number(based.entry.expiresAt) - Date.now() : Number(mine.seconds) * 1000;
       const expiry = mine.seconds === '' ? '' : `&ttlMs=${Math.max(1, Math.round(ttlMs))}`;
@@ -226,7 +226,7 @@ export async function write(panel, current, over) {
     const isConflict = reason instanceof ApiError && reason.status === 412;
     const theirs = isConflict && !signal.aborted ? await read(panel.path(key)).catch(() => undefined) : undefined;
     if (signal.aborted) return;
-    // An earlier attempt may have written the value although it got no response.
+    // If an earlier save failed but the stored value equals the user's, that save worked after all.
     if (current.problem !== undefined && mine !== undefined && theirs?.forms.text === mine.text) return finish();
     const conflict = isConflict && { conflict: { theirs } };
     panel.task = { ...current, problem: /** @type {Error} */ (reason).message, ...conflict };

@@ -30,7 +30,7 @@ import { closeValueMenu } from './value-menu.js';
 /** @typedef {{ query: string, stop: AbortController, problem?: Error | undefined }} Live */
 
 const pageKeys = 100;
-/** The page reloads this often if its range is relative, because rows leave the range as time passes. */
+/** With a time filter such as "last hour", the page reloads this often, because rows age out. */
 const clockEveryMs = 5_000;
 
 export class KeysPage {
@@ -47,7 +47,7 @@ export class KeysPage {
   problem;
   /** Whether most values of the last page were JSON objects. */
   hasObjects = false;
-  /** The path of each column, by its name. They keep their order from page to page. @type {Map<string, string[]>} */
+  /** Each column's path, by name. The order stays as the user pages through rows. @type {Map<string, string[]>} */
   columns = new Map();
   /** @type {Map<string, import('./cards.js').Card>} */
   cards = new Map();
@@ -97,7 +97,7 @@ export class KeysPage {
     return this.hasObjects || this.isView || isQuery(place) || place.columns !== '' || place.fields !== '';
   }
 
-  /** For a table of records, the histogram's fields, whose columns come first. @returns {import('./chooser.js').Lead} */
+  /** The first two columns of a table of records: the fields that the histogram plots and splits by. @returns {import('./chooser.js').Lead} */
   get lead() {
     if (!this.isRecords) return undefined;
     return { time: timeFieldOf(this.place, this.host.table()) ?? recordTime, split: keyText(this.place.split) };
@@ -107,7 +107,7 @@ export class KeysPage {
     return shownColumns([...this.columns.keys()], this.place.fields, this.lead);
   }
 
-  /** Whether the URL selects all rows, so that the node's status has their count. A sort drops non-JSON values, except in a table of records. */
+  /** Whether the URL selects all rows. A sorted URL does not, since sorting drops non-JSON values, except in a table of records. */
   get isWholeTable() {
     const { place } = this;
     // The status has no count for a view.
@@ -129,7 +129,7 @@ export class KeysPage {
     return addressOf('keys', next);
   }
 
-  /** Loads the rows and the key for a new URL. @param {Place} next */
+  /** Loads the rows and the selected key of a new URL. @param {Place} next */
   visit(next) {
     const { place } = this;
     const keeps = (/** @type {(keyof Place)[]} */ ...names) =>
@@ -140,7 +140,7 @@ export class KeysPage {
     const left = this.address({ tab: '' });
     closeValueMenu();
     if (!keeps('search')) showSearch(this.searchBox, next.search);
-    // Set the filter's input here, as after Back, because a redraw skips a focused input.
+    // The Back button can change the filter while its input has the focus. A redraw skips a focused input, so set it here.
     const input = /** @type {HTMLInputElement | null} */ (document.querySelector('#filter input'));
     if (input !== null && next.filter !== place.filter) input.value = keyText(next.filter);
     this.place = next;
@@ -173,17 +173,16 @@ export class KeysPage {
     showTab(this.panel);
   }
 
-  /** Reloads the rows after the table was closed, opened or swapped. The open key has its own watch. */
+  /** Reloads the rows after the table was closed, opened or swapped. The detail panel updates itself. */
   reload() {
     this.quotedNumbers.clear();
     this.timeline.question = '';
     void load(this);
   }
 
-  /** Reloads the rows if the table's status shows a change that no watch reports. @param {import('./api.js').Table} before the last status */
+  /** Reloads the rows if a poll shows a change that no watch reports, such as new time fields. @param {import('./api.js').Table} before the previous status */
   observe(before) {
     const table = this.host.table();
-    // Reload if the node has detected other time fields, as when an empty table gets rows.
     const timesOf = (/** @type {typeof before} */ { timeFields, dateFields }) => `${timeFields};${dateFields}`;
     if (table && timesOf(table) !== timesOf(before)) return void load(this, true);
     if (table === undefined || this.live !== undefined || !this.host.isLive) return;
@@ -191,7 +190,7 @@ export class KeysPage {
     if (hasFirstRows || (before.hiddenOffsets && !table.hiddenOffsets)) void load(this, true);
   }
 
-  /** Shows a key that the user has written. @param {string} key */
+  /** @param {string} key */
   showWritten(key) {
     void load(this);
     location.assign(this.address({ key }));
@@ -229,7 +228,7 @@ export async function load(page, isUpdate = false) {
   }
   let startMs = performance.now();
   [page.isStale, page.isResting, page.isBuilding] = [false, true, false];
-  // The pause after a load grows with the time since `startMs`. Leave out the one-time building of columns.
+  // Called while the node builds columns. Restarts `startMs`, so that this one-time wait does not lengthen the pause between loads.
   const waitForColumns = (/** @type {boolean} */ isForRows) => {
     if (signal.aborted) return;
     [startMs, page.isBuilding] = [performance.now(), isForRows];
@@ -260,7 +259,7 @@ export async function load(page, isUpdate = false) {
       );
     }
     if (place.after === '' && found.next === undefined) page.total = found.rows.length;
-    // A whole table needs no count query: the node's status has its count.
+    // Without a `total`, the page shows the row count from the node's status.
     else if (page.isWholeTable) page.total = undefined;
     // If the count failed, do not retry it on each change.
     else if (page.showsRows && !(isUpdate && page.total instanceof Error)) {
@@ -288,7 +287,7 @@ export async function load(page, isUpdate = false) {
     page.isResting = false;
     if (page.isStale && page.live !== undefined) void load(page, true);
   }, restMs);
-  // Poll if the range is relative, or if a view has several pages: its live query misses changes to the other pages, which affect the counts.
+  // Poll if a time filter is relative, such as "last hour". Also poll a view with several pages, since its live query covers only one.
   if (followsClock(place) || (page.isView && (place.after !== '' || page.list?.next !== undefined)))
     void pause(Math.max(restMs, clockEveryMs), signal).then(() =>
       signal.aborted ? undefined : page.live && load(page, true),
@@ -320,7 +319,7 @@ export function follow(page) {
   void watch(query, {
     signal: own.stop.signal,
     onEvents: (events) => events.length > 0 && update(),
-    // Reload, because a key may have changed before the watch began. A view's live query sends a first result anyway.
+    // Reload, because a row may have changed between the load and the start of the watch. A view need not: its live query sends a first result.
     onOpen: () => page.isView || update(),
     onProblem: (error) => {
       own.problem = error;

@@ -9,7 +9,7 @@ export class LoginPage {
   clients = [];
   /** Why the last step at a provider failed. @type {string | undefined} */
   problem;
-  /** Hides the login buttons while the browser may be leaving for the provider, because a click would be lost. */
+  /** Logging out may redirect to the identity provider. This hides the login buttons meanwhile. */
   isLoggingOut = false;
 
   /** @param {{ render: () => void, begin: (user?: import('./api.js').Login) => void }} host */

@@ -1,4 +1,4 @@
-// Reads keys that do not fit the table's key format, by a batch request. The node would encode a key in a URL, and so read another key.
+// Reads keys whose bytes do not fit the table's key format. Only a batch request takes raw bytes: a key in a URL is converted with that format.
 import { base64, keyParameter, readEntries } from './api.js';
 import { h } from './dom.js';
 import { curlView } from './terminal.js';
@@ -11,12 +11,12 @@ export function isMisfit({ keyEncoding }, table) {
   return keyEncoding !== undefined && !/^(auto|string|bytes)$/.test(table?.format.key ?? 'auto');
 }
 
-/** Returns the key as a URL parameter, prefixed with % if it does not fit the key format. @param {Entry} entry @param {Table} table */
+/** Returns the key as a URL parameter. An extra leading % marks a key that does not fit the key format. @param {Entry} entry @param {Table} table */
 export function linkedKey(entry, table) {
   return (isMisfit(entry, table) ? '%' : '') + keyParameter(entry.key, entry.keyEncoding);
 }
 
-/** Returns a request for the key's bytes if `linkedKey` has prefixed it with %, or else undefined. @param {{ table: string, key: string }} place */
+/** Returns a batch request for a key that is marked as raw bytes by an extra leading %, or else undefined. @param {{ table: string, key: string }} place */
 export function misfitRequest({ table, key }) {
   if (!/^%(%[\da-f]{2})+$/i.test(key)) return undefined;
   const bytes = Uint8Array.from(key.slice(2).split('%'), (digits) => Number.parseInt(digits, 16));

@@ -174,11 +174,9 @@ function progressOf({ percent, offsetsDone, offsetsTotal, offsetsPerSecond, rema
 }
 
 /**
- * Draws a titled table. A title that begins with # marks a column of numbers.
- * @param {string} name
- * @param {string[]} titles
- * @param {(import('./dom.js').Child | import('./dom.js').Child[])[][]} rows
- * @param {string} [summary]
+ * Draws a table under the heading `name`. A column title that begins with # marks a numeric column.
+ * @param {string} name @param {string[]} titles
+ * @param {(import('./dom.js').Child | import('./dom.js').Child[])[][]} rows @param {string} [summary]
  */
 function section(name, titles, rows, summary) {
   const kinds = titles.map((title) => (title.startsWith('#') ? 'number' : undefined));

@@ -29,14 +29,14 @@ export function isNarrowed({ search, filter, from, to }) {
   return search + filter + from + to !== '';
 }
 
-/** Whether the range or the filter has a relative time. @param {Search} search */
+/** Whether the URL filters by a relative time. @param {Search} search */
 export function followsClock({ from, to, filter }) {
   const text = keyText(filter);
   return from.startsWith('now') || to.startsWith('now') || withFixedTimes(text, () => '') !== text.trimEnd();
 }
 
 /**
- * Returns the time field for the histogram and the range. By default, a field of the value wins over `$record.time`.
+ * Returns the field for the histogram and the time filter: the URL's, or else the table's first.
  * @param {Search} search @param {Options['table']} table
  */
 export function timeFieldOf({ time }, table) {
@@ -44,7 +44,7 @@ export function timeFieldOf({ time }, table) {
 }
 
 /**
- * Returns the default sort of records, newest first. It sorts by the URL parameter `time`, if set, as older links expect.
+ * Returns the default sort of records, newest first. The URL parameter `time` may name the field to sort by.
  * @param {Search} search
  */
 export function newestFirst({ time }) {
@@ -95,7 +95,7 @@ function rangeFilters(search, { table, zone }) {
 }
 
 /**
- * Returns the parameters of the watch that keeps the rows current. They omit the search and the range, so that changing those does not restart it.
+ * Returns the parameters of the watch on the rows. They omit the search text and the time filter, so that editing those does not restart the watch.
  * @param {Search} search @param {import('./time.js').Context} context
  */
 export function watchParameters(search, context) {
@@ -116,12 +116,12 @@ export function liveBody({ table, prefix }, { sent: { body = '' } }) {
 export async function readPage(search, limit, options) {
   const { signal } = options;
   const { table, prefix, sort, after } = search;
-  // A view has no scans.
+  // Views do not support `/rpc/scan`, so query them.
   if (isQuery(search) || options.table?.view) {
     const order = sort === '' ? undefined : keyText(sort).split(',');
     return pageOf(await query(search, { sort: order, limit, after: keyText(after) || undefined }, options), 'json');
   }
-  // A prefix selects by bytes, so its keys are fastest to scan in byte order.
+  // `order=key` sorts by decoded keys. With a prefix, the default byte order is faster.
   const range = `${prefix ? `&prefix=${prefix}` : '&order=key'}${after && `&after=${after}`}`;
   const path = `/rpc/scan?table=${table}&limit=${limit}${range}`;
   return pageOf({ text: await (await request(path, { signal })).text(), sent: { path } }, options.table?.format.value);

@@ -1,4 +1,4 @@
-// The ranges of a histogram. Numbers stay text or BigInt, because the browser would round decimals and long integers.
+// This file splits numbers into histogram ranges. It uses text and BigInt, because doubles would round.
 
 const rangesMax = 20n;
 
@@ -10,8 +10,8 @@ function decimalOf(json) {
 }
 
 /**
- * Scales two numbers to integers in units of 10 ^ `power`. The unit is 100 times finer than needed, to allow narrow ranges. @param {string} first @param
- * {string} second
+ * Scales two numbers to integers in a common unit, and returns its `power` of ten. Two spare digits allow narrow ranges.
+ * @param {string} first @param {string} second
  */
 function aligned(first, second) {
   const [a, b] = [decimalOf(first), decimalOf(second)];

@@ -1,4 +1,4 @@
-// The rows that the relations of a table find for the open key.
+// Shows the rows of other tables that the setting `relations` links to the selected key.
 import { parseEntries, request } from './api.js';
 import { count, h, pause, rowCount } from './dom.js';
 import { fieldsOf, itemsOf, membersOf } from './fields.js';
@@ -88,7 +88,7 @@ async function whereOf(table, name, signal) {
 function searchOf({ relation: { table, key, on, sort }, values = [], where }, tables) {
   if (typeof key === 'string') {
     const [value = ''] = values;
-    // Remove a string's quotes, unless the table's keys are JSON.
+    // Turn the field's JSON into a key of the related table. Unquote a string, unless the keys are JSON.
     const isText = value[0] === '"' && tables.find((each) => each.table === table)?.format.key !== 'json';
     return `key=${encodeURIComponent(isText ? JSON.parse(value) : value.replace(/\.0+$/, ''))}`;
   }

@@ -118,11 +118,11 @@ function title(name, type, page, { table, toggle }) {
   const [first] = keyText(page.place.sort).split(',');
   const order = first === name ? 'ascending' : first === `-${name}` ? 'descending' : undefined;
   const isTime = page.isRecords && keyText(newestFirst(page.place)).startsWith(`-${name},`);
-  // Without a sort, records come newest first.
+  // Maps the column's order to the next sort. '' is the default sort, which for a record's time (`isTime`) is newest first.
   const orders = isTime ? { ascending: '', descending: name } : { ascending: `-${name}`, descending: '' };
   const next = order === undefined ? (isTime ? '' : name) : orders[order];
   const choose = () => location.assign(page.address({ sort: encodeURIComponent(next), after: '' }));
-  // A query cannot name an empty field, or one that begins with $.
+  // Queries refuse a field name that is empty or begins with $, except `$record.…`.
   const canName = !/^(\$(?!record\.)|$)/.test(name) && mayName(table, name);
   const canSort = canName && !/^-|,/.test(name);
   const label = `Values of ${name}`;

@@ -6,7 +6,7 @@ const pauseMs = 150;
 /** @typedef {{ timer?: ReturnType<typeof setTimeout>, sent?: string | undefined }} Box `sent` is the last text that the box has put into the address */
 
 /**
- * Copies the address's search into the box, unless it came from the box, where the user may still be typing.
+ * Copies the URL's search text into the search input, unless the user typed it there and may still be typing.
  * @param {Box} box @param {string} search percent-encoded
  */
 export function showSearch(box, search) {

@@ -10,7 +10,7 @@ import { button, count, digits, duration, h } from './dom.js';
 
 const shownMax = 10;
 
-/** The queries of this node, as one login sees them. */
+/** The node's recent query counts and slowest queries. */
 export class Queries {
   showsAll = false;
   /** The queries of the last five minutes, by table. @type {Map<string, Recent>} */

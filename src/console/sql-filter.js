@@ -30,7 +30,7 @@ const ownColumns = ['_key', '_version', '_timestamp', '_rest', '_value'];
 class NotInSql extends Error {}
 
 /**
- * Returns statements for the Keys page's rows, cards and histogram, the likeliest choice first. Throws if the filter's syntax is wrong.
+ * Returns one SQL statement for each part of the Keys page: its rows, value counts and histogram. The default comes first. Throws if the filter is invalid.
  * @param {import('./address.js').Place} place @param {import('./sql-api.js').Column[]} columns @param {import('./time.js').Context} context
  */
 export function translations(place, columns, context) {
@@ -84,7 +84,7 @@ class Writer {
     const [first = '', ...rest] = field.split('.');
     const isOfRecord = this.isRecords && first === '$record';
     const [name, path] = isOfRecord ? [recordColumns[rest[0] ?? ''], rest.slice(1)] : [first, rest];
-    // Never match a field to a column that the node adds in SQL, such as `_key`.
+    // A value's field named like a built-in SQL column, such as `_key`, must not resolve to that column. Only `$record` fields may.
     const taken = isOfRecord ? [] : [...ownColumns, ...(this.isRecords ? Object.values(recordColumns) : [])];
     const find = (/** @type {string | undefined} */ sought) =>
       this.columns.find((column) => column.name === sought && !taken.includes(sought));
@@ -97,7 +97,7 @@ class Writer {
     return { ...outer, field, sql: sqlName(outer.name), path };
   }
 
-  /** Whether filters type the field by a schema or `types`. Its SQL column can still be JSON or text. @param {Source} source */
+  /** Whether filters compare the field as a time or a declared type, even if SQL has it as JSON or text. @param {Source} source */
   isTyped({ field }) {
     return isTimeField(this.context.table, field) || this.context.table?.types?.[field] !== undefined;
   }
@@ -229,7 +229,10 @@ class Writer {
     return `${this.value(source)} ilike ${pattern('%', text)}`;
   }
 
-  /** Compares inside JSON with a JSON path. Like a filter, it tests each item of an array, and compares only values of one kind. @param {Source} source @param {string[]} constants @param {string} sign */
+  /**
+   * Returns an SQL condition that compares a field in a JSON column with `constants`. Like a filter, it tests each item of an array.
+   * @param {Source} source @param {string[]} constants @param {string} sign
+   */
   inJson(source, constants, sign) {
     const { field, path, sql } = source;
     if (this.isTyped(source)) throw new NotInSql(`“${field}” has its type only in filters, and is JSON in SQL`);
@@ -243,7 +246,7 @@ class Writer {
     if (constants.includes('null') && path.length > 0)
       this.notes.add(`In SQL, “${field}” is null only if it has no value in any item of an array.`);
     const steps = path.map((part) => `.${/^[a-z_]\w*$/i.test(part) ? part : JSON.stringify(part)}`).join('');
-    // Write `$ == 1`, since `$ ? (@ == 1)` would search nested arrays, unlike a filter.
+    // Use the jsonpath `$ == 1`. The form `$ ? (@ == 1)` would search nested arrays, which bitacora's filters do not.
     const matches = (/** @type {string[]} */ tests) =>
       `jsonb_path_match(${sql}::jsonb, ${literal(tests.map((test) => `$${steps} ${test}`).join(' || '))})`;
     const found = matches(constants.map((json) => `${sign} ${json}`));
@@ -251,7 +254,7 @@ class Writer {
     return `(${found} or ${path.length === 0 ? `${sql} is null` : opposite(matches(['!= null']))})`;
   }
 
-  /** Returns the SQL for a field's value. A value in JSON is extracted as text. @param {Source} source */
+  /** Returns the SQL for a field's value, as text if its column is JSON. @param {Source} source */
   value(source) {
     if (source.type !== 'json') return source.sql;
     this.notes.add(`SQL takes “${source.field}” as one text, also if it is a number or an array.`);

@@ -57,14 +57,14 @@ export class SqlPage {
     if (keyText(place.sql) !== this.text) this.begin(keyText(place.sql));
   }
 
-  /** Sets a new statement, and forgets the last one's result. @param {string} text */
+  /** @param {string} text */
   begin(text) {
     this.cancel();
     this.setText(text);
     [this.last, this.offers, this.note] = [undefined, [], ''];
   }
 
-  /** Offers SQL for the Keys page's rows and charts. @param {Place} place */
+  /** Translates the Keys page's query to SQL, and puts it into the editor. @param {Place} place */
   async translate(place) {
     const { hash } = location;
     const name = keyText(place.table);
@@ -359,7 +359,7 @@ function tablesView(page) {
   );
 }
 
-/** Inserts a name at the cursor, with a space before it if needed. @param {SqlPage} page @param {string} name */
+/** Inserts a name at the cursor. @param {SqlPage} page @param {string} name */
 function insert(page, name) {
   const area = /** @type {HTMLTextAreaElement} */ (editor());
   const isApart = /(^|[\s.(])$/.test(area.value.slice(0, area.selectionStart).slice(-1));

@@ -35,14 +35,14 @@ export async function readSummary(search, field, { wantsRanges, shown }, options
   /** @type {Ask} */
   const ask = (members, also) => readGroups(search, members, also && `{${JSON.stringify(field)}:${also}}`, options);
   const readTop = () => readValues(ask, field, valuesMax);
-  // If the shown rows have few distinct values, prefer a count of each value to a histogram. Counting many would be slow.
+  // Counting each value over the whole table is slow if there are many. So try it first only if the shown rows have few distinct values.
   const hasMany = new Set(shown.map((row) => cellsOf(row).get(field)?.json)).size > valuesMax + 1;
   const values = hasMany ? undefined : await readTop();
   if (values?.isWhole) return { values };
   const asked = { rows: counted, min: { $min: field }, max: { $max: field }, average: { $avg: field } };
   const [numbers = new Map()] = (await ask({ group: { values: asked } }, finite)).groups;
   const [min, max] = [numbers.get('min'), numbers.get('max')];
-  // Arrays get no ranges, as `max` is then no number. That is intended: one item could meet a range's lower bound, and another its upper.
+  // If the field has arrays, `max` is no number, so there are no ranges. Their counts would be wrong: [1, 9] matches both `>= 4` and `< 5`.
   const ranges = rangesOf(min, max).map((range) => ({ ...range, rows: 0 }));
   if (ranges.length === 0) return { values: values ?? (await readTop()) };
   const isRanges = wantsRanges ?? 2 * Number(numbers.get('rows')) >= (await readRows(ask, '{"$ne":null}'));

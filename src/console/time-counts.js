@@ -27,7 +27,7 @@ export function stepFor({ from, to }, most) {
 }
 
 /**
- * Returns the interval to query for bars of this width, such as 1h for 6h. No interval spans two bars in any time zone, so their counts add up to bars.
+ * Returns the bucket size to query for bars of this duration, such as 1h for 6h. Buckets never straddle two bars in any zone, so each bar is a sum of buckets.
  * @param {Step} step
  */
 function countedStep({ amount, unit }) {
@@ -35,7 +35,7 @@ function countedStep({ amount, unit }) {
   return /** @type {Step} */ (steps.find(({ text }) => text === part));
 }
 
-/** Returns the bar lengths that the user may choose. They stay within the limit on groups even if bars are split by a field. @param {Span} span */
+/** Returns the durations of a bar that the user may choose. Even with split bars, the query stays below `groupsMax` groups. @param {Span} span */
 export function stepsWithin({ from, to }) {
   const ranges = (/** @type {Step} */ { ms }) => (to - from) / ms;
   return steps.filter(
@@ -46,7 +46,7 @@ export function stepsWithin({ from, to }) {
 /** Returns the edges of the ranges that cover the span. They are round times in the zone. @param {Span} span @param {Step} step @param {Zone} zone */
 export function edgesOf({ from, to }, { amount, unit, ms }, zone) {
   const rest = (/** @type {number} */ value, size = ms) => ((value % size) + size) % size;
-  // Bars up to an hour wide follow elapsed time, so the hour that repeats after summer time has its own bars.
+  // Bars of up to an hour ignore clock changes, so the hour that repeats when DST ends has its own bars.
   const isShort = ms <= 3_600_000;
   const floor = (/** @type {number} */ at) => at - rest(zone.wall(at));
   const first = new Date(zone.wall(from));
@@ -71,7 +71,7 @@ export function edgesOf({ from, to }, { amount, unit, ms }, zone) {
  * @param {Options} options
  */
 async function readCounts(search, { field, every, zone, split, also, withEnds }, options) {
-  // Prefix the aggregates' names, so that they differ from the grouped fields.
+  // `mark` prefixes the aggregates' names, so that they differ from the grouped fields.
   const mark = `${field}${split ?? ''}`.includes('#') ? '##' : '#';
   const ends = withEnds && { [`${mark}min`]: { $min: field }, [`${mark}max`]: { $max: field } };
   const by = [{ field, every, zone: zone.name }, ...(split === undefined ? [] : [split])];
@@ -81,7 +81,7 @@ async function readCounts(search, { field, every, zone, split, also, withEnds },
   return groups.map((group) => {
     const ms = (/** @type {string} */ name) => Number(timeOf(group.get(name) ?? '', options.table?.types?.[field])?.ms);
     const [from, min, max] = [ms(field), ms(`${mark}min`), ms(`${mark}max`)];
-    // The group's earliest and latest times are NaN if a row has a list of times. Assume the longest group, a month.
+    // `min` and `max` are NaN if a row has a list of times. Then assume that the rows span a month, the longest interval.
     const span = min <= max ? { from: min, to: max + 1000 } : { from, to: from + 31 * dayMs };
     const hasDates = isDate(group.get(`${mark}min`) ?? '');
     return { from, span, hasDates, rows: Number(group.get(`${mark}rows`)), json: group.get(split ?? '') ?? 'null' };
@@ -111,7 +111,7 @@ export async function readExtent(search, field, options) {
   }
   const few = Math.max(1, outliers.share * sum(timed));
   const kept = [...clusters];
-  // Drop the earliest and latest bursts of rows if they are small, unless all bursts are small.
+  // Leave small clusters of rows at either end out of the span, as outliers, unless all are small.
   if (clusters.some(({ rows }) => rows > few)) {
     for (let left = few - Number(kept[0]?.rows); left >= 0; left -= Number(kept[0]?.rows)) kept.shift();
     for (let left = few - Number(kept.at(-1)?.rows); left >= 0; left -= Number(kept.at(-1)?.rows)) kept.pop();

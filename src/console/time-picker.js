@@ -32,7 +32,7 @@ export function showSpan(page, field, { from, to }) {
   showRange(page, field, [from, to].map(isoText));
 }
 
-/** Shows three times as much time. A range that ends now keeps following the clock. @param {KeysPage} page @param {string} field */
+/** Triples the time range. A range such as "last hour" stays relative to now. @param {KeysPage} page @param {string} field */
 export function zoomOut(page, field) {
   const ends = [page.place.from, page.place.to].map(keyText);
   const [, amount, unit] = /^now-(\d+)(\w+),now$/.exec(ends.join()) ?? [];

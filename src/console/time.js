@@ -100,7 +100,7 @@ export function shifted(ms, amount, unit) {
 
 /** Whether queries compare the field as a time. @param {import('./api.js').Table | undefined} table @param {string} field */
 export function isTimeField(table, field) {
-  // `timeFields` comes from a sample of rows, so check `types` too.
+  // The node detects `timeFields` from a sample, which may miss a field. So check the declared `types` too.
   const isTyped = /^(time|epoch)/.test(table?.types?.[field] ?? '');
   return (
     isTyped || Boolean(table?.timeFields?.includes(field)) || (field === '$record.time' && table?.rows === 'records')
@@ -108,8 +108,8 @@ export function isTimeField(table, field) {
 }
 
 /**
- * Whether a date typed without a time means midnight in the page's zone. It is false for a field that stores only dates. @param {import('./api.js').Table |
- * undefined} table @param {string} field
+ * Whether a date typed without a time means midnight in the page's zone. False for a date-only field.
+ * @param {import('./api.js').Table | undefined} table @param {string} field
  */
 export function hasZonedDates(table, field) {
   return isTimeField(table, field) && !table?.dateFields?.includes(field);

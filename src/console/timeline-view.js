@@ -1,4 +1,4 @@
-// Draws the histogram above the rows, in which the user narrows the time.
+// Draws the histogram of rows over time. Dragging in it selects a time range.
 import { keyText } from './api.js';
 import { valueLabel } from './cards.js';
 import { button, count, h, part, rowCount, show, svg } from './dom.js';

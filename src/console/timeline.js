@@ -21,7 +21,7 @@ const hues = ['hue0', 'hue1', 'hue2', 'hue3', 'hue4', 'hue5'];
 const marginMs = 20_000;
 
 export class Timeline {
-  /** The parts of the address for which the chart was loaded. */
+  /** The URL parameters for which the chart was loaded, as JSON. */
   question = '';
   /** @type {Extent | undefined} */
   extent;
@@ -31,7 +31,10 @@ export class Timeline {
   problem;
   /** @type {NonNullable<import('./query.js').Page['hints']>} */
   hints = [];
-  /** Each value keeps its color across redraws, until the `split` field changes. @type {{ split: string, owners: Map<string, string> }} */
+  /**
+   * `owners` maps each color to a value of the field `split`, which splits the bars. So colors survive redraws.
+   * @type {{ split: string, owners: Map<string, string> }}
+   */
   colors = { split: '', owners: new Map() };
 
   isBusy = false;
@@ -135,9 +138,8 @@ async function readChart(place, { field, span, zone, owners }, options) {
 }
 
 /**
- * Picks the values of a field that get a series in the stacked chart. Values such as "error" come first, even if rare.
- * @param {{ json: string, rows: number }[]} top
- * @param {Map<string, string>} owners maps colors to values. A color is reused only if none is free
+ * Picks the values that get a series in the stacked chart, and colors them. Values that signal failure, such as "error", are picked even if rare.
+ * @param {{ json: string, rows: number }[]} top @param {Map<string, string>} owners the value that last had each color
  */
 export function seriesOf(top, owners) {
   const errors = top.filter(({ json }) => errorWords.test(json)).slice(0, errorColors.length);

@@ -32,8 +32,8 @@ function isQuotedNumber(json = '') {
 }
 
 /**
- * Learns which columns of quoted digits are numbers (decimals, not postal codes). Returns true if it finds a new such column.
- * It watches one row with a filter that only numbers match, because a query could scan the whole table.
+ * Learns which columns of quoted digits are numbers by their schema, such as decimals. Returns true if it finds a new one. It tests one row against a numeric
+ * filter, which text never matches. The test is a watch on the row's key, because a query could scan the whole table.
  * @param {import('./api.js').Table} about
  * @param {{ rows: Row[], names: string[], quotedNumbers: QuotedNumbers, signal: AbortSignal }} shown
  */
@@ -55,7 +55,7 @@ export async function learnTypes(about, { rows, names, quotedNumbers, signal }) 
         signal: AbortSignal.any([signal, done.signal]),
       });
       const { event, shard } = JSON.parse((await lines(response).next()).value?.[0] ?? '{}');
-      // `put`: the row matched, so the column has numbers. `synced`: no match, so it has text, unless the row is on another shard.
+      // The watch sends `put` if the row matches the numeric filter. `synced` means that the value is text, unless the row is on another shard.
       if (event === 'put' || (event === 'synced' && !shard)) quotedNumbers.set(name, event === 'put');
       hasFound ||= event === 'put';
     } catch {

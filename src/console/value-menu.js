@@ -9,7 +9,7 @@ export function offerValue(page, { field, json, opener, href }) {
   const { host } = page;
   const table = host.table();
   const time = cellTime(json, field, table) ?? (hasZonedDates(table, field) && timeOf(json));
-  // Write a time with its UTC offset. Without one, the filter would read a stored UTC time as local.
+  // Add the UTC offset to a time, or the filter would read this constant in the page's zone.
   const exact = time ? JSON.stringify(host.zone.text(time.ms, time.fraction)) : json;
   const text = exact.startsWith('"') ? JSON.parse(exact) : exact;
   const item = (/** @type {string} */ title, /** @type {string} */ sign, /** @type {() => unknown} */ act) => {

@@ -14,7 +14,7 @@ const hexBytesMax = 8_192;
 /** @param {import('./api.js').Entry} entry @param {Uint8Array} bytes @returns {Forms} */
 export function formsOf({ value, valueJson, schema }, bytes) {
   const text = textOf(bytes);
-  // Show the stored text as the JSON, unless the node decoded it to other JSON, as for a change event.
+  // The stored text counts as the value's JSON unless the node decoded it to something else, as for a change event.
   const isJson = text !== undefined && parses(text) && (valueJson ?? text).trim() === text.trim();
   return { bytes, text, json: isJson ? text : (valueJson ?? (schema ? JSON.stringify(value) : undefined)) };
 }

@@ -6,9 +6,9 @@ const textOperators = { '^=': '$prefix', '~=': '$contains' };
 const operators = { '=': '$eq', '!=': '$ne', '<': '$lt', '<=': '$lte', '>': '$gt', '>=': '$gte', ...textOperators };
 /** @type {Record<string, string>} */
 const listOperators = { '=': '$in', '!=': '$nin' };
-/** Operators of other languages. They are refused, or their second character would join the value. @type {Record<string, string>} */
+/** Maps refused operators to the ones to suggest. Otherwise `a==1` would compare `a` with "=1". @type {Record<string, string>} */
 const foreignOperators = { '==': '=', '<>': '!=', '=<': '<=', '=>': '>=' };
-/** Matches an operator. A field name cannot be empty, so `~=5` means that the field `~` equals 5. */
+/** Matches an operator. `~=` does not match at the very start, so `~=5` compares the field `~` with 5. */
 const operator = '==|<>|=<|=>|(?<!^)~=|[!^<>]=|[=<>]';
 const literal = /^(?:-?(?:0|[1-9]\d*)(?:\.\d+)?(?:[eE][-+]?\d+)?|true|false|null)$/;
 const quoted = String.raw`"(?:[^"\\]|\\.)*"`;
@@ -20,7 +20,7 @@ const word = new RegExp(
 );
 const listed = new RegExp(String.raw`(?:^|,)\s*(?:(-?)(${quoted})\s*(?=,|$)|([^,]*))`, 'g');
 export const relativeTime = /^now(?:([-+]\d+)(s|mo|m|h|d|w|y))?$/;
-/** A node allows 16 levels in a JSON filter. Each pair of parentheses may add two; the top level and callers need four. */
+/** The deepest nesting of parentheses. Each pair may add two JSON levels. A node allows 16, and outer `$and` and `$or` need four. */
 const depthMax = 6;
 const pastedTime = String.raw`\d{4}-\d\d-\d\d \d\d:\d\d[\d:.]*(?:Z|[-+][\d:]+)?`;
 const tokenValue = String.raw`${quoted}|\[(?:${quoted}|[^"])*?\]|${pastedTime}|(?:[^\s()]|\([^\s()]*\))*`;

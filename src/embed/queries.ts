@@ -76,7 +76,10 @@ export function countTexts(options: CountOptions): QueryTexts {
   });
 }
 
-/** Validates the options of `changes`, and converts them for `parseQuery`. Throws `parameter_invalid`, but only warns of unknown options. */
+/**
+ * Validates the options of a table's method `changes`, and converts them for `parseQuery`. An invalid value throws `parameter_invalid`. An unknown option only
+ * causes a warning.
+ */
 export function changesTexts(options: ChangesOptions): QueryTexts {
   warnOfOptions('changes', options, ['where', 'prefix', 'initial']);
   return checked(() => filterTexts(options));

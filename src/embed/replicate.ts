@@ -200,7 +200,8 @@ export class Replicated<M extends Machine> extends Openable {
         });
         proposal?.resolve(result);
       } catch (error) {
-        // A command that fails is skipped by all members alike.
+        // The command has failed. It fails the same way in every member, so all of them skip it and keep the same state. If no caller in this process waits for
+        // the command, only log the error.
         if (proposal === undefined)
           this.#kafka.logger.debug(`the command at offset ${offset} failed: ${rootMessage(error)}`);
         proposal?.reject(error);

@@ -48,7 +48,8 @@ function protobufCodec(codec: Codec, inHeader: string | undefined): Codec {
   const indexesOf = (name: string): Buffer => {
     const index = names.indexOf(name);
     if (index < 0) throw new MalformedError('the schema has no such message');
-    // Confluent's framing has the number of indexes and then each index, all in zigzag encoding. A single 0 stands for the first message.
+    // Confluent's framing identifies a Protobuf message type by a list of indexes into the schema file. The list's length comes first, and all numbers are in
+    // zigzag encoding, so `varint(2)` is the length 1. A single 0 is short for the file's first message type.
     return index === 0 ? varint(0) : Buffer.concat([varint(2), varint(2 * index)]);
   };
   const open = (bytes: Buffer): readonly [name: string, data: Buffer] => {
@@ -79,7 +80,7 @@ function protobufCodec(codec: Codec, inHeader: string | undefined): Codec {
   };
 }
 
-/** The Protobuf tag of field 1 with a length-delimited value. */
+/** Apicurio puts a small Protobuf message before the data, whose field 1 is the name of the data's type. This is the tag of that field. */
 const nameTag = 0x0a;
 
 /** Splits the bytes into the message's name and its data. Apicurio puts the name first, as the only field of a length-prefixed message. */

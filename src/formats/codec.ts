@@ -12,18 +12,20 @@ export interface Codec {
   /** Returns the value in `bytes`, which have no framing, as JSON text. Throws a `MalformedError` if the bytes do not fit the schema. */
   read(bytes: Buffer): string;
   /**
-   * Returns the value as JSON for comparing keys. In this JSON, equal values look the same and sort correctly, whichever version of the schema wrote
-   * them. Every integer and decimal is a number, and a time has its `comparableText`. If this method is absent, use `read`.
+   * Returns the value as JSON for comparing keys. In this JSON, equal values look the same and sort correctly, whichever version of the schema wrote them.
+   * Every integer and decimal is a number, and a time has its `comparableText`. If a codec lacks this method, callers use `read`.
    */
   comparable?(bytes: Buffer): string;
   /**
-   * Returns the value as the JSON that queries see. It differs from `comparable`, which is for keys, in two ways. Times begin with a byte that marks
-   * their form (see `timeForms`), and fields that Protobuf leaves out have their default. If this method is absent, use `read`.
+   * Decodes the value to the JSON that queries see. As in the JSON for comparing keys, integers and decimals are numbers. In addition, a time begins with a
+   * control byte for its kind, such as date or time of day (see `timeForms`). A Protobuf field that is absent from the bytes has its default value. If a codec
+   * lacks this method, callers use `read`.
    */
   queried?(bytes: Buffer): string;
   /**
-   * Returns a reader that extracts the wanted fields from stored values, in the form that queries see. `bytes` is an example value. The reader
-   * works only for values with the same head (see `headLength`), and the caller must remove that head first. Throws a `MalformedError`.
+   * Returns a reader that extracts the fields under `root` from stored values, in the form that queries see. A value may begin with bytes that name its type,
+   * such as Protobuf's message indexes. The reader works only for values of the same type as the example value `bytes`. The caller must remove those leading
+   * bytes (`headLength`) from each value first. Throws a `MalformedError`.
    */
   fieldReader?(root: Field, bytes: Buffer): FieldReader | undefined;
   /** Returns the length of the value's head: the leading bytes that name its type. Without this method, there is no head. Throws a `MalformedError`. */
@@ -43,7 +45,7 @@ export interface Codec {
   fieldsOf?(bytes: Buffer, hasEvents: boolean): DeclaredFields | undefined;
   /** If the schema's default record or message has exactly one field, this is that field's name. It lets a client write the key `{"id":42}` as `42`. */
   readonly onlyField?: string | undefined;
-  /** Returns a codec that also applies the logical types of Kafka Connect and Debezium. Without this method, use this codec. */
+  /** Returns a variant of the codec that also applies the logical types of Kafka Connect and Debezium. A codec that needs no such variant lacks this method. */
   forConnect?(): Codec;
 }
 

@@ -52,8 +52,8 @@ export interface Format {
   /** Encodes a value with the type and framing of the stored values in `likeness`. If those name their schema in headers, the result includes headers. */
   bytesOf(text: Buffer, form: Form, likeness: Likeness | undefined): Encoded | Promise<Encoded>;
   /**
-   * Applies a change to the JSON of a stored value, and returns the new bytes in the same schema and framing. Call `prepare` first. Throws a
-   * `BitacoraError`. Without this method, the stored bytes are the JSON.
+   * Applies a change to the JSON of a stored value, and returns the new bytes in the same schema and framing. Call `prepare` first. Throws a `BitacoraError`. A
+   * format that stores plain JSON lacks this method, and the caller then edits the stored bytes directly.
    */
   edit?(stored: Bytes, change: (json: string) => string): Buffer;
   /**
@@ -94,13 +94,16 @@ export interface ShownPart extends Omit<Document, 'isTyped'> {
 export interface Documents {
   /** Whether this value's stored bytes already are the JSON that queries see. `firstByte` is -1 or NaN for an empty value. */
   isAsStored(firstByte: number, contentType: string | undefined): boolean;
-  /** Whether responses contain this value's stored bytes unchanged. Queries may still see a converted form. Without this method, use `isAsStored`. */
+  /**
+   * Whether responses contain this value's stored bytes unchanged. Queries may still see a converted form. If a format lacks this method, callers assume that
+   * responses show the stored bytes exactly when queries see them unconverted (`isAsStored`).
+   */
   showsStored?(firstByte: number, contentType: string | undefined): boolean;
   /** Returns the JSON that a read shows, or undefined if the value cannot be decoded, or its schema has not been fetched yet. */
   shown(latin1: string, contentType: string | undefined): string | undefined;
   /**
-   * Returns the JSON that queries compare, in which integers and decimals are numbers, and times begin with the mark of their form (see
-   * `timeForms`). Returns undefined if the value cannot be decoded, or its schema has not been fetched yet.
+   * Returns the JSON that queries compare. In it, integers and decimals are numbers. A time is a string that begins with a control byte for its kind, such as
+   * date or time of day (see `timeForms`). Returns undefined if the value cannot be decoded, or its schema has not been fetched yet.
    */
   comparable(latin1: string, contentType: string | undefined): string | undefined;
   /**
@@ -115,8 +118,8 @@ export interface Documents {
     parts: number,
   ): Document | undefined;
   /**
-   * Returns a fast reader that decodes only the fields under `root`, or undefined if the format has none. Use it only for values for which
-   * `isAsStored` is false. See docs/adr/0049-field-readers.md.
+   * Returns a fast reader that decodes only the fields under `root`, or undefined if the format has none. The reader is only for values that need decoding. Do
+   * not use it for a value whose stored bytes already are the JSON that queries see (`isAsStored`). See docs/adr/0049-field-readers.md.
    */
   fieldReader?(root: Field): FieldReader | undefined;
 }
@@ -157,7 +160,10 @@ export interface Deletions {
 export interface KeptRow {
   /** The JSON of the row. For a record that cannot be decoded, it is the record's bytes, or empty if the table has `keepFields`. */
   readonly value: string | Buffer;
-  /** Says how queries must convert the row, or why the record cannot be decoded. It is stored in place of the content type. See kept/row-note.ts. */
+  /**
+   * Internal data that the table stores in place of the row's content type. For a row that was decoded with a schema, it lists the edits that turn `value` into
+   * the JSON that queries compare, such as removing a decimal's quotes. For a record that cannot be decoded, it has the reason. It is undefined for plain JSON.
+   */
   readonly note: string | undefined;
 }
 

@@ -10,7 +10,10 @@ interface Style {
   readonly comma: string;
 }
 
-/** A value within an example key, whose field order new keys copy. Its members and items are parsed on first use. */
+/**
+ * A JSON value inside a stored key that serves as a template. A new key is written with its fields in the same order as the template. The value's members and
+ * items are parsed on first use.
+ */
 class Example {
   readonly json: string;
   /** The value's position among the members of its object. */
@@ -45,8 +48,8 @@ const examples = new ExampleCache<readonly [Example, Style]>();
 /** The spelling of keys that are JSON without a schema. */
 export const jsonSpelling: Spelling = {
   takesAnything: true,
-  // Says that this JSON is certain to come back unchanged from `write` and `read`, so that a look-up can skip both. Valid JSON fails there only if it is nested
-  // too deeply, and 200 characters are too few for that.
+  // Returns whether encoding this JSON as a key and decoding it again is certain to give the same JSON. A look-up can then skip both steps. They fail only for
+  // JSON that is nested too deeply, which takes more than 200 characters.
   keeps: (json) => json.length <= 200,
   read: (key) => {
     const text = key.toString('latin1');

@@ -13,25 +13,30 @@ interface KeyDisplay {
   members(latin1: string): string;
 }
 
-/** Describes the stored keys that share one spelling. */
+/** Describes the stored keys that were written in the same encoding, such as all keys of one schema. */
 interface Seen {
   readonly example: Buffer;
   hasRecords: boolean;
   hasOthers: boolean;
-  /** Maps the field name of each one-field key to the kinds of value that the field has had. */
+  /**
+   * Covers the keys that are objects with a single field, such as `{"id":42}`. It maps the name of that field to whether its values were strings, non-strings,
+   * or both.
+   */
   readonly onlyFields: Map<string, FieldKinds>;
 }
 
 type FieldKinds = 'strings' | 'others' | 'both';
 
 /**
- * The keys that a client may mean by the text that it sends as a key, the closest match first. Each key is given as its *sort text*: an encoding of the decoded
- * key whose string order is the order of keys. The order of the matches does not depend on the order in which the node saw the schemas.
+ * The keys that a client may mean by the text that it sends as a key. One text can mean several keys: `42` may be the number, the string, or `{"id":42}`. Each
+ * list has the most literal interpretation first, and is ranked the same way on every node.
+ *
+ * Each key is given as its *sort text*: a string that encodes the decoded key, and sorts as the key does.
  */
 export interface Meanings {
   /**
-   * The keys that the client's text may mean when it is read as a complete key, such as `{"id":42}`. The key exactly as written comes first. After it come
-   * variants in which a schema has filled in omitted fields.
+   * The keys that the client's text may mean if it stands for the key itself, such as `{"id":42}`, and not just for the value of one field. The key exactly as
+   * written comes first. After it come variants in which a schema has added defaults for fields that the client omitted.
    */
   readonly exact: readonly string[];
   /** The keys that the client's text may mean when it is read as the value of a key's only field. For example, `42` may mean `{"id":42}`. */
@@ -39,8 +44,8 @@ export interface Meanings {
 }
 
 /**
- * One way to interpret a client's text as a key, such as `{"id":42}` for the text `42`. `json` is the interpreted key. `values` has that key in comparable
- * form, once for each known spelling that can encode it. These may differ, because a schema may add defaults.
+ * One way to interpret a client's text as a key. `json` is the interpreted key, such as `{"id":42}` for the text `42`. `values` has that key in sortable form,
+ * once for each of the table's key encodings (such as schemas) that accepts it. The items of `values` may differ, because each schema may add its own defaults.
  */
 interface Reading {
   readonly json: string;
@@ -57,7 +62,10 @@ const jsonEndings = ['', '}', '"}', '0}', '":0}', ':0}', '"":0}'].flatMap((endin
  */
 const signsOfNoValue = /\\ud|\d[eE][-+]?\d{5,}[",}\]]/;
 
-/** Limit how many spellings, and how many field names of one-field keys, are remembered, because each look-up tries all of them. */
+/**
+ * Limits on what a table learns from its stored keys, because a look-up tries the client's text with everything learned. `spellingsMax` limits the key
+ * encodings, such as schemas. `onlyFieldsMax` limits the field names, for each encoding, of keys that have a single field, such as `id` in `{"id":42}`.
+ */
 const [spellingsMax, onlyFieldsMax] = [256, 8];
 
 /**
@@ -66,7 +74,10 @@ const [spellingsMax, onlyFieldsMax] = [256, 8];
  */
 export class KeyValues {
   readonly orders = new FieldOrders();
-  /** Counts the times that a stored key revealed a new spelling or new fields. After each, a client's text may match more keys than before. */
+  /**
+   * Counts the times that a stored key revealed a new key encoding, such as a schema, or new fields. After each, a client's text may match more keys than
+   * before.
+   */
   lessons = 0;
   /** Called when a schema has arrived or changed, so that keys may now decode differently. */
   onChange: (() => void) | undefined;
@@ -75,8 +86,8 @@ export class KeyValues {
   readonly #mayBeMongo: boolean;
   readonly #seen = new Map<Spelling, Seen>();
   /**
-   * Caches the decoded form of the stored keys whose layout `spell` copies for new keys. Decoding depends on the order of fields in `orders`, which may change
-   * as keys arrive. The cache need not be cleared then, because only its entries for keys with one field are used.
+   * Caches the decoded form of the stored keys that `spell` uses as templates for new keys. `spell` needs to know only whether a template has a single field,
+   * and that field's name and type. None of that depends on the order of fields, so the cache stays valid when the table learns another order.
    */
   readonly #examples = new ExampleCache<SortedValue | undefined>();
   #hasStrings = false;
@@ -91,7 +102,7 @@ export class KeyValues {
     this.#format = format;
     this.#spellings = spellings;
     spellings.onChange = () => {
-      // Forget the spellings and field orders learned from stored keys, because they may come from a schema that has changed.
+      // Forget the key encodings and field orders learned from stored keys, because they may come from a schema that has changed.
       this.clear();
       this.onChange?.();
     };
@@ -103,8 +114,8 @@ export class KeyValues {
   }
 
   /**
-   * The sets of field names that a key can have. An empty list allows any names. The result is undefined if keys have no fields, or if a key can have several
-   * spellings.
+   * The field names that the key format allows, with one inner list for each combination. If the outer list is empty, any names are allowed. Only formats that
+   * write each key in exactly one way declare the names. The result is undefined for other formats, and if keys have no fields.
    */
   get shapes(): Spellings['shapes'] {
     return this.#spellings.shapes;
@@ -123,7 +134,10 @@ export class KeyValues {
     return 2 * this.orders.version + Number(this.#hasOthers && this.takesText);
   }
 
-  /** An example key for the most recently discovered spelling. */
+  /**
+   * A stored key that serves as an example of the table's keys. If the keys have several encodings, such as schemas, it is in the encoding that this node found
+   * last.
+   */
   get example(): Buffer | undefined {
     return [...this.#seen.values()].at(-1)?.example;
   }
@@ -133,7 +147,7 @@ export class KeyValues {
     return this.#spellings.takesText ?? false;
   }
 
-  /** Whether the key may be decodable, now or once its schema has been fetched. This does not ask the registry. */
+  /** Whether the key's bytes may be decodable to a JSON value, now or once the key's schema has been fetched. This does not ask the registry. */
   mayHaveValue(key: Buffer): boolean {
     return this.#spellings.of(key) !== undefined;
   }
@@ -154,8 +168,8 @@ export class KeyValues {
     try {
       const { shapeCount } = this.orders;
       const value = sortedValue(spelling.read(key), this.orders, learns);
-      // No earlier key had this set of fields. That can change which keys a client's text matches, so increase `lessons`, which tells callers to repeat their
-      // look-ups.
+      // This is the first stored key that is an object with this set of fields, so the table has just learned in which order to compare them. A client's text
+      // with these fields may now match other keys than before. Raise the counter `lessons`, which tells callers to repeat their look-ups.
       if (this.orders.shapeCount > shapeCount) this.lessons += 1;
       if (learns) this.#learn(spelling, key, value);
       return keySortText(value);
@@ -164,7 +178,10 @@ export class KeyValues {
     }
   }
 
-  /** Returns the JSON members that show a key in a response. If the table also has keys that are not strings, a string such as `"42"` keeps its quotes. */
+  /**
+   * Returns the JSON members that show a key in a response. Normally the number 42 and the string "42" both appear as `"key":"42"`. If the table mixes string
+   * keys with other keys, a string that looks like JSON gets inner quotes, as in `"key":"\"42\""`.
+   */
   members(latin1: string): string {
     // A key that begins with byte 0 or 1 names a schema. Such a key always goes to `#spellings.of` below, even if the result is unused, because that call
     // registers a newly fetched schema.
@@ -237,7 +254,8 @@ export class KeyValues {
     const jsons = isShort
       ? this.#jsonCandidates(text, 'field', isStringText(parts[0]!)).map((json) => recordOf(shape.names[0]!, json))
       : this.#jsonCandidates(text, 'key');
-    // Text such as `{"$oid":…}` may be the id of a MongoDB document. So also try it as Debezium's key `{"id":TEXT}`, even if no such key is stored yet.
+    // `jsons` has the candidates for the new key. So far, an object such as `{"$oid":…}` counts only as a whole key, but it may be the id of a MongoDB
+    // document. So add Debezium's key for that id, `{"id":TEXT}`, as a further candidate.
     if (this.#mayBeMongo && !isShort && text.includes('"$'))
       jsons.push(...idTextsOf(text.toString()).map((id) => recordOf('id', JSON.stringify(id))));
     for (const json of jsons) {
@@ -247,7 +265,10 @@ export class KeyValues {
     return undefined;
   }
 
-  /** Encodes a client's text as a key, with the most recently discovered spelling that it fits. Returns undefined if it fits none. */
+  /**
+   * Encodes a client's text as a key, in one of the encodings (such as schemas) that this node has found among the stored keys. It tries the most recently
+   * found encoding first. Returns undefined if the text fits none.
+   */
   spellLikeAny(text: Buffer): Buffer | undefined {
     for (const { example } of [...this.#seen.values()].reverse()) {
       const key = this.spell(text, example, false);
@@ -318,8 +339,8 @@ export class KeyValues {
   }
 
   /**
-   * Works like `valueOf` for a plain-text key in a table whose other keys have a schema. Returns undefined in other tables, and for a key that is not text.
-   * With `learns`, a key that is a JSON object also teaches `orders` its order of fields.
+   * Returns the sortable encoding of a plain-text key, in a table whose other keys have a schema. Returns undefined in other tables, and for a key that is not
+   * text. If `learns` is set and the key is a JSON object, the table also learns the order of the key's fields.
    */
   #plainValue(key: Buffer, learns: boolean): string | undefined {
     if (!this.takesText || !this.hasAny || key[0]! < 2 || !isUtf8(key)) return undefined;
@@ -330,8 +351,9 @@ export class KeyValues {
   }
 
   /**
-   * Normalizes the times in a range's bound, so that they compare correctly with those in stored keys. The bound may have only a key's first fields,
-   * or the first field's value. It is completed from a stored key, encoded, and decoded again.
+   * Normalizes the times in the `from` or `to` key of a scan, so that they compare correctly with the times in stored keys. Only the keys' schema knows which
+   * fields are times, so the bound is encoded with that schema and decoded again. A bound may be just a key's first fields, or the first field's value. For the
+   * encoding, its missing fields are borrowed from a stored key.
    */
   #withComparableTimes(json: string): string | undefined {
     for (const [spelling, { example }] of /\d[-:]\d|infinity/i.test(json) ? this.#seen : []) {
@@ -370,8 +392,9 @@ export class KeyValues {
       const kind = startsRecord(json) ? 'hasRecords' : 'hasOthers';
       for (const [spelling, seen] of this.#seen) if (seen[kind]) add(spelling, seen.example, json, false);
     }
-    // The code below also tries the text as the value of a key's only field, as in `{"id":TEXT}`. Skip that for an object that already fits as a whole key,
-    // unless it may be a MongoDB id. The schema would refuse the nested object, and that exception costs more than the whole look-up.
+    // If the text is an object that fits as a whole key, return now, and do not also try it as the value of a key's only field. A schema would refuse the
+    // nested object by throwing, which costs more than the whole look-up. But go on if the text may be a MongoDB id such as `{"$oid":…}`, because Debezium does
+    // put those into the key's field `id`.
     const isRecord = readings.length > 0 && startsRecord(text);
     if (isRecord && !(this.#mayBeMongo && text.includes('"$'))) return readings;
     const exact = readings.splice(0);
@@ -410,8 +433,11 @@ export class KeyValues {
 }
 
 /**
- * Records the field name and value kind of a one-field key. Returns whether that adds anything new. Beyond `onlyFieldsMax` names, the one that
- * sorts last is dropped, so that all nodes keep the same names.
+ * Records that a stored key is an object whose only field is `name`, and whether that field's value is a string. Look-ups use this to expand a client's `42` to
+ * `{"id":42}`. Returns whether the information is new.
+ *
+ * Beyond `onlyFieldsMax` names, the name that sorts last is dropped. So all nodes keep the same names and resolve a text alike, in whichever order they saw the
+ * keys.
  */
 function learnField(fields: Seen['onlyFields'], name: string, isString: boolean): boolean {
   const [known, kind] = [fields.get(name), isString ? 'strings' : 'others'] as const;
@@ -422,8 +448,8 @@ function learnField(fields: Seen['onlyFields'], name: string, isString: boolean)
 }
 
 /**
- * Whether a plain-text key may count as the JSON value that it spells, such as a number. That requires exactly the form in which a node shows the
- * value, so that the texts `1.1` and `1.10` stay two different keys.
+ * Whether a plain-text key may be compared as a JSON value, such as a number, instead of as a string. That is so only if parsing and printing the value gives
+ * exactly the same text. For example, `1.10` prints as `1.1`, so it stays a string, and remains a different key from `1.1`.
  */
 function isShownJson(text: string): boolean {
   if (text.startsWith('"') || nestsTooDeep(text) || !isJson(text) || compact(text) !== text) return false;

@@ -12,7 +12,10 @@ export function mergePatch(target: string, patch: string): string {
   return merged(treeOf(new JsonReader(target), changes), changes);
 }
 
-/** Parses the next value. It splits into members only the objects that `guide` has too, or all objects if `guide` is true. */
+/**
+ * Parses the reader's next JSON value into a `Tree`. An object becomes a map of its members only if `guide` has an object at the same path. Every other value
+ * stays JSON text. If `guide` is true, all objects become maps.
+ */
 function treeOf(reader: JsonReader, guide: Tree | true | undefined): Tree {
   if (reader.first !== '{' || guide === undefined || typeof guide === 'string') return reader.value();
   return new Map(

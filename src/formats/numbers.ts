@@ -24,7 +24,10 @@ export function fitsFloat(text: string, bits: 32 | 64): boolean {
   return length <= digitsMax && isSameNumber(text, stored.toPrecision(length));
 }
 
-/** Converts the JSON of a float for queries. `"Infinity"` becomes a number that is larger than any that a filter may have. */
+/**
+ * Converts the JSON of a float for queries. The string `"Infinity"` becomes 1e99999, so that it compares as a number. That exceeds every finite constant,
+ * because filters allow only four digits in an exponent. `"-Infinity"` becomes -1e99999.
+ */
 export function queriedFloat(json: string): string {
   return json === '"Infinity"' ? '1e99999' : json === '"-Infinity"' ? '-1e99999' : json;
 }
@@ -33,8 +36,9 @@ export function queriedFloat(json: string): string {
 export function shortFloat(value: number): number {
   if (value === 0) return value;
   const size = Math.abs(value);
-  // Numbers of usual size are rounded by scaling them with `factor`, which is faster than `toPrecision`. That is safe, because a double holds the exact product
-  // of a 32-bit float and a power of ten up to 10^12. A `factor` of 0 selects `toPrecision`.
+  // The loops below round `value` to 6, 7 and then 8 significant digits, as `Math.round(size * factor) / factor`. That is faster than `toPrecision`. `factor`
+  // starts at 1 and grows by powers of ten. The product is exact only for a 32-bit float and a factor of up to 10^12. So any other value gets the factor 0,
+  // which means "use `toPrecision`".
   let factor = size >= 1e-4 && size < 1e6 && Math.fround(size) === size ? 1 : 0;
   while (factor > 0 && size * factor < 1e5) factor *= 10;
   for (let digits = 6; digits < 9; digits += 1, factor *= 10) {

@@ -180,8 +180,9 @@ export class RegistryFormat implements Format {
   }
 
   /**
-   * Prepares a field reader for values like this one. Returns the leading bytes that name the value's schema, and a reader for the data after them. Returns
-   * undefined if that schema is not available. The plain decoder then reads the value, and may fall back to the subject's latest schema.
+   * Returns the leading bytes that name this value's schema, together with a field reader for the data after them. The caller reuses the result for all values
+   * that name the same schema. Returns undefined if the schema is not available. The plain decoder then reads the value, and may fall back to the subject's
+   * latest schema.
    */
   #framingOf(root: Field, value: Buffer, contentType: string | undefined): Framing | undefined {
     const beginning = value.toString('latin1', 0, typeBytesMax);
@@ -235,7 +236,8 @@ export class RegistryFormat implements Format {
     }
     const { json, codec, candidate } = found;
     const as = { name: codec.nameOf?.(candidate.data), like: { codec, bytes: candidate.data }, isEdit: true };
-    // This length is negative if `#readerOf` has put Protobuf message indexes before the data. They are removed again before the value is stored.
+    // The length of the stored value's framing, which the edited value keeps. It is negative for Protobuf that was stored without message indexes, because
+    // those were prepended to `candidate.data` for the codec. In that case, `write` below strips them from the edited value.
     const framingBytes = latin1.length - candidate.data.length;
     const write = (changed: string): Buffer => {
       const data = codec.write(changed, as);
@@ -272,7 +274,10 @@ export class RegistryFormat implements Format {
     throw new BitacoraError('schema_unavailable', detail);
   }
 
-  /** Whether to write as Apicurio's serializers do. The key's current value decides; for a new key, the table's other values do. */
+  /**
+   * Whether a new value must name its schema as Apicurio's serializers do, instead of with Confluent's framing. That is so if the key's current value
+   * (`stored`) does. For a new key, it is so if any of the table's other values (`others`) does.
+   */
   #followsApicurio({ stored, others }: Likeness): boolean {
     if (this.#options.registry.apicurioId === undefined) return false;
     return (stored === undefined ? others : [stored]).some((value) => this.#isOfApicurio(value));
@@ -301,8 +306,8 @@ export class RegistryFormat implements Format {
       const bytes = choices[0] === kept ? attempt(() => written(choices[0]!, text, form, 'value')) : undefined;
       return bytes ?? writtenAsOne(choices, text, form) ?? written(choices[0]!, text, form, 'value');
     }
-    // Test again whether the stored values are Apicurio's, now that their schemas have been requested. If the registry has no such schema ids, the values only
-    // resemble Apicurio's framing by chance. Encode the new value in the usual way then.
+    // A new value imitates the framing of the table's existing values, and those seemed to have Apicurio's framing. Check that again, now that the registry has
+    // been asked for their schemas. If it has no such schemas, the resemblance was a coincidence, so encode the new value in the usual way.
     if (!this.#followsApicurio({ stored, others })) return this.bytesOf(text, form, { stored, others, name });
     const { latin1, contentType } = stored ?? newestFirst[0]!;
     const found = this.#decode(latin1, contentType);
@@ -327,14 +332,16 @@ export class RegistryFormat implements Format {
     const [own] = await this.#choices(stored === undefined ? [] : [stored], latest, true);
     const kept = own && attempt(() => written(own, text, form, 'value'));
     if (kept !== undefined) return kept;
-    // The next step tries the record types of other keys' values. With the format `auto`, skip that step if this key's current value has no schema.
+    // `isPlain` means that the format is `auto`, and the key's current value has no schema and so no record type to keep. The new value is then not matched
+    // against the types of other keys' values. It is written with the subject's latest schema, or without a schema if the subject does not exist.
     const isPlain = stored !== undefined && own === undefined && this.#options.isAuto;
     const hasOneType = 'codec' in latest && (latest.codec.names?.length ?? 1) === 1;
     const choices = isPlain || hasOneType ? [] : await this.#choices(others, latest, false);
     const bytes = writtenAsOne(choices, text, form);
     if (bytes !== undefined) return bytes;
-    // The new value fits none of the record types that were found in the table's existing values. Encode it with the most likely type anyway, so that the error
-    // tells the client what does not fit.
+    // The new value fits none of the Avro or Protobuf types that the table's existing values have. `expected` is the type that the client probably meant: that
+    // of the key's current value, or else the first one found. Encoding with it fails, with an error that tells the client what does not fit. If `expected` is
+    // undefined, the subject's latest schema is tried.
     const expected = hasOneType
       ? undefined
       : (own ?? (this.#options.isAuto && !('codec' in latest) ? undefined : choices[0]));
@@ -342,8 +349,8 @@ export class RegistryFormat implements Format {
   }
 
   /**
-   * Encodes a value as the record type `name`. It looks for that type's schema under the subjects TOPIC-value, TOPIC-NAME and NAME (Confluent's three
-   * naming strategies), and then among the stored values.
+   * Encodes a value as the record type `name`. It looks for that type's schema under the subjects TOPIC-value, TOPIC-NAME and NAME (Confluent's three naming
+   * strategies). If none has the type, it tries the schemas with which the table's existing values were written.
    */
   async #encodeAs(text: Buffer, form: Form, name: string, { stored, others }: Likeness): Promise<Encoded> {
     const { registry, subject } = this.#options;
@@ -420,8 +427,9 @@ export class RegistryFormat implements Format {
         if (candidate !== given && given.data.length > 0 && (view === 'shown' ? json : codec.read(data)) === '{}')
           throw new Error('it has no framing, and none of its fields is in the first message');
         const lengthMax = jsonLengthMaxOf(data.length);
-        // Limit the length of the decoded JSON. The JSON for queries is longer than that for responses, because it includes default values. Always measure the
-        // JSON for responses. Otherwise, queries could miss a row that a client can read by its key.
+        // Refuse a value whose JSON is too long. The limit applies to the JSON that responses show, so that queries accept every row that a client can read by
+        // its key. The JSON for queries is longer, because it includes default values. So if that exceeds the limit, decode the form for responses and measure
+        // again.
         if (json.length > lengthMax && (view === 'shown' || codec.read(data).length > lengthMax))
           throw new Error(`its JSON has ${json.length} bytes`);
         return { json: findsRow ? rowOf(json.trim(), view) : json, schema, codec, candidate };

@@ -8,7 +8,7 @@ import type { IdHeaders } from './id-headers.ts';
 export interface Target extends WriteAs {
   readonly codec: Codec;
   readonly framing: Buffer;
-  /** Set if headers name the schema, in place of `framing`. */
+  /** The record headers that name the schema. They are set only if the schema's id is to be written in headers instead of in front of the data. */
   readonly headers?: IdHeaders | undefined;
 }
 
@@ -49,8 +49,9 @@ export function writtenAsOne(choices: readonly Choice[], text: Buffer, form: For
 }
 
 /**
- * Encodes a client's text, which may be meant as a bare string or as JSON. A key is tried as a string first, so that `abc` and `"abc"` do not name the
- * same key. A value is tried as JSON first. Throws the codec's error if nothing fits.
+ * Encodes a client's text with a schema. The text may be a bare string or JSON, so both readings are tried. For a value, JSON comes first. For a key, the bare
+ * string comes first: read as JSON, `"abc"` would lose its quotes and name the same key as `abc`. Throws the codec's error if the schema accepts neither
+ * reading.
  */
 function encodeText(target: Target, text: string, part: Part): Buffer {
   const string = JSON.stringify(text);

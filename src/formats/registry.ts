@@ -59,7 +59,10 @@ export const missingMs = 10 * 60_000;
 /** How long a subject's latest schema, or a refusal, is cached. Somebody may register a newer schema, or grant a right, at any time. */
 export const latestMs = 30_000;
 const foreverMs = Number.POSITIVE_INFINITY;
-/** The cache holds up to this many answers, including those for missing schemas. Answers that tables use do not count toward the limit. */
+/**
+ * The most registry responses to cache, including those that say that a schema is missing. Schemas that a table's rows need are never evicted, and do not count
+ * toward this limit.
+ */
 const knownMax = 10_000;
 
 const unasked: NoSchema = { problem: 'The node has not fetched the schema yet.', isFinal: false };
@@ -177,8 +180,8 @@ export class SchemaRegistry {
         if (error instanceof BadResponseError) {
           const isForbidden = error instanceof ForbiddenError;
           if (isForbidden) this.#reportForbidden(path, error);
-          // After a 403, do not use a copy on disk that was saved under the id alone. The registry may have several contexts (namespaces of ids), so
-          // that copy could be a different schema.
+          // Fall back to the last known copy of the schema. After a 403, exclude copies that were saved under the id alone. Without access to the subject, the
+          // node cannot tell to which context (namespace of ids) the id belongs, so such a copy could be a different schema.
           const last = await this.#lastKnown(path, { byIdAlone: !isForbidden });
           return this.#remember(path, last ?? failure(error), latestMs);
         }

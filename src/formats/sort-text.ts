@@ -62,8 +62,9 @@ export class FieldOrders {
   #single: Shape | undefined;
 
   /**
-   * Every order in which fields have appeared in the table's keys. These orders decide how keys sort. Another node can pass each to its own `learn`, so that it
-   * sorts keys in the same way.
+   * The lists of field names seen in keys that are objects, such as `['region', 'id']`, each in the order in which a key had them. Keys are sorted field by
+   * field in that order, or alphabetically by field name if the same fields came in several orders. Another node can pass these lists to its own `learn` to
+   * sort keys in the same way.
    */
   get all(): readonly (readonly string[])[] {
     return [...this.#learned.values()];

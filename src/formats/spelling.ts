@@ -12,8 +12,8 @@ export interface Spellings {
   /** Whether each key has only one encoding, so that equal keys always have equal bytes. */
   readonly areUnique?: boolean;
   /**
-   * The sets of field names that a key can have. An empty list means that any names are possible. It is set only for formats whose keys
-   * have fields and only one encoding.
+   * For keys that are objects, the sets of field names that the format allows. An empty list allows any names. This property is set only by formats in which
+   * each key has a single spelling.
    */
   readonly shapes?: readonly (readonly string[])[] | undefined;
   /** Whether a key that is a string is shown with its quotes. */

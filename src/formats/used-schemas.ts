@@ -73,8 +73,8 @@ export class UsedSchemas {
         use.askedAtMs = clock.monotonicMs();
         use.waitMs = Math.min(2 * use.waitMs, waitMsMax(path));
         await registry.refresh(path);
-        // Check whether the schema differs from the one that the table has used. The listener that `follow` registers usually does this, but it misses changes
-        // that were cached before `follow` began.
+        // Tell the table if the registry now has a different schema at this path than the one with which its rows were decoded. The cache's listener usually
+        // does that. But it misses a schema that was replaced in the cache before this polling began.
         this.#compare(path);
       }
     }

@@ -43,8 +43,8 @@ export async function createWithAllowedConfigs(
   let outcome = await attempt(configs, false);
   if (outcome === 'refused') {
     allowed = required;
-    // Try the optional settings one by one, and repeat until Kafka accepts no more. One pass is not enough, because a policy may require a later
-    // setting and refuse every request that lacks it.
+    // Add the optional settings to `allowed` one at a time, and keep each that Kafka accepts. Repeat until a whole pass adds none. One pass is not enough: if
+    // the brokers' policy demands setting B, then setting A is refused until B has been added.
     for (let before = -1; before !== allowed.length; ) {
       before = allowed.length;
       for (const config of configs.filter((each) => !allowed.includes(each))) {

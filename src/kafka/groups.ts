@@ -1,6 +1,6 @@
 /**
- * Kafka has several types of groups, and a different request describes each type. If the request does not match the group's type, Kafka responds as
- * if the group did not exist. So a group counts as unused only if Kafka says that it is empty, or does not list it.
+ * This file lists and describes Kafka's groups. Each type of group has its own describe request, and a request of the wrong type answers that the group does
+ * not exist. That answer therefore proves nothing. A group counts as unused only if Kafka reports it as empty, or if it is missing from the list of all groups.
  */
 
 import { apis } from './connection/apis.ts';

@@ -17,7 +17,8 @@ interface RequestQueue {
   scheduleCheckPendingRequests(): void;
 }
 
-// Patches kafkajs, which checks its request queue every millisecond even if it is empty. The timer's delay is then negative, and Node.js 24 warns.
+// Patches kafkajs so that it schedules a check of its request queue only if requests are waiting. Unpatched, it checks an empty queue every millisecond, using
+// a negative timer delay that makes Node.js 24 print a warning.
 const { prototype } = require('kafkajs/src/network/requestQueue') as { prototype: RequestQueue };
 const { scheduleCheckPendingRequests } = prototype;
 prototype.scheduleCheckPendingRequests = function (this: RequestQueue) {

@@ -291,7 +291,10 @@ export interface ReadHandler {
 }
 
 export interface LogReader {
-  /** Starts to read partitions that were added to the topic. `from` begins with the first new partition. */
+  /**
+   * Starts to read partitions that were added to the topic. `from` has one item for each new partition, in partition order: where to start reading, or
+   * undefined to skip that partition.
+   */
   add(from: readonly (ReadFrom | undefined)[]): void;
   /** Stops reading. The handler is not called after the promise has resolved. */
   stop(): Promise<void>;

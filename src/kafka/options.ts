@@ -56,6 +56,6 @@ export interface AwsLogin {
   readonly region: string;
   /** The id of an access key. Without it, the AWS SDK looks for credentials in its usual places. */
   readonly username?: string | undefined;
-  /** The secret of the access key. */
+  /** The AWS secret access key. `username` holds the matching access key id. */
   readonly password?: string | undefined;
 }

@@ -19,7 +19,10 @@ export type ChangeCheck = (brokers: Brokers, nodeId: number) => Promise<boolean>
 
 export const shownWithinMs = 15_000;
 
-/** The numbers in Kafka's protocol for the resource type "topic", for a setting that the topic itself sets, and for the operations on a setting. */
+/**
+ * The next three constants are codes of Kafka's protocol: the resource type "topic", the config source "set on the topic itself", and the operations of
+ * IncrementalAlterConfigs.
+ */
 const topicResource = 2;
 const topicSource = 1;
 const operations = { set: 0, delete: 1 } as const;

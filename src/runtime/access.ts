@@ -17,8 +17,8 @@ export interface Grant {
   /** The prefix that keys must have, with one character for each byte. */
   readonly prefix: string;
   /**
-   * The placeholders in the key prefix of a `JwtLine`. For each one, the value of the token's claim `name` is appended to `prefix`, and then the text
-   * `after`. For example, `{sub}:` is stored as `{ name: 'sub', after: ':' }`.
+   * The claim placeholders of a key prefix such as `user:{sub}:`, in a right for JWTs. `prefix` then holds only the text before the first placeholder, here
+   * `user:`. Each item has a claim's name and the text that follows it, here `{ name: 'sub', after: ':' }`.
    */
   readonly claims?: readonly { readonly name: string; readonly after: string }[];
 }
@@ -137,7 +137,7 @@ function entryOf(line: string, index = 0): Entry | JwtLine {
 
 function conditionOf(text: string): Condition {
   const [, issuer, claim, value] = /^jwt:([\w.-]+)\/([^=]+)(?:=(.+))?$/i.exec(text) ?? [];
-  // The text may be a token, so it is not shown.
+  // The error does not quote the malformed field of the access file, because a user may have pasted a token there.
   if (issuer === undefined) throw new FatalError('expected jwt:ISSUER/CLAIM or jwt:ISSUER/CLAIM=VALUE');
   return { issuer, claim: decoded(claim!), value: value && decoded(value) };
 }

@@ -96,7 +96,8 @@ const outputs = new Map<'stdout' | 'stderr', LogOutput>();
 export function standardOutput(name: 'stdout' | 'stderr' = 'stdout'): LogOutput {
   const known = outputs.get(name);
   if (known !== undefined) return known;
-  // When Node.js creates this stream, it makes a pipe or socket non-blocking.
+  // Accessing `process.stdout` or `process.stderr` has a wanted side effect: Node.js switches a pipe or socket to non-blocking mode. `nonBlocking` handles the
+  // remaining cases, such as a terminal.
   const fd = nonBlocking(process[name].fd);
   const output = new LogOutput((bytes) => writeSync(fd, bytes), systemClock);
   process.on('exit', () => output.flushSync(lastLinesWithinMs));

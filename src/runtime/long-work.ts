@@ -1,15 +1,19 @@
 import { setTimeout as sleep } from 'node:timers/promises';
 import { nextTurn } from './turns.ts';
 
-// Scripts and transactions cannot be cut into steps. Once they have used `busyMsMax` in one turn of the event loop, further ones wait for a short time,
-// called a "rest". The process serves other requests meanwhile. A rest lasts several turns, because a new connection or a write needs more than one.
+// Redis scripts and transactions block the event loop while they run. Once they have used this much time in one turn of the loop, further ones wait for a short
+// pause, called a *rest*, in which other requests are served. A rest lasts several turns, because accepting a connection or finishing a write takes several
+// turns.
 
 const busyMsMax = 40;
-/** The length of a rest (the pause in which other requests are served), as a fraction of the time that the scripts and transactions before it took. */
+/**
+ * After Redis scripts and transactions have blocked the event loop for long, further ones pause so that other requests can run. The pause lasts this fraction
+ * of the blocked time.
+ */
 const restPart = 0.1;
 /**
- * The longest time for which Redis scripts and transactions are held back so that other requests can run. That pause is proportional to how long the preceding
- * ones ran. Without a limit, a process that was frozen in the middle of a script would hold them back for very long afterwards.
+ * After Redis scripts and transactions have blocked the event loop, further ones pause in proportion to the blocked time. This is the upper limit of that
+ * pause. Without a limit, a process that was suspended in the middle of a script would pause for very long afterwards.
  */
 const restMsMax = 100;
 /**
@@ -24,8 +28,8 @@ let busyMs: number | undefined;
 let rest: Promise<void> | undefined;
 let lastInLine = Promise.resolve();
 /**
- * The time at which the latest write to a table times out, by `performance.now()`. The ends of writes are not tracked, so any write is assumed to be in
- * progress until then. Read-only scripts wait for writes only before this time.
+ * Until this time, by `performance.now()`, a write to a table may be in progress. It is the latest deadline of any write, because their actual ends are not
+ * tracked. While writes may be in progress, a slow read-only Redis script delays the next one, so that the writes get time on the event loop.
  */
 let writesEndMs = 0;
 let writesTurn: Promise<void> | undefined;
@@ -50,8 +54,8 @@ export function isResting(): boolean {
  */
 export function afterRest(): Promise<void> | undefined {
   if (rest === undefined) return undefined;
-  // Queue up behind the other callers of this function, so that they resume one at a time, one turn of the event loop apart. The work of the caller in front
-  // may start a new pause (`rest`). If so, wait for the end of that pause too.
+  // `rest` is a promise for the end of the pause that follows long Redis scripts. Waiting callers resume one at a time, one turn of the event loop apart. Each
+  // checks `rest` again at its turn, because the script of the caller before it may have started another pause.
   lastInLine = lastInLine.then(nextTurn).then(() => rest);
   return lastInLine;
 }
@@ -67,9 +71,10 @@ export function asLongWork<Result>(work: () => Result): Result {
 }
 
 /**
- * Runs a read-only Redis script without starving other requests. Scripts and transactions block the event loop, so two kinds of pause may delay the script:
- * - a short one, after scripts and transactions have used more than `busyMsMax` in one turn of the event loop;
- * - a longer one, after a read-only script has taken `slowScriptMs` or more, if a write may be in progress.
+ * Runs a read-only Redis script without starving other requests. Scripts and transactions block the event loop, so the script may first have to wait:
+ * - If earlier ones have just blocked the loop for more than `busyMsMax`, it waits briefly, so that other requests are served.
+ * - If an earlier read-only script has taken `slowScriptMs` or more while any client's write may be in progress, it waits for up to a second. That lets the
+ * write finish its round trips to Kafka.
  */
 export function whenRested<Result>(script: () => Result): Result | Promise<Result> {
   if (rest === undefined && afterWrites() === undefined) return runScript(script);

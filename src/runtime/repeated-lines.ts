@@ -29,15 +29,17 @@ const namedMax = 20;
 const topicPattern = /\b[Tt]opic "([\w.-]+)"/;
 
 /**
- * Merges log lines that say the same about many tables or topics into one line that names them. A warning about a table is always held back briefly, in
- * case similar ones follow. Other lines are held back only if two tables or topics have already logged the same, or if an earlier line about the same
- * table is held. Errors are never held back.
+ * Merges log lines that have the same message for many tables or topics into one line that names them all. To find such lines, it delays them briefly:
+ * - A warning with the field `table` is always delayed.
+ * - Any other warning or info line is delayed once two tables or topics have logged its message. It is also delayed if an earlier line about its table or topic
+ * is still waiting.
+ * - An error is never delayed.
  */
 export class RepeatedLines {
   readonly #write: (json: string) => void;
   readonly #clock: Clock;
   readonly #kinds = new Map<string, Kind>();
-  /** The tables or topics that have lines waiting. */
+  /** The tables or topics whose log lines are being held back to be merged with similar lines. */
   readonly #waiting = new Set<string>();
   #sinceMs: number | undefined;
   #cancel = (): void => {};
@@ -54,7 +56,7 @@ export class RepeatedLines {
     if (!this.#hold(line, json)) this.#write(json);
   }
 
-  /** Writes all log lines that are held back, and merges those that many tables or topics have in common. */
+  /** Writes all log lines that are held back. If more than two tables or topics have logged the same message, their lines become one. */
   flush(): void {
     const kinds = [...this.#kinds.values()];
     this.#kinds.clear();
@@ -99,7 +101,10 @@ export class RepeatedLines {
   }
 }
 
-/** Replaces the topic's name only where the text uses it as a name, because a topic may be called "a" or "copy". */
+/**
+ * Replaces the topic's name in a log message with TOPIC, so that messages about different topics can be compared. It replaces the name only in quotes or after
+ * `topics alter`, because a name such as "a" or "copy" may also occur as an ordinary word.
+ */
 function withoutTopic(text: string, topic: string): string {
   return text.replaceAll(`"${topic}"`, '"TOPIC"').replaceAll(`topics alter ${topic} `, 'topics alter TOPIC ');
 }

@@ -44,8 +44,8 @@ const integers = {
 };
 
 /**
- * Reads the tracing settings from OpenTelemetry's variables. Returns undefined if tracing is off. As the specification demands, an empty variable counts
- * as unset, and an invalid one only causes a warning. These variables are often set for all programs of a cluster at once.
+ * Reads the tracing settings from OpenTelemetry's environment variables. Returns undefined if tracing is off. As the specification demands, an empty variable
+ * counts as unset, and an invalid one only causes a warning. A value that was meant for other programs in the same environment must not stop the node.
  */
 export function traceSettings(
   endpoints: TraceEndpoints,

@@ -68,8 +68,9 @@ export class WorkBudget {
 }
 
 /**
- * Returns a function to await in each iteration of a long loop, such as one over a client's input. It yields to other tasks after each `turnMs` of work.
- * Pass the node's clock if yielding affects more than the order of work, so that tests control when it happens.
+ * Returns a function to await in each iteration of a long loop, such as one over a client's input. It yields to other tasks after each `turnMs` of work. By
+ * default, it measures real time. Pass the node's clock if a yield can change the outcome, for example by letting a write in, so that tests can control when it
+ * happens.
  */
 export function paced(clock = systemClock): () => Promise<void> | undefined {
   let budget = new WorkBudget(clock);

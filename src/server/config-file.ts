@@ -54,8 +54,8 @@ export function readWithFile<const O extends Options>(
   const path = named.value as string;
   const watched = new WatchedFiles({ [env]: path });
   const text = watched.texts[0]!;
-  // Other programs also use a variable named CONFIG_FILE, so ignore the file if it has none of bitacora's options. A missing file, in contrast, is an error,
-  // which was thrown above. That file might have been bitacora's own and set ACCESS_FILE, so going on without it could start the node without access control.
+  // Other programs also use an environment variable named CONFIG_FILE. So ignore the file, with a warning, if it has none of bitacora's options. Do not extend
+  // this to a file that is missing: it might have set ACCESS_FILE, and the node would then start without access control.
   if (named.source === env && isForeignFile(text, [...fileOptions.keys(), ...sections])) {
     const read = readWithoutForeign(flags, argv, { ...environment, [env]: undefined }, undefined);
     const warning = foreignWarning(env, `${path} has none of bitacora's options`);

@@ -90,8 +90,8 @@ export function nodeConfig(values: Values, file?: ConfigFile): Config {
   if (peers !== undefined && zookeeperHost !== undefined) {
     throw new FatalError('PEERS and ZOOKEEPER_HOST are both set: nodes find each other in one way only, so unset one');
   }
-  // A node that has access control and is reachable from other machines does not search for peers without CLUSTER_SECRET. Otherwise anybody who can register
-  // as a node could make it send keys to any address.
+  // If this node has access control and other machines can reach it, it looks for peers only if CLUSTER_SECRET is set. Without that secret, anybody could
+  // register as a peer, and would be sent the keys that clients look up.
   const isAlone = !isLoopback(apiHost) && values.accessFile !== undefined && values.clusterSecret === undefined;
   if (isAlone && zookeeperHost !== undefined) {
     throw new FatalError(
@@ -144,7 +144,8 @@ export function nodeConfig(values: Values, file?: ConfigFile): Config {
     tableSource:
       file &&
       new ConfigWatch(file, tables, (content) => {
-        // Refuse a file that would make the node's next start fail, while the user still has time to correct it.
+        // CONFIG_FILE has been edited while the node runs. Validate the new content as a start would: `nodeConfig` throws if it is invalid. The user thus
+        // learns of a mistake now, and not when the next start fails.
         nodeConfig(file.valuesWith(content), { ...file, ...content });
         return checked(file.tables === undefined ? tables : tableList(values, file, content.tables), content.views);
       }),

@@ -1,6 +1,6 @@
-// Some variables, such as SINCE and INDEXES, have names that other programs use too, and earlier releases did not read them. The node ignores such
-// a variable if its other options show that the variable cannot be meant for it. Otherwise it reads the variable like any other, so a mistake in it
-// stops the start.
+// This file detects environment variables that were set for other programs. Names such as SINCE and INDEXES are common, and earlier releases of bitacora did
+// not read them. Such a variable is ignored if it makes no sense with the node's other options, as SINCE does if there is no table of records. Otherwise it is
+// read as usual, and an invalid value stops the start.
 import { indexesProblem } from '../formats/query/index-list.ts';
 import { tidied } from '../runtime/options/as-typed.ts';
 import { isEmptyAsTyped } from '../runtime/options/option-types.ts';
@@ -25,8 +25,8 @@ const rules = {
     values.keep === 'rows' || tables?.some(({ own }) => own.keep === 'rows')
       ? undefined
       : 'KEEP_FIELDS is only for tables that keep rows (KEEP=rows)',
-  // A DEFAULT_TABLE that names an unknown table is ignored only if KAFKA_TOPIC has a single topic. With several topics, ignoring it could send writes to the
-  // wrong table. That is also possible if CONFIG_FILE has `tables`, because the named table may have been removed from that list.
+  // A DEFAULT_TABLE that names no table of this node may be meant for another program. Ignore it only if KAFKA_TOPIC names a single topic. With several topics,
+  // or with `tables` in CONFIG_FILE, it may instead name a mistyped or removed table, and ignoring it could send writes to the wrong table.
   defaultTable: (text: string, { values: { kafkaTopic }, tables }: Context) =>
     tables !== undefined || kafkaTopic.length > 1 || kafkaTopic[0] === text
       ? undefined
@@ -47,8 +47,8 @@ const rules = {
 };
 
 /**
- * Removes the environment variables that cannot be meant for a node with these flags and this file. Returns the remaining environment, and a warning
- * for each removed variable.
+ * Removes the environment variables that were evidently set for another program, such as SINCE on a node that has no table of records. `file` is the content of
+ * CONFIG_FILE. Returns the remaining environment, and a warning for each removed variable.
  */
 export function withoutForeign(
   flags: Options,

@@ -43,7 +43,8 @@ export function membershipOf(
     return new LogMembership({ log, secret, members, clock, logger: logger.child({ topic }), onFatal });
   };
   if (config.clusterName !== undefined) return named(config.clusterName);
-  // The name comes from `kafkaTopic` and not from `topics`, because DEFAULT_TABLE reorders `topics` and must not change the cluster.
+  // Name the cluster after the first topic in KAFKA_TOPIC. Do not use `config.topics`, which puts the default table first: changing DEFAULT_TABLE would then
+  // move the node to another cluster.
   if (!config.hasTablesFromFile) return named(config.kafkaTopic[0]);
   // Look for an existing cluster under the names of all tables and topics. A cluster that began with KAFKA_TOPIC and now uses CONFIG_FILE is still
   // named after one of them.

@@ -63,8 +63,8 @@ export interface Node {
 }
 
 /**
- * Creates a node's servers, cluster and tables, and connects them. `onFatal` is called if the node later finds that it cannot continue. `clock` also
- * measures the work of queries. Reader threads and the embedded broker's thread always use the system's clock.
+ * Creates a node's servers, cluster and tables, and connects them. `onFatal` is called if the node later finds that it cannot continue. Tests can pass a
+ * `clock`, which drives the node's timers and the time budgets of queries. Reader threads and the embedded broker's thread always use the system's clock.
  */
 export function createNode(
   config: Config,
@@ -193,8 +193,8 @@ export function createNode(
       // that the line normally appears before "ready".
       step('hint', { run: async () => void mentionExplore() }),
       keeper,
-      // The following services stop in reverse order. First other nodes stop sending requests here. Then the requests in progress finish, while the
-      // peers and tables that they may need are still available.
+      // Services stop in the reverse order of this list, so read the rest of it from the bottom up. First `membership` tells other nodes to stop sending
+      // requests here. Then `clients` lets the requests in progress finish. Only then do `peers` and the tables stop, which those requests may need.
       step('peers', { stop: () => cluster.stop() }),
       step('SQL', { stop: () => sql.stop() }),
       together('clients', [

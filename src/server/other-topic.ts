@@ -27,8 +27,8 @@ export const foreignPosition = Number.MAX_SAFE_INTEGER;
 export const foreignVersion: Condition = { partition: 0, offset: Number.MAX_SAFE_INTEGER };
 
 /**
- * Rewrites a `condition_failed` error to say that the client's version belongs to another topic than the table's, as after a swap. Call it if the write was
- * made with `foreignVersion`. Returns other errors unchanged.
+ * Rewrites a `condition_failed` error to say that the client's version is from another topic than the table's, as happens after a swap. Call it only in that
+ * case: such a version is replaced with one that no key has, so the write fails with a misleading error. Returns other errors unchanged.
  */
 export function explainVersion<E>(error: E, { topic }: TableNames): E | BitacoraError {
   if (!(error instanceof BitacoraError) || error.code !== 'condition_failed') return error;
@@ -39,8 +39,8 @@ export function explainVersion<E>(error: E, { topic }: TableNames): E | Bitacora
 }
 
 /**
- * Rewrites a `position_unknown` error to say that the client's position belongs to another topic than the table's, as after a swap. Call it if the read was
- * made with `foreignPosition`. Returns other errors unchanged.
+ * Rewrites a `position_unknown` error to say that the client's position is from another topic than the table's, as happens after a swap. Call it only in that
+ * case: such a position is replaced with one beyond every end, so the read fails with a misleading error. Returns other errors unchanged.
  */
 export function explainPosition<E>(error: E, { topic }: TableNames): E | BitacoraError {
   if (!(error instanceof BitacoraError) || error.code !== 'position_unknown') return error;

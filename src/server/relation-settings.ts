@@ -52,9 +52,9 @@ export function jsonOf(value: YamlValue, hasConstants: boolean, depth: number): 
 }
 
 function memberOf(entry: YamlValue, hasConstants: boolean, depth: number): string {
-  // Numbers and booleans become strings, except inside the settings `where` and `limit`. `hasConstants` is true if this member is already inside one.
-  // Names and settings alternate in the YAML. In `relations: { orders: { limit: 5, include: { items: { limit: 2 } } } }`, the two settings `limit` are at
-  // depths 2 and 4. At an odd depth, like that of `orders` or `items`, "where" and "limit" would only be names that the user has chosen.
+  // Keep numbers and booleans as such only under the settings `where` and `limit`. Elsewhere, a value such as 2024 is the name of a table or field, and must
+  // become a string. Settings are at even depths, and the names that users give to relations are at odd depths: in `{ orders: { limit: 5 } }`, `orders` has
+  // depth 1 and `limit` depth 2. So a relation that is named "limit" does not count.
   const isTyped = hasConstants || (depth % 2 === 0 && (entry.name === 'where' || entry.name === 'limit'));
   return `${JSON.stringify(entry.name)}:${jsonOf(entry, isTyped, depth)}`;
 }

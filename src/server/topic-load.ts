@@ -29,7 +29,7 @@ export interface TopicLoadOptions
   readonly schemaRegistry: RegistryConnection | undefined;
   readonly schemaFiles?: SchemaFiles | undefined;
   readonly valueBytesMax: number;
-  /** Whether `storedKeys` will be called. */
+  /** Set this if the caller will list the topic's existing keys with `TopicLoad.storedKeys`. The load then reads the topic into memory and sorts its keys. */
   readonly listsKeys: boolean;
 }
 
@@ -262,8 +262,8 @@ export class TopicLoad {
   }
 
   /**
-   * Writes one row directly to Kafka, without a table in memory. The load uses this method when the topic's existing records cannot affect how the row is
-   * written, and it therefore has not read them.
+   * Encodes one row and writes it directly to Kafka. `bitacora load` does not read the topic into memory if the existing records cannot affect how rows are
+   * written. It then has no table to write through, and uses this method.
    */
   #append({ key: text, json }: Entry, nowMs: number): Promise<unknown> {
     const format = this.#format;
@@ -294,7 +294,8 @@ export class TopicLoad {
     if (json !== null) return { key: { text: Buffer.from(key) }, value: { text: this.#textOf(json), form: 'text' } };
     const bytes = Buffer.from(key, 'latin1');
     const { keyValues } = this.#format;
-    // If the key was encoded with a schema, pass it as text, not as bytes. Only then does its tombstone get the headers that name the schema.
+    // This entry deletes a key. If the key was encoded with a schema, give it to the table as text, not as bytes. The table adds the headers that name a key's
+    // schema only when it encodes the key itself, and the tombstone needs those headers.
     const hasSchema = keyValues?.mayHaveValue(bytes) && typeof keyValues.valueOf(bytes, false) === 'string';
     return { key: hasSchema ? { text: Buffer.from(keyValues!.textOf(bytes)) } : bytes, value: null };
   }

@@ -1,4 +1,5 @@
-// The entry point of a SQL process. If no node started it, it only creates the cache of PGlite's files and exits. The image's build uses that.
+// The entry point of the child process in which a node runs SQL. When run by itself, without a node, it only creates the cache of PGlite's files and exits. The
+// Dockerfile runs it that way to put the cache into the image.
 import { Postgres } from './catalogue/postgres.ts';
 import type { Task } from './child/duck.ts';
 import { Engine } from './child/engine.ts';

@@ -50,7 +50,10 @@ export interface ArenaStoreOptions {
 
 const empty = Buffer.alloc(0);
 const emptyView = new DataView(empty.buffer, 0, 0);
-/** The periodic search for expired entries also compacts memory: one entry for every this many that it checks. Compacting takes longer than checking. */
+/**
+ * The periodic search for expired entries also reclaims memory. For every 8 entries that it checks for expiry, it lets the compactor process one, because
+ * moving an entry takes longer than checking it.
+ */
 const sweptPerCompacted = 8;
 const droppedPerStepMax = 512;
 /** A page of `scan` ends after skipping this many keys without a value. Most keys have a value, so that is rare. */

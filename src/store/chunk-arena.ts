@@ -50,9 +50,11 @@ export function copyBytes(to: Memory, toStart: number, from: DataView, fromStart
 }
 
 /**
- * Memory for entries, in chunks that are filled one after the other. A *reference* is the number of a granule, counted
- * as if all chunks had the full size; 0 is no reference. Entries are never overwritten: `release` marks one as dead,
- * and a chunk is freed when all its entries are dead. The compactor empties chunks that are mostly dead.
+ * Allocates the memory for the store's entries, in chunks that are filled one after the other. Entries are never overwritten: `release` marks one as dead, and
+ * a chunk is freed when all its entries are dead. The compactor empties chunks that are mostly dead.
+ *
+ * An entry's address is called a *reference*. It is `(chunkNumber * chunkBytes + offsetInChunk) / 8`, even for a chunk that is smaller than `chunkBytes`. The
+ * reference 0 means no entry.
  */
 export class ChunkArena {
   readonly chunkBytes: number;

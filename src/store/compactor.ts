@@ -5,16 +5,17 @@ import { EntryCursor } from './entry-layout.ts';
 /** The store starts to reclaim memory when dead (overwritten or dropped) entries take this share of the used memory, or sooner if memory is short. */
 const deadShareUsual = 0.2;
 /**
- * When memory is short, the store starts to reclaim it at a lower share of dead entries, but never below this share. Even at this share, it moves about ten
- * bytes for each byte that is written.
+ * The lowest threshold for reclaiming memory. The compactor normally starts when dead (overwritten or dropped) entries take 20% of the used memory. When memory
+ * is short it starts earlier, but never below this share. Starting so early is costly: the compactor then moves about ten bytes for each byte written.
  */
 const deadShareMin = 0.05;
 /** The compactor aims to reclaim this many bytes of dead entries for each byte written. With a factor of 1, dead memory would stop growing but never shrink. */
 const reclaimedPerWritten = 1.6;
 /**
- * These three constants limit the work of one compaction step, so that it takes some tens of microseconds. After a record of one MiB, a step takes a
- * millisecond or two. With records that large, compaction may fall behind, and more than a fifth of the memory may be dead for a while.
- * When memory is short, a step may move more bytes.
+ * The next three constants limit one step of reclaiming memory, so that it usually takes some tens of microseconds. A step follows a write. It examines
+ * `entriesPerCall` entries, plus one for every `writtenBytesPerEntry` bytes written, and moves at most `movedBytesPerCall` bytes (more if memory is short).
+ * After a write of one MiB, a step thus takes a millisecond or two. With records that large, reclaiming may fall behind, and more than a fifth of the memory
+ * may be dead for a while.
  */
 const entriesPerCall = 128;
 const writtenBytesPerEntry = 256;
@@ -58,20 +59,23 @@ export class Compactor {
     this.#relocate = relocate;
   }
 
-  /** Does the compaction work that is due after a write. Call it with the size of each entry that was written. */
+  /** Does the step of reclaiming memory that is due after a write. Call it with the size of each entry that was written. */
   written(bytes: number): void {
     if (this.#chunk === undefined && !this.#isDue()) return;
     this.owe(bytes);
     this.work(entriesPerCall + bytes / writtenBytesPerEntry);
   }
 
-  /** Adds compaction work in proportion to `bytes`, without doing any yet. Call it for entries that are dropped rather than overwritten. */
+  /**
+   * Schedules the work of reclaiming memory for an entry of `bytes` bytes, without doing any yet. Call it when an entry is dropped. After a write, call
+   * `written` instead, which schedules such work and also does it.
+   */
   owe(bytes: number): void {
     this.#owedBytes += bytes * (reclaimedPerWritten / this.#deadShareMax);
   }
 
   /**
-   * Does one step of compaction: examines up to `entriesMax` entries and moves the live ones. Stops early if no more work is due, or if it has moved its
+   * Does one step of reclaiming memory: examines up to `entriesMax` entries and moves the live ones. Stops early if no more work is due, or if it has moved its
    * limit of bytes.
    */
   work(entriesMax: number): void {

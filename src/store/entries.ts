@@ -10,7 +10,10 @@ const firstBit = 1 << 31;
 export interface SavedOrder {
   /** The ids in the order of their keys, as `keyOrderPieces` wrote them. */
   readonly pieces: readonly Buffer[];
-  /** The ids whose place in the saved order is still valid. It excludes ids that were freed since the restore, and the ids of beaten copies. */
+  /**
+   * The row ids that may be taken from the snapshot's list of ids in key order when the ordered index is built. The set excludes ids that were freed since the
+   * snapshot was restored, and the ids of beaten copies.
+   */
   readonly ids: IdSet;
 }
 

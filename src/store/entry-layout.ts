@@ -23,7 +23,7 @@ import type { RecordView, StoredValue } from './record-types.ts';
 /** The version of the layout above. Snapshots store entries in this layout, so increase it with every change that older versions would misread. */
 export const entryLayoutVersion = 2;
 
-/** The size of the smallest entry. A key of one byte without a value takes 11 bytes, which are rounded up to whole granules. */
+/** The size of the smallest entry. A key of one byte without a value takes 11 bytes, which are rounded up to a multiple of 8. */
 export const entryBytesMin = 16;
 
 const deadBit = 1;
@@ -46,7 +46,7 @@ const varintUnitMax = 2 ** 49;
 /** A varint below this takes up to four bytes, and can be computed with 32-bit arithmetic. */
 const shortVarintMax = 1 << 28;
 
-/** Returns the size in bytes of a record's entry, rounded up to whole granules. A tombstone's entry stores no value. */
+/** Returns the size in bytes of a record's entry, rounded up to a multiple of 8. A tombstone's entry stores no value. */
 export function entryBytes(
   record: RecordView,
   isTombstone: boolean,
@@ -239,7 +239,7 @@ export class EntryCursor {
   keyStart = 0;
   keyEnd = 0;
   valueEnd = 0;
-  /** The size of the entry, rounded up to whole granules. */
+  /** The size of the entry, rounded up to a multiple of 8 bytes. */
   bytes = 0;
   readonly #hasId: boolean;
   readonly #headersKnownFrom: readonly number[] | undefined;
@@ -247,8 +247,8 @@ export class EntryCursor {
   #at = 0;
 
   /**
-   * Entries restored from an old snapshot lack the flag that says whether their record has headers. `headersKnownFrom` gives, for each partition, the first
-   * offset from which the flag can be trusted. If it is omitted, `hasHeaders` is always true.
+   * `headersKnownFrom` gives, for each partition, the first offset from which an entry's has-headers flag can be trusted. Entries restored from an old snapshot
+   * lack that flag. Without this parameter, no flag is trusted, and `hasHeaders` reports that every record may have headers.
    */
   constructor(hasId: boolean, headersKnownFrom?: readonly number[]) {
     this.#hasId = hasId;

@@ -46,8 +46,9 @@ export function pageOf<T>(
 }
 
 /**
- * Returns the key hashes for one step of a walk in the order of ids, from the id `start`. Ids roughly follow the topic's order, so consecutive
- * entries are close in memory, and their values are often sorted. That avoids most cache misses when a field's index is built.
+ * Returns the hashes of the keys with the next `idsPerStep` row ids from `start` on, and the `end` at which the next call starts.
+ * Listing keys by id is fast, because ids roughly follow the order of the topic. Neighboring ids are thus close in memory. Fields that rise over time also come
+ * in sorted order, which avoids most cache misses when such a field is indexed.
  */
 export function hashesById(
   all: Entries,

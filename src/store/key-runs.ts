@@ -13,16 +13,17 @@ const spareRuns = 256;
 const idsPerRunMax = 8_192;
 
 /**
- * Tracks sorted runs of keys while a store is filled. A run is a series of consecutive ids from one partition with ascending keys, as in a table of
- * records. The index can then be built by sorting whole runs, which reads only a few keys.
+ * Notes which keys arrive already sorted while a store is filled, so that sorting all keys later is cheaper. New keys get consecutive row ids. A *run* is a
+ * series of consecutive ids from one partition whose keys ascend, as in a table of records. If the runs do not overlap, it is enough to put them in order by
+ * their first keys.
  */
 export class KeyRuns {
   readonly #entries: Entries;
   /** The first id of each run of ascending keys. */
   readonly #firsts: number[] = [];
   /**
-   * Every id below this number belongs to a recorded run of ascending keys. It is -1 once recording has been given up, because there were too many runs or a
-   * key was dropped.
+   * The next row id that `note` expects. Ids are assigned in the order of arrival, and all lower ids have been grouped into runs of ascending keys. It is -1
+   * once this class has given up, because there were too many runs or a key was dropped.
    */
   #end = 0;
   #partition = -1;
@@ -46,7 +47,10 @@ export class KeyRuns {
     this.#end += 1;
   }
 
-  /** Appends all ids to the index in the order of their keys. Returns false if the runs overlap, or do not cover all ids. */
+  /**
+   * Fills the index with all row ids in the order of their keys. It does so by concatenating runs, which are series of ids whose keys arrived already sorted.
+   * Returns false if the key ranges of two runs overlap, or if some ids are in no run. `seed` is passed on to `sortByKey`.
+   */
   *appendTo(index: OrderedIndex, seed: number): Generator<void, boolean> {
     const entries = this.#entries;
     if (this.#end !== entries.idEnd || entries.freeIdCount > 0) return false;

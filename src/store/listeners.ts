@@ -5,20 +5,25 @@ import type { Copy } from './copies.ts';
  * They may read the store, but must not change it. A buffer is valid only during the call.
  */
 export interface Listener {
-  /** The row with this id is about to change. That includes becoming, or ceasing to be, the current spelling of its key. `rowChanged` follows immediately. */
+  /**
+   * Called before the row with this id changes. That includes becoming, or ceasing to be, the current spelling of its key. `rowChanged` follows immediately.
+   */
   rowChanging?(id: number): void;
   /** The row with this id has changed. If `isNew` is true, the key is new and no `rowChanging` came before. */
   rowChanged?(id: number, isNew: boolean): void;
-  /** The sweep has found that the key's value has expired. */
+  /** Called when the store's periodic search for expired values finds that this key's value has expired. */
   expired?(key: Buffer, id: number): void;
-  /** Any row may have changed its value or its meaning. The listener must discard whatever it has derived from rows. */
+  /**
+   * Called when any row may have changed without an event of its own, for example because a changed schema decodes the stored bytes differently. The listener
+   * must discard whatever it has derived from rows.
+   */
   invalidated?(): void;
 
-  /** A new key has been added to the store. Its first record may be a tombstone. */
+  /** Called when a new key has been added to the store. The key's first record may be a tombstone. */
   keyAdded?(key: Buffer, hash: number, timestampMs: number): void;
   /**
-   * A record of an existing key with this hash was stored, as in an ordinary overwrite or delete. It is also called when one copy of a split key is dropped and
-   * another remains.
+   * Called when a record is stored for an existing key, as in an ordinary overwrite or delete. Also called when one copy of a split key is dropped and another
+   * remains. `hash` is the key's hash.
    */
   keyRewritten?(hash: number): void;
   keyRemoved?(key: Buffer, hash: number, id: number): void;
@@ -28,8 +33,10 @@ export interface Listener {
   emptied?(): void;
 
   /**
-   * One of three things has happened: the index of keys has become incomplete, the texts of keys may have changed their meaning, or a row has got a
-   * second spelling for the first time in this table.
+   * Called when earlier look-ups of rows by decoded key may be outdated, so that the listener should repeat them. The causes are:
+   * - The index of decoded keys has become incomplete, because it is being rebuilt or a new key waits for its schema.
+   * - The node has seen a new form of key, so a key as a client writes it may now match another row.
+   * - A row has got a second spelling, and no row had one before.
    */
   keysChanged?(): void;
   /**
@@ -45,7 +52,7 @@ export interface Listener {
    * Kafka has removed its record, for example by retention.
    */
   changed?(key: string, record: Pick<Copy, 'partition' | 'offset'> | undefined): void;
-  /** The store is about to be cleared, or the table ends. */
+  /** Called when all rows are about to go away: the store is being cleared, or the table is being stopped. */
   cleared?(): void;
   /** Clients no longer use the table. */
   withdrawn?(): void;

@@ -17,9 +17,11 @@ class Leaf {
 }
 
 /**
- * Keeps ids sorted by the bytes of their keys, in leaves that are split when full and merged when sparse. The keys stay in the arena, so each costs
- * only 4.5 to 6 bytes here. All leaves are in one array, so a split shifts all later leaves. With a hundred million keys, that moves one megabyte for
- * every 512 new keys. A tree with more levels would cost more, by slowing each look-up.
+ * Keeps row ids sorted by the bytes of their keys. The ids are stored in blocks, called leaves, which are split when full and merged when sparse. The index
+ * does not copy the keys, so it needs only 4.5 to 6 bytes per key.
+ *
+ * All leaves are in one array, so a split shifts all later leaves. With a hundred million keys, that moves one megabyte for every 512 new keys. A tree with
+ * more levels would cost more, by slowing each look-up.
  */
 export class OrderedIndex {
   readonly #keys: KeysById;
@@ -42,7 +44,7 @@ export class OrderedIndex {
     return this.#count;
   }
 
-  /** The memory of the leaves, without their `fence` strings. */
+  /** The bytes that the index's blocks of ids take. The one key that each block keeps as its lower bound is not counted. */
   get bytes(): number {
     return this.#leaves.length * (this.#leafIds * Uint32Array.BYTES_PER_ELEMENT + 8);
   }

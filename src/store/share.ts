@@ -44,10 +44,13 @@ export interface SharedStore {
   readonly news: NewsPort;
 }
 
-/** The port on which a reader receives `News`. */
+/** The port on which a reader thread is told which shared memory the store has allocated or freed. */
 export type NewsPort = MessagePort;
 
-/** Positions are shared for up to this many partitions. For a higher partition, a reader knows only the offset of the record that it has found. */
+/**
+ * The store shares its position in each partition with the reader threads, but only for partitions numbered below this. For any other partition, a reader
+ * thread knows only the offset of the record that it has found.
+ */
 const positionsMax = 4_096;
 
 /**

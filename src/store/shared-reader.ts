@@ -25,7 +25,10 @@ export class SharedReader {
   #directory: Int32Array[] = [];
   #directoryBits = 0;
   #hash: KeyHash = () => 0;
-  /** The store's count of `News` messages when this reader last received them. */
+  /**
+   * How many messages about its shared memory the store had sent when this reader last emptied its message port. If the store's counter differs, new messages
+   * are waiting.
+   */
   #receivedNewsCount = -1;
   /**
    * A dummy variable that serves as a memory barrier. An atomic write to it makes the thread finish reading the store before it checks whether the store has
@@ -62,7 +65,8 @@ export class SharedReader {
         if (this.#hasChanged(version)) continue;
         if (entry === undefined || entry.isTombstone) return undefined;
         if (entry.droppableAtMs !== Number.POSITIVE_INFINITY && !entry.isLive(nowMs())) return undefined;
-        // The record may be newer than the shared position of its partition.
+        // The main thread stores a record before it advances the partition's entry in the shared array `positions`. So that entry may still lie before the
+        // record just found.
         this.position = Math.max(positions[entry.partition] ?? 0, entry.offset + 1);
         const taken = take(entry);
         if (!this.#hasChanged(version)) return taken;

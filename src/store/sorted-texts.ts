@@ -172,8 +172,8 @@ export class SortedTexts {
   *pieces(): Generator<Buffer, void> {
     for (let next: string | undefined = ''; next !== undefined && this.#leaves.length > 0; ) {
       this.#seekString(next);
-      // Begin this piece exactly where the previous piece ended, which may be in the middle of a leaf. Leaves can merge between two pieces, so copying the
-      // whole leaf could repeat texts.
+      // The set is saved in pieces, and may change between two of them. Resume exactly where the previous piece ended, even in the middle of a leaf (a block of
+      // texts). Leaves may have merged meanwhile, so copying the whole leaf could repeat texts.
       const rest = this.#tailOf(this.#leaves[this.#leaf]!, this.#at);
       let [end, size] = [this.#leaf + 1, 4 + rest.length];
       for (; end < this.#leaves.length && size < pieceBytes; end += 1) size += 4 + this.#leaves[end]!.end;
@@ -199,8 +199,8 @@ export class SortedTexts {
   }
 
   /**
-   * Appends the texts of an encoded leaf, which must sort after all texts in the set. It skips each text whose last four bytes are an id in
-   * `omitted`. Between two calls, texts may be deleted but not added.
+   * Appends an encoded block of sorted texts (a leaf), to load an index in bulk. The block's texts must sort after all texts in the set. Each must end in a row
+   * id of four bytes, and is skipped if that id is in `omitted`. Until the last block is appended, the caller may delete texts, but must not add any.
    */
   appendLeaf(whole: Buffer, omitted: IdSet): void {
     const stored = omitted.bits.length > 0 && this.#hasAny(whole, omitted) ? this.#without(whole, omitted) : whole;
@@ -303,7 +303,10 @@ export class SortedTexts {
     this.#seek(this.#bytesOf(text), 0, text.length);
   }
 
-  /** Finds the place of the first text that does not sort before the given one, and reads the head of its entry. Returns whether the two texts are equal. */
+  /**
+   * Finds the first stored text that does not sort before `text[start, textEnd)`, and returns whether the two are equal. It leaves that text's location in
+   * `#leaf` and `#at`, and the lengths of its shared prefix and its remaining bytes in `#reader`.
+   */
   #seek(text: Buffer, start: number, textEnd: number): boolean {
     const length = textEnd - start;
     const reader = this.#reader;
@@ -321,7 +324,9 @@ export class SortedTexts {
     }
     let isFound = false;
     for (; at < end; at = reader.restEnd) {
-      // Skip each text that shares more than `matched` bytes with its predecessor. Like the predecessor, it sorts before the sought text.
+      // Skip texts without comparing them. The previous text sorts before the sought one, and shares its first `matched` bytes with it. `bytes[at]` is the
+      // length of the prefix that the next text shares with the previous text. If that prefix is longer than `matched`, it includes the lower byte, so the next
+      // text also sorts before the sought one.
       while (at < end && bytes[at]! > matched && bytes[at] !== longLength && bytes[at + 1] !== longLength)
         at += 2 + bytes[at + 1]!;
       if (at === end) break;
@@ -365,7 +370,8 @@ export class SortedTexts {
     const reader = this.#reader;
     reader.readHead(leaf.bytes, 0);
     let at = reader.restEnd;
-    // Do not split a leaf that is large only because of its first entry. That would gain little, because each half stores its first text in full.
+    // Do not split a leaf (a block of prefix-compressed texts) that is large only because of its first text. The other texts may be small only because they
+    // share a long prefix with that text. A new leaf would have to store that prefix in full, and be just as large.
     if (leaf.end - at <= this.#leafBytes / 4) return;
     const wanted = Math.max(atLeast, (at + leaf.end) >>> 1);
     for (reader.readHead(leaf.bytes, at); reader.restEnd <= wanted; reader.readHead(leaf.bytes, at))

@@ -22,8 +22,9 @@ const freeIdsMax = 1_000_000;
 const slotsMax = 2 ** 21;
 
 /**
- * A block of a dump. It holds entries sorted by hash, in the same layout as in the arena. Each entry also has an 8-byte slot with its hash and the
- * granule at which it starts in the block. Both numbers have four bytes and are little-endian.
+ * A block of entries for a snapshot. It consists of two buffers:
+ * - `entries` has the entries, sorted by key hash, in the same layout as in the store's memory.
+ * - `slots` has two little-endian 32-bit numbers for each entry: its key hash, and its byte offset in `entries` divided by 8.
  */
 export class EntryBlock {
   count = 0;
@@ -99,7 +100,10 @@ export class StoreDump {
   readonly copies = new CopyCount();
   readonly #entries: Entries;
   readonly #table: KeyTable;
-  /** The index whose order the dump saves. It is undefined if the dump renumbers the ids. */
+  /**
+   * The store's ordered index, which the dump saves as a list of row ids in key order. It is undefined if the dump gives the rows new ids, because the index
+   * lists the old ones.
+   */
   readonly #index: OrderedIndex | undefined;
   readonly #blockBytes: number;
   readonly #entry: EntryCursor;
@@ -139,7 +143,10 @@ export class StoreDump {
     return this.#index === undefined ? [] : [{ ...keyOrderName, pieces: keyOrderPieces(this.#index, this.#entries) }];
   }
 
-  /** Lets the store reuse ids again. Call it exactly once, whether the dump is complete or not. */
+  /**
+   * Ends the dump. While a dump that saves row ids is open, the store does not reuse the ids of dropped keys. Call this exactly once, whether the dump is
+   * complete or not.
+   */
   close(): void {
     if (this.#index !== undefined) this.#entries.idHolders -= 1;
   }
@@ -205,7 +212,10 @@ export class StoreDump {
     this.#touched[0] = sum;
   }
 
-  /** Returns the segment's used slots that the dump has not taken yet, sorted by hash. Each is encoded as `hash * slotsMax + slot`. */
+  /**
+   * Lists the occupied slots of one segment of the hash table, sorted by hash. It leaves out slots whose entries are already in the dump. Each item packs the
+   * hash and the slot's index into one number, `hash * slotsMax + slot`.
+   */
   #inOrder(slots: Int32Array): Float64Array {
     const slotCount = slots.length / 2;
     if (slotCount > slotsMax) throw new Error(`a segment has ${slotCount} slots: all its keys have the same hash`);

@@ -22,8 +22,8 @@ export interface DumpTotals {
   readonly keyBytes: number;
   readonly valueBytes: number;
   /**
-   * All ids in the snapshot are below this. It is undefined if the entries have no ids. It is also undefined if they were renumbered 0, 1, 2 and so on, because
-   * their order then gives their ids.
+   * All row ids in the snapshot are below this. It is undefined if the store has no row ids. It is also undefined if the snapshot simply numbers its entries 0,
+   * 1, 2 and so on, in the order of the file.
    */
   readonly idEnd?: number | undefined;
 }
@@ -43,7 +43,10 @@ export class StoreRestore {
   readonly #table: KeyTable;
   readonly #presizing: Generator<void, void>;
   readonly #onFinish: () => void;
-  /** The limit of entries with one hash. It allows for the beaten copies, since all those of one key share a hash. */
+  /**
+   * The restore rejects a snapshot as damaged if more stored records than this have the same key hash. The limit is raised by the number of beaten copies,
+   * because all beaten copies of one key share a hash.
+   */
   readonly #entriesOfHashMax: number;
   readonly #idEnd: number | undefined;
   readonly #winners: IdSet;

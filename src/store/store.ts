@@ -51,12 +51,15 @@ export interface Store {
   readonly listeners: Listeners;
 
   /**
-   * Set if the store has only some partitions (`SHARD`). A tombstone or an expired value here may then hide an older value at another node, which would
-   * reappear if it were dropped. So `sweep` drops such an entry only after the guard has allowed it.
+   * Decides which tombstones and expired values `sweep` may drop. It is set if the store has only some partitions (`SHARD`). Another node may then hold an
+   * older value of the same key in another partition. Dropping the tombstone here would make that older value count again.
    */
   guard?: DropGuard | undefined;
 
-  /** Gives queries access to the values by id. It is absent if the store keeps no order. */
+  /**
+   * Lets queries read rows by row id, a small integer that the store assigns to each key. Only a store that keeps its keys sorted assigns such ids, so other
+   * stores lack this member.
+   */
   readonly rows?: Rows | undefined;
 
   /** Returns the hash of a key, for `touch` and `RecordView.hash`. */
@@ -138,7 +141,10 @@ export interface Store {
 
   readonly memory: StoreMemory;
 
-  /** Lets another thread read the store with a `SharedReader`. `news` is this thread's end of a port. A store that cannot be shared lacks this method. */
+  /**
+   * Lets another thread read the store with a `SharedReader`. `news` is a `MessagePort` to that thread, on which the store reports the shared memory that it
+   * allocates and frees. A store that cannot be shared lacks this method.
+   */
   attach?(news: NewsPort): Omit<SharedStore, 'news'>;
 }
 
@@ -155,20 +161,27 @@ export interface HashedKey {
   readonly id: number;
 }
 
-/** A tombstone or an expired value that this store no longer needs. With SHARD, it may still hide an older value in a partition that another node keeps. */
+/**
+ * A tombstone or an expired value, with its key, that the store wants to drop. With SHARD, a `DropGuard` must first check that it hides no older value in a
+ * partition that another node keeps.
+ */
 export interface DeadCopy extends Copy {
   readonly key: Buffer;
 }
 
 /**
- * Decides whether a tombstone or an expired value may be dropped, for a store that has only some partitions. Dropping it must
- * not revive a value in the others.
+ * Decides whether a store that has only some partitions (SHARD) may drop a tombstone or an expired value. The same key may have an older value in a partition
+ * that another node keeps. That value is hidden by the newer record here, and would count again once that record is dropped.
  */
 export interface DropGuard {
-  /** Proposes a tombstone or an expired value for dropping. If the guard finds that safe, a later `take` returns it. `entry` is only valid during the call. */
+  /**
+   * Proposes a tombstone or an expired value for dropping. If it turns out to hide no older value at another node, a later `take` returns it. `entry` is only
+   * valid during the call.
+   */
   offer(entry: Copy & { copyKey(): Buffer }): void;
   /**
-   * Returns up to `count` tombstones and expired values that the store proposed through `offer`, and that are now safe to drop. The guard then forgets them.
+   * Returns up to `count` tombstones and expired values that the store may now drop, because they hide no older value at another node. Each was earlier passed
+   * to `offer`, and is returned only once.
    */
   take(count: number): readonly DeadCopy[];
   cleared(): void;
@@ -204,7 +217,10 @@ export interface KeyRange {
   readonly after?: Buffer | undefined;
   /** The most values that a page may have. It is at least 1. */
   readonly limit: number;
-  /** Orders the keys by their decoded values, and takes `from` and `to` as keys in text form. Only tables support this; the store ignores it. */
+  /**
+   * Orders the keys by their decoded values, and takes `from` and `to` as keys in text form. The table layer above the store shares this type, and implements
+   * this option. The store itself ignores it.
+   */
   readonly byValue?: boolean | undefined;
   /** If this is true, the page has empty values. */
   readonly keysOnly?: boolean;

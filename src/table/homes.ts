@@ -37,8 +37,10 @@ export class Homes {
   /** The number of keys when the last sample was taken. */
   #keysAtLastSample = 0;
   /**
-   * Tracks whether every record so far is in its key's home. While that is so, it holds the topic's partition count. It is undefined before the first record.
-   * It becomes 0 once a record is in another partition, or the count has changed.
+   * The partition count under which every record so far was in its key's home. The values are:
+   * - undefined: no record has been checked yet.
+   * - A positive number: the topic's partition count, and all records were in their homes.
+   * - 0: a record was outside its home, or the partition count has changed.
    */
   #keptPartitionCount: number | undefined;
 
@@ -84,8 +86,8 @@ export class Homes {
    */
   areKept(partitions: number): boolean {
     const { agreed } = this;
-    // After a rehome, a key may be outside its home: it may still be in its former home, where this node may not have read all records yet. The agreement has
-    // `markers` only if a rehome made it.
+    // After a rehome, report that keys may be outside their homes. A key may still be in its former home, of which this node may not have read all records yet.
+    // Only a rehome sets the agreement's `markers` field, so that field shows whether one has happened.
     if (this.agreedInSide()?.markers !== undefined) return false;
     const isOther = agreed !== undefined && (agreed.partitioner !== this.#chosen || agreed.partitions !== partitions);
     return this.#chosen !== undefined && !isOther && (this.#keptPartitionCount ?? partitions) === partitions;
@@ -107,7 +109,10 @@ export class Homes {
       this.#keptPartitionCount = 0;
   }
 
-  /** Returns the partitioner that all records so far have followed, or `auto` if none is known. Snapshots save this value. */
+  /**
+   * Returns the partitioner that the user has named, if every record so far is where it would put that record among `partitions` partitions. Otherwise returns
+   * `auto`. Snapshots save this value.
+   */
   keptBy(partitions: number): PartitionerChoice {
     return this.#chosen !== undefined && this.areKept(partitions) ? this.#chosen : 'auto';
   }

@@ -76,7 +76,10 @@ const ofRecords: TableKind = {
   },
 };
 
-/** Returns the kind that stores Debezium's delete events as tombstones. Raise the number after "rules" if you change which records count as deletions. */
+/**
+ * Returns the `TableKind` for Debezium's change events, which stores delete events as tombstones. If you change which records count as deletions, raise the
+ * number in "(rules 2)" below, so that nodes reject snapshots that were made under the old rules.
+ */
 function ofChangeEvents(deletions: Deletions): TableKind {
   return {
     ...ofValues,
@@ -102,9 +105,9 @@ function ofChangeEvents(deletions: Deletions): TableKind {
 
 /** Wraps `kind` so that it stores only the decoded rows (`keep: rows`). */
 function keepingRows(keep: Keeper, kind: TableKind, valueFormat: string): TableKind {
-  // For these formats, "(columns 2)" is appended to the settings that a snapshot must match, so that older snapshots are rejected. Those store Debezium's
-  // placeholders for unavailable columns as values, and some of Connect's Avro decimals as base64. The suffix is left out of `kept`, the settings that peers
-  // compare.
+  // Older releases decoded these formats differently: they stored Debezium's placeholders for unavailable columns as values, and some of Connect's Avro
+  // decimals as base64. Their snapshots must be rejected. So the version marker "(columns 2)" is added below to the settings that a snapshot must match. The
+  // marker is not added to `kept`, the settings that peers compare.
   const hasColumns = valueFormat === 'debezium' || (valueFormat === 'connect' && keep.source.schemas !== undefined);
   return {
     whyReadOnly: `This table keeps only rows (keep: rows), and so takes no writes. ${producersOnly}`,

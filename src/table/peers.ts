@@ -55,13 +55,16 @@ export interface HolderQuestion {
   readonly withValues: boolean;
   /** Asks for the keys in this range that have a value. */
   readonly range?: KeyRange | undefined;
-  /** Asks the holder for its stored keys that match. `texts` are keys as a client wrote them. `keys` are encoded keys, which match in any spelling. */
+  /**
+   * Asks the holder under which spellings it stores certain keys. `texts` has keys in the text form that a client sent, and the holder returns each stored key
+   * that such a text may refer to. `keys` has keys as bytes, and the holder returns all their stored spellings.
+   */
   readonly meant?: { readonly texts: readonly Buffer[]; readonly keys: readonly Buffer[] } | undefined;
-  /** Asks for the keys whose values match this query. Only the values in `partitions` are tested. */
+  /** A query that the holder is to run on the requested partitions. The holder returns the keys of the matching rows. */
   readonly query?: HolderQuery | undefined;
   /**
-   * Applies to a request for the stored spellings of keys (`meant`). At the timeout, the holder may still lack the schema to decode some of its keys. If this
-   * flag is set, the request then fails. Otherwise the holder ignores those keys. Writes and local reads do not set the flag.
+   * Says what the holder does if it is asked for the spellings of keys, but cannot fetch the schemas of all its stored keys before the request times out. If
+   * this flag is set, the request fails. Otherwise the holder leaves out the keys that it cannot decode. Writes and local reads do not set the flag.
    */
   readonly needsAllKeys?: boolean | undefined;
   /**
@@ -99,7 +102,7 @@ export interface HolderQuery extends Pick<QueryTexts, 'sort' | 'limit' | 'after'
   readonly types?: string | undefined;
 }
 
-/** A holder's result of a query, apart from the matching keys. */
+/** The part of a holder's query result that has the sort places, counts and groups. The matching keys themselves are in `HolderAnswer.keys`. */
 export interface HeldMatches {
   /** The place of each key in the sort order, as `Order.format` writes it. */
   readonly places: readonly string[];
@@ -199,7 +202,7 @@ export interface PeerAnswer {
 export interface Reading {
   /** The partition of the key's latest record, or its home if it has none. */
   readonly partition: number;
-  /** The position in that partition up to which the answering node had applied records when it read the key. */
+  /** How far the answering node had applied the key's partition (`partition`) when it read the key. */
   readonly position: number;
   /** The value, or undefined if the key has none. */
   readonly found: StoredValue | undefined;
@@ -207,7 +210,9 @@ export interface Reading {
   readonly source: 'log' | 'peer';
 }
 
-/** A reading from a node's memory, with the positions by which a peer judges how current it is. */
+/**
+ * The result of reading one key from this node's memory for a peer. It includes this node's positions, so that the peer can judge how current the result is.
+ */
 export interface Peeked extends Reading, Omit<PeerAnswer, 'value'> {
   /** Identifies the topic by its Kafka cluster id and its name. If the table has `keep` settings, a hash of them comes first (see `Replica.memoryName`). */
   readonly topic: string;

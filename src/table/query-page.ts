@@ -79,7 +79,8 @@ export function* cutPage(
     while (isNamed && i === read.length && after !== undefined && !query.grouping && entries.length < query.limit) {
       const more: QueryResult | undefined = yield* readOn(table, query, after, entries, options.deadline, mayEnd);
       if (more === undefined) break;
-      // Report the positions of the latest fetch, so that the session's later reads are at least as new as every row on the page.
+      // The query has just run again to get more rows for this page. Report the positions of this latest run, so that the session's later reads are at least as
+      // new as every row on the page.
       ({ entries: read, after, positions } = more);
       i = 0;
     }
@@ -120,8 +121,8 @@ export function* cutPage(
     notJson: isNamed ? 0 : notJson,
     positions,
     hints,
-    // Pass the positions of the first fetch, because clients take them to mean that all rows on the page reflect every write up to there. The rows of the
-    // first fetch may lack writes that later fetches by `readOn` have seen.
+    // The query may have run several times to fill this page. Beside the included tables, report the positions of its first run, not of its last. Clients take
+    // these positions to mean that all rows on the page reflect every write up to there, and the first rows may lack later writes.
     included: inclusion?.end(result.positions),
   };
 }

@@ -29,8 +29,8 @@ const everyKey = Buffer.alloc(0);
 /** Caches the views of each table, by entry of the access file and by right. An entry never changes, so its views stay valid. */
 const views = new WeakMap<Table, WeakMap<Entry, Partial<Record<Right, View>>>>();
 /**
- * Caches each named view as bound to one client's rights and claims, by the client's access entry. On a node without an
- * access file, `everyKey` stands in for the entry.
+ * Caches what each client sees of each named view, given the client's rights and the claims of its JWT. The inner map's key is the client's `Entry`, the object
+ * that holds its rights. On a node without an access file there is no such object, so the constant `everyKey` serves as the key.
  */
 const boundViews = new WeakMap<NamedView, WeakMap<object, View | BitacoraError | undefined>>();
 
@@ -89,10 +89,10 @@ export class Rights {
   }
 
   /**
-   * Returns the rows that the client may read. Throws `access_denied` if the request addresses a named view that the client may not read.
+   * Returns a `View` that describes which rows the client may read. Throws `access_denied` if the request addresses a named view that the client may not read.
    *
-   * For a named view, the result's checks of keys ignore the view's filter and its choice of fields. The caller must apply these itself, from the result's
-   * member `named`.
+   * For a named view, methods such as `View.has` check only the client's key prefixes. The caller must also apply the named view's filter and its choice of
+   * fields, which are in `View.named`.
    */
   get readable(): View {
     if (this.named === undefined) return this.view('read');
@@ -196,8 +196,8 @@ function prefixesIn({ name }: Pick<Table, 'name'>, entry: Entry, right: Right): 
 }
 
 /**
- * Binds a named view to the client's rights and claims, and caches the result. Returns undefined if the client has no right to the view, and
- * an error if its claims do not fit.
+ * Returns what this client sees of a named view, and caches the result. The claims of the client's JWT are substituted into the view's filter. Returns
+ * undefined if the client has no right to the view, and an error if a claim that the filter needs is missing or unusable.
  */
 function boundViewOf(table: Table, named: NamedView, entry: Entry | undefined): View | BitacoraError | undefined {
   const byEntry = boundViews.get(named) ?? boundViews.set(named, new WeakMap()).get(named)!;

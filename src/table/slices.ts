@@ -20,7 +20,7 @@ export function inSlices<In, Out>(items: readonly In[], work: (item: In) => Prom
   return inSlicesOfBytes(items, share, (slice) => Promise.all(slice.map(work)));
 }
 
-/** Whether all items fit into one slice of `inSlicesOfBytes`. */
+/** Whether the items are few and small enough to be processed in one turn of the event loop. */
 export function fitOneSlice<In>(items: readonly In[], bytesOf: SizeOf<In>): boolean {
   return items.length < 2 || sliceEnd(items, bytesOf, 0) === items.length;
 }

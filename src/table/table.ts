@@ -215,7 +215,7 @@ export class Table implements Service {
     await log.stop();
   }
 
-  /** Whether the user has named a partitioner, and every record that this node has read is in the partition that it chooses. */
+  /** Whether the user has named a partitioner, and every record that this node has read is in the partition that this partitioner chooses for its key. */
   get areHomesKept(): boolean {
     const { homes, replica } = this.#parts;
     return homes.areKept(replica.partitions ?? 0);
@@ -241,7 +241,10 @@ export class Table implements Service {
     return this.store.size.values - (this.keys.finder?.index.hidden ?? 0);
   }
 
-  /** Returns a random key, with one character for each byte. Returns undefined if only a scan can find one. */
+  /**
+   * Returns a random key, with one character for each byte. It probes a limited number of random rows, and returns undefined if none of them has a value. It
+   * also returns undefined with SHARD, with ORDERED_INDEX=off, or before the node has caught up. The table may still have keys then, which a scan can find.
+   */
   randomKey(): string | undefined {
     return this.count() === undefined ? undefined : this.store.rows?.randomKey(this.#parts.clock.nowMs());
   }

@@ -9,8 +9,8 @@ import type { StoredValue } from '../store/store.ts';
 export interface ViewedQuery extends Query {
   readonly view: View;
   /**
-   * The query's field paths that reach inside a field that a named view shows, such as `a.b` if the view shows `a`. Such a path would also find a hidden
-   * top-level field whose name is "a.b". Indexes and columns are built from whole rows, so they must not serve these paths.
+   * The query's nested field paths, such as `a.b`, if the query goes through a named view that shows `a`. Such a path also matches a top-level field with the
+   * literal name "a.b", which the view may hide. Indexes and columns are built from whole rows, so using them for these paths could reveal that hidden field.
    */
   readonly inner: readonly Path[];
 }
@@ -46,8 +46,9 @@ export class View {
   #hasRow: ((key: Buffer) => boolean) | undefined;
 
   /**
-   * Returns the view of a table of keys for one right, such as `write`. The client has this right to the keys with the prefixes `granted`. The view also has
-   * the rows with the prefixes `known`, which the client can see but not use this right on, such as rows that it may only read.
+   * Returns the rows that exist for a client when it uses one right, such as `write`, in a table that has a row for each key. `granted` has the key prefixes to
+   * which the client has that right. `known` has further prefixes whose rows the client can see, such as rows that it may only read. A write needs these to
+   * find the row that its key names.
    */
   static ofKeys(granted: Prefixes, known: Prefixes = []): View {
     return granted.some(({ length }) => length === 0)
@@ -76,7 +77,10 @@ export class View {
     this.#partitions = partitions;
   }
 
-  /** Whether the client must learn nothing of other rows, not even from `examined`, `index` or a hint. */
+  /**
+   * Whether the client may see only some of the table's rows or fields. A response must then reveal nothing about the others, not even through the number of
+   * examined rows, the name of the chosen index, or a hint.
+   */
   get isPrivate(): boolean {
     return this.granted !== undefined || this.named !== undefined;
   }
@@ -107,8 +111,8 @@ export class View {
   }
 
   /**
-   * Returns a copy of this view in which a key exists only if `hasRow` also accepts it. A look-up by key uses it so that, among rows with the same key text,
-   * it does not pick one that the named view hides.
+   * Returns a copy of this view in which a key exists only if `hasRow` also accepts it. A key in text form can name several rows: `42` may mean the key `42` or
+   * the key `{"id":42}`. A look-up through a named view uses the copy to avoid picking a row that the named view hides.
    */
   keeping(hasRow: (key: Buffer) => boolean): View {
     const view = this.through(this.named!);

@@ -93,8 +93,8 @@ export class Connection {
       }
       // Send the body as bytes. For a string, `fetch` would add `Content-Type: text/plain`, which the node would store with the value.
       const bytes = body === undefined ? null : new TextEncoder().encode(body);
-      // Bypass the browser's cache for a GET, unless the node's responses already forbid caching. Avoid `no-store` where it is not needed, because it makes
-      // Chromium repeat the CORS preflight.
+      // A GET must not be served from the browser's cache. But the option `no-store` makes Chromium repeat the CORS preflight. So set the option only if the
+      // node's own responses are not known to forbid caching.
       const cache = method === 'GET' && !this.#isCachingForbidden ? 'no-store' : 'default';
       const init = { method, headers, body: bytes, signal, cache, redirect: 'error' } as const;
       let error: DatabaseError;
@@ -118,7 +118,8 @@ export class Connection {
       }
       if (error.status !== 401 || !this.renewsToken) throw error;
       if (Date.now() < login.newUntilMs) {
-        // The node may not know the new token yet, so wait instead of renewing it again.
+        // The token was renewed just now, and the node has refused it. The node may still have to reload its access file or fetch the issuer's new key. So wait
+        // and retry with the same token.
         await backOff(refusals, signal);
         if (signal.aborted) throw error;
       } else {

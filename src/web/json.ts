@@ -41,7 +41,8 @@ export function parse(json: string): unknown {
   const value: unknown = JSON.parse(json);
   // A double holds every number of up to 15 digits without an exponent.
   if (!/\d[\d.]{15}|\de[-+\d]/i.test(json)) return value;
-  // Replace each such number with a string that begins with a mark. The mark is random, so that no stored string is mistaken for a number.
+  // Replace each number that JavaScript would round with a string that begins with a mark. The mark is random, so that no stored string is mistaken for a
+  // number.
   const mark = `#${Math.random()}#`;
   const marked = json.replace(stringOrNumber, (token) =>
     token[0] === '"' || (!isUnsafeInteger(+token) && significantDigits(token) === significantDigits(`${+token}`))
@@ -68,7 +69,7 @@ export function stringify(value: unknown, path: string): string {
   }
   if (Array.isArray(value)) return `[${Array.from(value, (item, at) => stringify(item, `${path}[${at}]`))}]`;
   const json = (value as { toJSON?(): unknown } | undefined)?.toJSON?.();
-  // `toJSON` returns null for an invalid date, which is refused below.
+  // An invalid `Date` returns null from `toJSON`. Do not write that null, but fall through to the `TypeError` below.
   if (json !== undefined && json !== null) return stringify(json, path);
   if (!isObject(value)) throw new TypeError(`${path} is ${String(value)}, which JSON cannot hold.`);
   const members = Object.entries(value)

@@ -7,8 +7,8 @@ const normalClosure = 1000;
  * and an HTTP stream would occupy one of them.
  */
 export function socketOrStream(silenceMs: number): Fetch {
-  // The first timeout is short, because some proxies never answer a WebSocket handshake.
-  // Later timeouts are longer, because browsers delay a handshake by up to 5 s after many failures.
+  // The time limit for opening a WebSocket. It is short for the first attempt, so that the client quickly falls back to HTTP if a proxy never answers the
+  // handshake. It is raised below for later attempts, because browsers delay a handshake by up to 5 s after many failures.
   let openWithinMs = silenceMs / 10;
   let hasSocketWorked = false;
   let prefersStream = false;

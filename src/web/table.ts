@@ -165,7 +165,8 @@ export class Table<T, R = AnyRelated> {
     else if (onlyIf === 'present') headers['If-Match'] = '*';
     else if (onlyIf !== undefined) headers['If-Match'] = `"${onlyIf.partition}-${onlyIf.offset}${topicSuffix(onlyIf)}"`;
     const request = { method, path: this.#queryString({ key: text, ttlMs }), headers, body, isWrite: true };
-    // Writes to one key wait for each other. Otherwise a retry, or another connection, could overtake a later one.
+    // Each write waits for the earlier writes to the same key. Otherwise an earlier write could reach the node after a later one, because it was retried or
+    // used another connection.
     const earlier = this.#writes.get(text);
     const writing = withTimeout(this.#parts.timeoutMs, signal, async (limited) => {
       // Wait for the earlier writes to this key. A timeout can be ignored here: the request below gets the same aborted signal, so it sends nothing and throws

@@ -166,7 +166,7 @@ type RelatedOf<Declared, Row = NonNullable<Item<Declared>>> = '$included' extend
     : NonNullable<Row['$included']>
   : AnyRelated;
 
-/** An include that finds one row of another table, whose key is in a field of the parent `T`. */
+/** A join in a query's `include` that finds one row of another table. That row's key is in a field of the queried row, whose type is `T`. */
 interface ByKey<T> {
   readonly table: string;
   readonly key: Field<T> | { readonly [partOfKey: string]: Field<T> };
@@ -175,14 +175,17 @@ interface ByKey<T> {
   readonly limit?: undefined;
 }
 
-/** An include that finds the rows of another table whose fields equal those of the parent `T`. */
+/**
+ * A join in a query's `include` that finds all rows of another table with certain field values. `on` maps each field of that table's `Row` to the field of the
+ * queried row `T` that it must equal.
+ */
 interface ByFields<T, Row> {
   readonly table: string;
   readonly on: { readonly [F in Field<Row>]?: Field<T> };
   readonly key?: undefined;
 }
 
-/** An include that uses a named relation from the settings of the parent's table. */
+/** A join in a query's `include` that is given only by its name. The table's settings at the node define which table it joins, and how. */
 interface ByName {
   readonly table?: undefined;
   readonly key?: undefined;
@@ -252,7 +255,10 @@ type NameOf<I> = I extends { readonly field: infer F extends string } ? F : Extr
 type By<G> = NameOf<ByItem<G>>;
 type Values<G> = G extends { readonly values: infer V } ? V : Record<never, never>;
 
-/** Checks the rules that depend on the query's own members, such as which names `sort` may use. */
+/**
+ * Makes it a compile error if the query `Q` has an unknown property, or properties that do not fit together. For example, `include` excludes `group`, and in a
+ * grouped query `sort` may name only the fields of the groups. Use it as `Q & Checked<T, Q>`, which an invalid query is not assignable to.
+ */
 export type Checked<T, Q, R = AnyRelated> =
   Query<T, R> extends Q
     ? unknown
@@ -311,8 +317,8 @@ type IncludedRow<Declared, J> = J extends { readonly include: infer I extends ob
   : Selected<RowOf<Declared>, J>;
 
 /**
- * The result type of one include `J`. An include with `key` gives one row or null, and an include with `on` gives a list. For a named relation, the type that
- * the user has declared decides.
+ * The type of the rows that one join `J` in a query's `include` finds. A join by the other table's key (`key`) gives one row or null. A join by equal fields
+ * (`on`) gives a list. For a join that the node's settings define, `Declared` decides, which is the type that the user has declared for it.
  */
 type Found<Declared, J, Row = IncludedRow<Declared, J>> = J extends undefined
   ? undefined
@@ -333,15 +339,17 @@ type Joins<N> = {
     : { include: [Below<N, Name>] };
 };
 
-/** The type of the rows that the include `I` finds. If `I` is an array of unknown length, each name is optional. */
+/**
+ * The type of the rows that a query joins from other tables, if its `include` has the type `I`. If `I` is an array of unknown length, each name is optional.
+ */
 type Included<R, I> = I extends readonly (infer N)[]
   ? Included<R, number extends I['length'] ? Partial<Joins<N>> : Joins<N>>
   : { -readonly [N in keyof I]: Found<N extends keyof R ? R[N] : unknown, I[N]> };
 
-/** The members that the include `I` adds to an entry. */
+/** The properties that an entry gets if the query joins rows of other tables. `I` is the type of the query's option `include`. */
 export interface Including<R, I> {
   readonly included: Included<R, I>;
-  /** Names the included lists that were truncated at their `limit`, such as `lines` or `lines.2.parts`. */
+  /** Names the lists of joined rows in `included` that are incomplete, because the join has reached its `limit`. Examples are `lines` and `lines.2.parts`. */
   readonly cut?: readonly string[];
 }
 

@@ -102,7 +102,7 @@ export type GroupRecord =
 
 export interface LoggedGroup {
   readonly snapshot: GroupSnapshot;
-  /** When the group reached this state, or undefined if the record is too old to have the time. */
+  /** When the group reached this state. It is undefined if the group was stored in an early version of the record format, which has no such timestamp. */
   readonly sinceMs: number | undefined;
 }
 

@@ -323,7 +323,8 @@ export class Group {
     this.#replace(old, next, nowMs);
     this.#update(next, request, reply);
     if (this.#state === 'Stable' && this.#members.selectProtocol() === this.#protocolName) {
-      // The assignment does not change, so the other members need not rejoin.
+      // A restarted static member keeps its assignment, so the group needs no rebalance. Store the group with the member's new id in `__consumer_offsets`, and
+      // then answer the member's join request.
       this.#log(this.#snapshot(), (outcome, writtenAtMs) => {
         // If a rebalance has begun meanwhile, that rebalance will reply to the join request.
         if (this.#state !== 'Stable' || this.#members.get(next.id) !== next || next.join === undefined) return;
@@ -331,8 +332,8 @@ export class Group {
       });
       return;
     }
-    // The group must rebalance if it would now choose another protocol. It must also do so if it is not stable, because the leader may be assigning
-    // partitions to the member's old id.
+    // A static member has restarted and got a new member id, and the group must rebalance. Either the group would now choose another protocol, or it is not
+    // stable. In an unstable group, the leader may be assigning partitions to the id that the member had before its restart.
     this.#rebalance(nowMs);
   }
 

@@ -9,7 +9,7 @@ import { ClientAccess, type TopicsInUse } from './client-access.ts';
 import { needsByApi } from './rights.ts';
 
 export interface BrokerAccessOptions extends Omit<LoginsOptions, 'list'> {
-  /** The path in ACCESS_FILE. If undefined, every client may do everything. */
+  /** The path of the access file (the setting ACCESS_FILE). If it is undefined, every client may do everything. */
   readonly path: string | undefined;
   /** The folder to which the broker writes the token that nodes on this machine log in with. */
   readonly folder: string;

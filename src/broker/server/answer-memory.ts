@@ -4,7 +4,7 @@ export interface AnswerRoom {
   readonly bytes: number;
   /** Whether `bytes` is less than the caller asked for. */
   readonly isShort: boolean;
-  /** Keeps this many bytes reserved, and frees the rest. */
+  /** Shrinks this reservation to `bytes`, the size that the response's records really have, and frees the remaining memory. */
   keep(bytes: number): void;
   /** Frees the reservation. A second call does nothing. */
   free(): void;

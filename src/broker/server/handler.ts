@@ -57,7 +57,10 @@ interface HandlerParts<Q extends Message, S extends Message> {
     context: RequestContext,
     body: MessageValue<Q>,
   ): Promise<MessageInput<S> | undefined> | MessageInput<S> | undefined;
-  /** Returns the response for an error. The default response has `errorCode` and `errorMessage`, if the message has these fields. */
+  /**
+   * Builds the response for a request that has failed. If a handler lacks this method, the response consists of `errorCode` and `errorMessage`. If the API's
+   * response schema has no field `errorCode` either, the broker closes the connection instead.
+   */
   failure?(errorCode: number, errorMessage: string, body: MessageValue<Q>): MessageInput<S> | undefined;
 }
 

@@ -19,9 +19,11 @@ interface Holding {
 
 const heldBytesMax = 8 * 1024 * 1024;
 /**
- * The hard limit for buffered request bytes. If all connections but the largest exceed it together, the largest is closed. The largest is left out of the
- * sum because a single request may be as large as a topic allows. The limit is higher than `heldBytesMax`, at which reading only pauses, because each of
- * thousands of connections may buffer a small part of a request.
+ * The hard limit on the request bytes that all connections buffer together. Beyond it, the broker closes the connection that buffers the most. That
+ * connection's own bytes do not count toward the limit, because a single valid request may be as large as a topic allows.
+ *
+ * Reading already pauses at the lower limit `heldBytesMax`. This limit is higher, because thousands of connections may each still buffer a small part of a
+ * request.
  */
 const heldBytesLimit = 64 * 1024 * 1024;
 const nothing = { heldBytes: 0, missingBytes: 0, arrivedBytes: 0 };

@@ -38,7 +38,7 @@ export interface CompactionJob {
 
 export interface Swapped {
   readonly segments: readonly Segment[];
-  /** Files to delete. */
+  /** The files of the old segments that compaction has replaced. The log must delete these files. */
   readonly left: readonly string[];
 }
 
@@ -344,8 +344,9 @@ class CleaningPass {
   }
 
   /**
-   * Drops a batch whose records are all obsolete. An empty batch stays in its place if it is the last of the compacted range, to keep the end offset, or
-   * the last of its producer, to keep the sequence numbers.
+   * Leaves a batch whose records are all obsolete out of the compaction's output. In two cases, it writes a batch with the same offsets and no records instead:
+   * - The batch is the last of the compacted range. The empty batch preserves the range's end offset.
+   * - The batch is its producer's latest. The empty batch preserves the producer's sequence numbers.
    */
   #remove(header: BatchHeader, output: CompactionOutput): void {
     const isNeeded =

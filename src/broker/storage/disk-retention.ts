@@ -69,7 +69,10 @@ export function oldestSegments<Log extends Omit<DeletableLog, 'dropOldestSegment
   return chosen;
 }
 
-/** Returns each segment's size, and the time by which it is ranked for deletion. The times never decrease, because a log must delete its segments in order. */
+/**
+ * Returns the size of each segment of one log, and the time by which the segment is ranked for deletion. Each segment's time is raised to at least that of the
+ * previous segment, because a log can delete its segments only from the front.
+ */
 function inOrder(segments: readonly SegmentFacts[]): { bytes: number; atMs: number }[] {
   let atMs = Number.NEGATIVE_INFINITY;
   return segments.map((segment) => {

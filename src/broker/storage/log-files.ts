@@ -160,7 +160,8 @@ export class LogFiles implements ReadableLog, ChangingLog {
       this.#setSegments(this.segments.toSpliced(this.segments.indexOf(old[0]!), old.length, ...segments));
       this.durability.noteNames();
       this.isChanged = true;
-      // The tail cache may hold records that compaction has removed, such as aborted ones that no index lists any more.
+      // Clear the cache of the log's newest batches, because it may hold records that compaction has removed. Some may belong to an aborted transaction that
+      // the new segments no longer list as aborted, so readers would take those records for committed.
       this.tail.clear();
       for (const segment of segments) this.#writeIndexes(segment);
       this.#unlink(left);
@@ -203,7 +204,7 @@ export class LogFiles implements ReadableLog, ChangingLog {
     try {
       segment.writeIndexes();
     } catch (error) {
-      // A warning is enough, because a missing index is rebuilt when it is needed.
+      // The segment's index files could not be written. Only log a warning, because a missing index is rebuilt when it is needed.
       const { baseOffset } = segment;
       this.#options.logger.warn({ err: error, baseOffset }, 'Cannot write the index of a segment');
     }

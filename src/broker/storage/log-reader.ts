@@ -67,7 +67,10 @@ interface ReadLimits {
 interface Batches {
   readonly records: Buffer;
   readonly nextOffset: number;
-  /** The log's segments at the time of the read. The aborted transactions for `records` are looked up in these, because a later compaction may drop them. */
+  /**
+   * The log's segments at the time when `records` was read. The reader looks up the aborted transactions for `records` in this list. The log's current segments
+   * would not do, because a compaction may have removed those transactions since the read.
+   */
   readonly segments: readonly Segment[];
 }
 
@@ -188,7 +191,8 @@ export class LogReader {
       };
       const whole = soundBatches(records, { firstOffset: segment.baseOffset, endOffset, limit, maxBytes, offsetAt });
       if (whole === undefined) throw damaged(segment, position);
-      // Return no records if the next batch reaches `limit`, the first offset that the reader must not get. This happens after a gap that compaction left.
+      // Even the first batch has offsets that the reader must not get yet, such as those of an open transaction, so return no records. This happens if
+      // compaction has removed the requested offset, and the next remaining batch lies beyond the readable part of the log.
       if (whole.bytes === 0) return { records: nothing.records, nextOffset: offset, segments };
       this.#addHint(whole.nextOffset, { segment, position: position + whole.bytes, isInMemory });
       return { records: records.subarray(0, whole.bytes), nextOffset: whole.nextOffset, segments };
@@ -243,7 +247,8 @@ export class LogReader {
   #positionOf(offset: number, { segment, index, fd }: { segment: Segment; index: SegmentIndex; fd: number }): number {
     const hint = this.#hints.get(offset);
     if (hint?.segment === segment && hint.position < segment.bytes) return hint.position;
-    // Search from at least one batch before the wanted one. The CRC does not cover a batch's offset, so only the preceding batch can show that it is damaged.
+    // Start the search at least one batch before the wanted batch. The CRC does not cover a batch's base offset. So a damaged base offset can be detected only
+    // by comparing it with the offset at which the preceding batch ends.
     return positionIn(fd, segment, index.positionBefore(offset - 1), offset);
   }
 

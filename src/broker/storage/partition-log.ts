@@ -29,7 +29,7 @@ export interface PartitionLogOptions {
   readonly clock: Clock;
   readonly logger: Logger;
   readonly flush: FlushPolicy;
-  /** The current leader epoch. Opening the log records that this epoch begins at the log's end offset. */
+  /** The current leader epoch. When the log is opened, its end offset becomes the first offset of this epoch. */
   readonly leaderEpoch: number;
   /** Whether to open the log even if records that were on the disk are now lost. */
   readonly acceptsDataLoss?: boolean;

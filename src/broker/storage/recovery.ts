@@ -228,8 +228,8 @@ class Recovery {
       if (producers === undefined) continue;
       this.#producers = producers;
       this.#epochs = epochs;
-      // Drop the leader epochs that start at or after the offset at which the producers' state was saved. Recovery scans the batches from there on, and finds
-      // those epochs again.
+      // Recovery is going to scan all batches from `endOffset` on, and will find the leader epochs of those batches again. So drop the saved epochs that start
+      // there or later.
       this.#epochs.cutFrom(Math.max(endOffset, manifest?.logStartOffset ?? 0));
       this.#segments.push(...trusted.slice(0, count));
       return;

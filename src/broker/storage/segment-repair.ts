@@ -71,9 +71,11 @@ function soundBatches(bytes: Buffer, facts: SegmentFacts): SoundBatch[] {
 }
 
 /**
- * Adds the batch to `kept`, and keeps the offsets in that list ascending. If the batch overlaps the previous one, one of the two has a damaged base
- * offset, which the CRC does not cover. The previous batch is blamed and replaced if it follows a gap in the offsets and the new batch fits in its place.
- * Otherwise the new batch is dropped.
+ * Adds `batch` to `kept`, and keeps the offsets in that list ascending. If `batch` overlaps the previous batch, one of the two has a damaged base offset, which
+ * the CRC does not cover.
+ *
+ * A gap in the offsets before the previous batch suggests that damage has raised its offset. In that case, `batch` replaces the previous batch, provided that
+ * `batch` overlaps no earlier one. Otherwise `batch` is dropped.
  */
 function keepInOrder(kept: SoundBatch[], batch: SoundBatch, firstOffset: number): void {
   const last = kept.at(-1);

@@ -9,7 +9,10 @@ interface OpenAborted {
 export interface MarkerFate {
   /** Whether the transaction has no records left, so that its marker may be removed after a while. */
   readonly canGo: boolean;
-  /** Set if the marker aborts a transaction of which compaction has seen batches. The new segment's transaction index must then list that transaction. */
+  /**
+   * The transaction that this transaction marker aborts. It is undefined for a commit marker, and if compaction has met no batch of the transaction. If it is
+   * set, compaction must list the transaction in the aborted-transaction index of the segment that it writes.
+   */
   readonly aborted: AbortedTransaction | undefined;
 }
 

@@ -45,8 +45,8 @@ const retryCapMs = 10_000;
 export const coordinatorEpoch = 0;
 
 /**
- * Manages the transactions of all transactional ids: logs their states, writes their markers, and checks their timeouts. While a change of an id
- * is being logged, other changes of that id are refused, so that changes never overlap.
+ * Manages the transactions of all transactional ids: stores their states in `__transaction_state`, writes their markers, and checks their timeouts. While a
+ * change of an id is being stored, other changes of that id are refused, so that changes never overlap.
  */
 export class TransactionCoordinator implements Service {
   readonly name = 'transactions';
@@ -205,7 +205,7 @@ export class TransactionCoordinator implements Service {
     return reply;
   }
 
-  /** Logs the new state and returns the reply, or undefined if the append failed. */
+  /** Appends the transaction's new state to `__transaction_state`, and returns the reply for the client. Returns undefined if the append failed. */
   async #persist(id: string, transaction: Transaction, outcome: Outcome): Promise<Reply | undefined> {
     const state = outcome.kind === 'persist' ? outcome.state : undefined;
     try {
@@ -227,8 +227,8 @@ export class TransactionCoordinator implements Service {
   }
 
   /**
-   * Writes the markers of a decided transaction, then logs that it is complete. Resolves after the first attempt. Retries run in the
-   * background until the broker stops, and the next start resumes them.
+   * Writes the markers of a decided transaction, then stores in `__transaction_state` that the transaction is complete. Resolves after the first attempt.
+   * Retries run in the background until the broker stops, and the next start resumes them.
    */
   async #complete(id: string, transaction: Transaction): Promise<void> {
     const { clock } = this.#options;

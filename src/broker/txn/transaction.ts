@@ -27,7 +27,10 @@ export interface InitRequest {
   readonly timeoutMs: number;
   /** The identity that the producer claims (KIP-360), or undefined if it has just started. */
   readonly expected: ProducerIdentity | undefined;
-  /** A newly allocated producer id. It is undefined at first. The coordinator sets it when it repeats a call that returned `{ kind: 'producer-id' }`. */
+  /**
+   * A newly allocated producer id, or undefined on the first call of `Transaction.initProducerId`. If that method needs a new producer id, it returns `{ kind:
+   * 'producer-id' }`. The coordinator then allocates an id, and calls the method again with the id in this field.
+   */
   readonly newProducerId: number | undefined;
 }
 
@@ -134,8 +137,9 @@ export class Transaction {
   #handOut({ timeoutMs, expected, newProducerId }: InitRequest, nowMs: number): Outcome {
     const { producerId, producerEpoch, lastProducerEpoch } = this.#state;
     const isItself = expected === undefined || this.isNew || expected.producerEpoch === producerEpoch;
-    // A producer that sends the previous epoch is retrying after a lost response, and gets the same response again. A fenced producer cannot pass as a
-    // retry, because the start of its successor sets `lastProducerEpoch` to -1.
+    // Each successful InitProducerId request raises the epoch. If the response is lost, the producer retries with its old epoch, which is now
+    // `lastProducerEpoch`, and gets the same response again. A producer that a newer instance has replaced cannot pass as such a retry, because the newer
+    // instance's first request sets `lastProducerEpoch` to -1.
     const isRepeated = !isItself && expected.producerEpoch === lastProducerEpoch;
     if (!isItself && !isRepeated) return answer('PRODUCER_FENCED');
     const isExhausted = producerEpoch >= epochHandedOutMax;
@@ -244,8 +248,9 @@ export class Transaction {
   /** Aborts the open transaction and raises the epoch, so that all further requests of its producer are refused. */
   #fence(reply: Reply, nowMs: number): Outcome {
     const { producerEpoch } = this.#state;
-    // Raise the epoch, unless an earlier attempt to fence has already done so. Do not exceed `epochMax`. No producer is given that epoch, but after a fence has
-    // reached it, a client could send it anyway and open a transaction. Such a transaction is aborted without raising the epoch.
+    // Raise the producer epoch to lock out the current producer, unless an earlier attempt has already raised it. Stop at `epochMax`. No producer is ever given
+    // that epoch, but once it is the current epoch, a client could send it anyway and open a transaction. Such a transaction is aborted without raising the
+    // epoch.
     const raised = this.#isFenced ? producerEpoch : Math.min(producerEpoch + 1, epochMax);
     this.#isFenced = true;
     this.#state = { ...this.#state, producerEpoch: raised, lastProducerEpoch: noEpoch };

@@ -14,8 +14,8 @@ export interface WatchedPartition {
 }
 
 /**
- * Tracks a partition in which the consumer may have stopped advancing. It holds the consumer's last known position, and the timing of the requests that
- * ask Kafka whether any record is left after it.
+ * The state of a partition in which the consumer may have stopped advancing. `position` is the consumer's last known position. The other fields time the
+ * requests that ask Kafka whether the partition has any record left to read.
  */
 interface Halt {
   readonly position: number;
@@ -109,7 +109,8 @@ export class EndWatch {
     const brokers = this.#brokers;
     const { errorCode, partitions } = brokers.known(topic) ?? (await brokers.metadata(topic));
     if (errorCode !== 0) throw kafkaErrorOf(errorCode, `topic ${topic}`);
-    // A partition without a leader is no failure, because the consumer also waits for a leader indefinitely. Refresh the metadata for the next check.
+    // If the partition has no leader, skip this check for remaining records, and refresh the metadata for the next attempt. Do not throw: repeated errors would
+    // end the command, whereas the consumer itself waits for a leader indefinitely.
     if (partitions[partition]?.leader === -1) return void (await brokers.metadata(topic));
     const admin = new TopicAdmin({ brokers, topic, clock: brokers.clock });
     if (await admin.hasRecords(partition, halt.position, end, this.#isolation))

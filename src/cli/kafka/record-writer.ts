@@ -185,8 +185,8 @@ async function append(writer: PartitionWriter, records: readonly EncodableRecord
     // Throttling by a quota only delays the batch, so it does not count as a failure.
     if (!(error instanceof Throttled)) failures += 1;
     mayBeWritten ||= outcome.kind === 'unknown';
-    // Decide whether to retry. A retry of the kind `anew` uses a new producer id, with which Kafka cannot detect a duplicate. So it is ruled out if the
-    // batch may already have been written.
+    // Decide whether to retry. For a rejected batch, `outcome.retry` says how it can be sent again: under the `same` producer id, or `anew` under a new one.
+    // Kafka cannot detect a duplicate under a new producer id. So do not retry `anew` if an earlier attempt may have written the batch.
     const mayHelp =
       outcome.kind === 'rejected'
         ? outcome.retry === 'same' || (outcome.retry === 'anew' && !mayBeWritten)

@@ -9,7 +9,10 @@ import { chunksOf } from './write-rows.ts';
 /** Matches the codes of errors that one invalid row causes, as opposed to a failure of the node. */
 const misfitCodes = /^(parameter_invalid|value_mismatch|value_too_large|key_\w+)$/;
 
-/** The size limit of a key. If no key or value of the file can be larger than this, the sizes of its keys need no check. */
+/**
+ * The size limit of a key, in bytes. A file reports one upper bound for the sizes of its keys and values. If that bound is within this limit and within the
+ * target's limit for values, the rows need no size check.
+ */
 const smallBytes = 65_536;
 
 /**
@@ -58,7 +61,10 @@ function checkSizes({ line, key, json }: Row, { valueBytesMax, hasValueFormat }:
   throw misfit(line, `The value has ${bytes} bytes; up to ${valueBytesMax} are allowed (VALUE_BYTES_MAX).`);
 }
 
-/** Returns the ids of the rows' keys. A node refuses a batch as a whole, so a refused batch is halved until the faulty row is found. */
+/**
+ * Has the target check the rows, and returns the canonical texts of their keys. A node refuses a batch as a whole, so a refused batch is halved until the
+ * faulty row is found.
+ */
 async function idsOf(rows: readonly Row[], target: LoadTarget): Promise<readonly string[]> {
   try {
     return await target.check(rows);

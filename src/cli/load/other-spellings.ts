@@ -30,8 +30,8 @@ export async function keysWithOtherSpellings(
       `--sync would delete keys that are numbers in binary or name a schema, and so may be those of the file. ${cure}`,
     );
   }
-  // `valueOf` learns from each key that it decodes, such as the order of its fields, and that can change its result for other keys. So pass it all keys
-  // first, and collect the results afterwards.
+  // `valueOf` turns a key into a text for comparisons. It also learns the order of fields from each key, which can change its results for other keys. So this
+  // first pass only lets it see all keys and selects the decodable ones. The texts are computed in a second pass.
   const known = keys.filter((key) => typeof values.valueOf(key) === 'string');
   const staleValues = new Set(known.map((key) => values.valueOf(key, false)));
   const aheadByValue = new Map(known.filter(isDatedAhead).map((key) => [values.valueOf(key, false), key]));
@@ -54,7 +54,10 @@ export async function keysWithOtherSpellings(
   return hidden;
 }
 
-/** Returns the number that the key means with KEY_FORMAT=int or long. The list is empty if the key has neither 4 nor 8 bytes. */
+/**
+ * Decodes the key as KEY_FORMAT=int or long would, and returns an array with the integer's decimal text. Returns an empty array if the key has neither 4 nor 8
+ * bytes.
+ */
 function integerIn(key: Buffer): string[] {
   return key.length === 4 ? [String(key.readInt32BE())] : key.length === 8 ? [String(key.readBigInt64BE())] : [];
 }

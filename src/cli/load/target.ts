@@ -18,13 +18,13 @@ export interface Failure {
 export interface KeyDoubt {
   readonly hasRegistry: boolean;
   /**
-   * Returns whether the key has a record with a future timestamp. To delete that record, a tombstone must be dated after it. Such a tombstone also counts as
-   * newer than a row that is written now with another spelling of the key to another partition, and so would hide that row.
+   * Returns whether the key has a record with a future timestamp. The tombstone that deletes such a key must be dated later still, so it counts as newer than
+   * any row written now. If the file has another spelling of the key, the tombstone could hide that row. `load --sync` refuses to run in that case.
    */
   readonly isDatedAhead: (key: Buffer) => boolean;
 }
 
-/** The destination of `bitacora load`: a node's table, or a topic. A key's *id* is its canonical text, which the target uses to compare keys. */
+/** The destination of `bitacora load`: a node's table, or a topic. The target identifies each key by a canonical text, which is called the key's *id* here. */
 export interface LoadTarget {
   /** The target's name in messages, such as `table "products"`. */
   readonly name: string;
@@ -32,8 +32,8 @@ export interface LoadTarget {
   /** Whether keys have a format, so that a key may be refused, or several texts may mean the same key. */
   readonly hasKeyFormat: boolean;
   /**
-   * Whether the keys are JSON. A key that is not stored yet then has no single id: `1` and `1.0` get different ones. To find duplicates, the caller must
-   * compare the keys as JSON values.
+   * Whether the keys are JSON. The target then returns a canonical text only for keys that it already stores. Equal new keys, such as `1` and `1.0`, come back
+   * as different texts. To find duplicates in the file, the caller must compare the keys as JSON values.
    */
   readonly hasJsonKeys: boolean;
   /** Whether values may be refused for another reason than their size. */
@@ -43,9 +43,14 @@ export interface LoadTarget {
    * as the same.
    */
   readonly keyDoubt?: KeyDoubt | undefined;
-  /** Returns the ids of all keys that have a value in the target. The caller may modify the set, to remove the ids that `check` returns. */
+  /**
+   * Returns the canonical texts of all keys that have a value in the target. The caller may modify the set: `load --sync` removes the file's keys from it,
+   * which leaves the keys to delete.
+   */
   storedKeys(): Promise<Set<string>>;
-  /** Validates the rows without writing them, and returns the ids of their keys. For an invalid row, it rejects with an error whose `code` says why. */
+  /**
+   * Validates the rows without writing them, and returns the canonical texts of their keys. For an invalid row, it rejects with an error whose `code` says why.
+   */
   check(rows: readonly Entry[]): Promise<readonly string[]>;
   begin(): Promise<void>;
   write(entries: readonly Entry[]): Promise<readonly Failure[]>;

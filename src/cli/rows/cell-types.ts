@@ -4,7 +4,10 @@ export type Decimal = 'point' | 'comma';
 
 /** Matches an integer that every JSON parser reads exactly. */
 const smallInteger = /^(?:0|-?[1-9]\d{0,14})$/;
-/** Matches a short fraction such as 12.5, which every JSON parser reads exactly. Three decimals do not match, because 1.234 may mean 1234. */
+/**
+ * A quick test for cells that are short fractions such as 12.5, which every JSON parser reads exactly. A cell with three decimals does not match, because the
+ * point in 1.234 may be a thousands separator.
+ */
 const smallFraction = /^-?(?:0|[1-9]\d{0,8})\.(?:\d{1,2}|\d{4,6})$/;
 const unsigned = /^\d+(?:\.\d+)?$/;
 const jsonNumber = /^-?(?:0|[1-9]\d*)(?:\.\d+)?(?:[eE][-+]?\d+)?$/;
@@ -18,7 +21,10 @@ const likeCode = /^\+|^-?0\d|^-?[.,]|[eE]\d/;
 const pointedNumber = /^-?(?:0|[1-9]\d*)?\.\d+(?:[eE][-+]?\d+)?$/;
 /** A cheap first test for numbers. Every number matches it, and most text fails at its first characters. */
 const likeNumber = /^[\s+\u2212-]*[\d.,][\d.,'’\s]*(?:[eE][-+\u2212]?\d+\s*)?$/;
-/** Tells numbers with a decimal comma from lists of integers such as `3,5`. It matches cells that cannot be such lists, like `1.234,5` and `3,05`. */
+/**
+ * Matches cells whose comma must be a decimal mark. A cell such as `3,5` does not match, because it may be a list of two integers. `3,05` matches, because an
+ * integer has no leading zero. `1.234,5` matches, because it has a thousands separator.
+ */
 const unlikeList = /\d\D\d{3},|,0\d|^[-\u2212]|[eE]/;
 
 /** Matches an amount as a spreadsheet shows it, such as `$12.50`, `(3)` or `15 %`. */
@@ -122,14 +128,17 @@ export class ColumnEvidence {
     return this.rules === 'ordinary' && (this.#hasInexact || this.markers.size > 0);
   }
 
-  /** Whether some cell, such as 3,05 or 1.234,5, proves that the column holds numbers with a decimal comma, and not lists of integers such as 3,5. */
+  /**
+   * Whether some cell proves that the column's commas are decimal marks, and do not separate the integers of a list. For example, 3,05 is no list, because an
+   * integer has no leading zero.
+   */
   get rulesOutLists(): boolean {
     return this.#hasUnlikeList;
   }
 
   /**
-   * Whether the column probably has decimal commas, and not lists of integers. That is so if a cell such as 3,05 cannot be a list, or if all cells have
-   * two digits after the comma.
+   * Whether the column's commas are probably decimal marks, and do not separate the integers of a list. That is so if all cells have two digits after the
+   * comma. It is also so if some cell cannot be a list, such as 3,05, because an integer has no leading zero.
    */
   get showsDecimalCommas(): boolean {
     return this.only.comma !== undefined && (this.#hasUnlikeList || this.#hasOnlyCents);

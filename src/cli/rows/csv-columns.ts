@@ -41,7 +41,10 @@ interface FileFacts {
   readonly options: RowOptions;
   readonly delimiter: string;
   readonly marks: Marks;
-  /** The decimal marks of the strictly numeric columns. A column with cells such as NA or .5 does not count here, although it counts for `marks`. */
+  /**
+   * The decimal marks of those numeric columns that have only ordinary numbers. It leaves out the columns that count as numeric only because cells such as NA
+   * or .5 are tolerated.
+   */
   readonly exactMarks: Marks;
   /** The null markers in use: those of --null-value, or else those that were found in numeric columns. */
   readonly nulls: readonly string[];
@@ -56,7 +59,10 @@ interface NumberVerdict {
   readonly note?: string;
 }
 
-/** Returns the cell texts, such as NA, that may mean null in a column with this declared type. Do not use it for key columns or dumps. */
+/**
+ * Returns the cell texts, such as NA, that may mean null in a column with this declared type. Do not use it for key columns, which cannot be null. Do not use
+ * it for files from `bitacora dump` either, which have their own notation for null.
+ */
 export function markersOf(declared: ColumnType | undefined, { nullValues }: RowOptions): ReadonlySet<string> {
   if (declared === 'text') return noMarkers;
   if (nullValues !== undefined) return new Set(nullValues.map((marker) => marker.trim()).filter(Boolean));
@@ -71,8 +77,8 @@ export function typedColumns(
 ): TypedColumn[] {
   const numbers = columns.flatMap(({ evidence }) => (evidence?.kind === 'number' ? evidence : []));
   const hasPoints = numbers.some(({ only }) => only.point !== undefined);
-  // Decide whether a cell such as 3,5 may be a list of integers in this file. A file with decimal commas has no decimal points, and seldom uses the comma
-  // as its delimiter. So either of these suggests lists.
+  // Decide whether a cell such as 3,5 may be a list of integers in this file, instead of a number with a decimal comma. Lists are likely if other numbers in
+  // the file have a decimal point. They are also likely if the delimiter is a comma, and no column clearly has decimal commas.
   const mayHaveLists =
     options.decimal === undefined &&
     delimiter !== ';' &&
@@ -150,9 +156,11 @@ function numberVerdict(name: string, evidence: ColumnEvidence, file: FileFacts):
   if (own !== undefined || doubt === undefined) return fitting(own ?? 'point');
 
   const isSemicolons = file.delimiter === ';';
-  // The column's own cells do not reveal its decimal mark, so infer the mark from the file's other columns. For a strictly numeric column, consult `exactMarks`
-  // first: the marks of the columns without cells such as NA or .5. Earlier releases consulted only those. Another mark would turn a cell such as 1.234 into
-  // another number, and so could change the keys of rows that those releases loaded.
+  // The column's own cells do not reveal its decimal mark, so infer the mark from the file's other numeric columns. `file.marks` has the marks of all these
+  // columns. `file.exactMarks` leaves out the columns that have irregular cells, such as NA or .5 (`needsTolerance`).
+  //
+  // A column without irregular cells tries `exactMarks` first, to get the same mark as in earlier releases. With a different mark, a cell such as 1.234 would
+  // become a different number, which could change the keys of rows that were loaded before.
   for (const { hasPoints, hasCommas } of evidence.needsTolerance ? [file.marks] : [file.exactMarks, file.marks]) {
     if (hasCommas && !hasPoints && isSemicolons) return { decimal: 'comma' };
     if (!hasCommas && (hasPoints || (!isSemicolons && isJsonNumber(doubt.cell)))) return fitting('point');
@@ -170,8 +178,8 @@ function textNote({ name, isKey, evidence }: SurveyedColumn, file: FileFacts): s
   if (word === undefined) {
     return `${isText(name, code!)} If it has numbers and not codes, add ${typedFlag('type', `${name}=number`)}.`;
   }
-  // `word` is the cell that makes the column text. The note normally suggests --null-value for it. Leave that advice out for a key, a formatted amount or a
-  // sentence, where the flag would not help.
+  // The returned note tells the user that the column is loaded as text because of the non-numeric cell `word`. Normally the note also suggests --null-value for
+  // that cell. Leave the suggestion out for a key column, a formatted amount or a long text, where the flag would not help.
   if (isKey || evidence.hasAmount || word.cell.length > 40) return isText(name, word);
   const flags = nullFlags(file, [...evidence.markers.keys(), word.cell.trim()]);
   return `${isText(name, word)} If that stands for no value, add ${flags}.`;

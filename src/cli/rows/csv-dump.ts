@@ -12,7 +12,10 @@ export interface DumpEntry {
   readonly key: string;
   /** The value as compact JSON. */
   readonly json: string;
-  /** Whether the table stores this object as text, so that the order of its members is part of the value. */
+  /**
+   * Whether the table stores the value as a string that holds a JSON object. `json` is then that object. The dump must keep the order of the object's members,
+   * because another order would give a different string.
+   */
   readonly isText: boolean;
 }
 

@@ -47,8 +47,8 @@ function parseUnquoted(text: string, delimiter: string, recordsMax = Number.POSI
 const parseBackslashes: Parse = (...given) => parseCells(true, ...given);
 
 /**
- * Parses CSV with spaces before opening quotes. Papa Parse cannot, because it takes a quote after a space for an ordinary character. Such a cell keeps
- * its spaces and quotes in the result.
+ * Parses CSV that has spaces before opening quotes, as in `a, "b, c"`. Papa Parse cannot, because it takes a quote after a space for an ordinary character.
+ * This parser finds the end of such a cell, but returns the cell with its spaces and quotes.
  */
 const parseSpaced: Parse = (...given) => parseCells(false, ...given);
 

@@ -98,11 +98,12 @@ export async function findHeader(start: string, options: RowOptions): Promise<He
     const names = isDumpHeader(cells) ? cells.map((cell) => headingOf(cell).name) : cells;
     return keys.every((key) => indexOfColumn(names, key) >= 0);
   });
-  // If several lines name the key columns, prefer one with several cells. A line with only the key column's name may be a title above the header.
+  // If several lines name the key columns, prefer one with several cells. A line with only the key column's name may be a caption above the header.
   const header = matches.find(({ cells }) => cells.length > 1 || isDumpHeader(cells)) ?? matches[0];
   if (header !== undefined) {
-    // `header` is a line that contains the names of the key columns. Only titles may precede a real header, and titles have fewer cells. If the two lines above
-    // have at least as many cells, they are data. `header` is then a row that contains the names by chance, and is rejected.
+    // `header` is only a candidate so far: a line that contains the names of the key columns. A real header may follow caption lines, but those have fewer
+    // cells than the header. If both lines above the candidate have at least as many cells as the candidate, they are data. The candidate then contains the
+    // names by chance, and is rejected.
     const above = lines.slice(0, header.line - 1).slice(-2);
     const isWide = (readings: readonly Header[]): boolean =>
       readings.some(({ delimiter, cells }) => delimiter === header.delimiter && cells.length >= header.cells.length);
@@ -130,7 +131,8 @@ function headerByShape(lines: readonly (readonly Header[])[]): Header {
   const first = filled[0]![0]!;
   if (usual.length < 2 || usual.length * 3 < filled.length) return first;
   const used = Math.max(...usual.map(({ cells }) => cells.length));
-  // Accept a header that has one cell too few. The user then gets an error about it. Otherwise the line would be silently skipped as a title.
+  // Recognize a line as the header even if it has one cell fewer than the rows, so that a later check reports the missing cell to the user. Otherwise the line
+  // would be silently skipped, like a caption above the header.
   const isHeader = ({ delimiter, cells, width }: Header): boolean =>
     delimiter === usual[0]!.delimiter && cells.length > 1 && width >= used - 1 && filledCount(cells) * 2 >= used;
   return filled.flat().find(isHeader) ?? first;

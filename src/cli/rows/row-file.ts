@@ -52,7 +52,7 @@ export async function checkRowFile(source: string | Readable, options: RowOption
 async function check(text: FileText, options: RowOptions): Promise<CheckedRows> {
   const start = await text.start();
   const isEmpty = start.trim() === '';
-  // Refuse an empty file by default, because it is more likely a failed download than an empty table.
+  // Refuse an empty file, because it is more likely a failed download than an empty table. The user can allow an empty file with --format jsonl.
   if (isEmpty && options.format !== 'jsonl')
     throw new RowError('the file is empty. If that is right, add --format jsonl');
   const { format = likeJson.test(start) ? 'json' : 'csv' } = options;

@@ -14,8 +14,8 @@ export interface Row {
   /** The key's text, as in the HTTP parameter `key`. It is the value of the key column, or a JSON object if there are several key columns. */
   readonly key: string;
   /**
-   * The value, as compact JSON. It is usually an object, but in a file of keys and values, such as a dump, it may be any JSON. If it is a string and the
-   * table holds text, the string is stored without its quotes, so a scan returns the same string as `value`.
+   * The row's value, as compact JSON. It is usually an object, but in a file of keys and values, such as a dump, it may be any JSON. A table that holds text
+   * stores a JSON string without its quotes. So `"abc"` is stored as `abc`, which a read returns as `"abc"` again.
    */
   readonly json: string;
 }

@@ -4,8 +4,10 @@ export type ConsistencySymbol = 'LOCAL' | 'SESSION' | 'LINEARIZABLE';
 export type WaitSymbol = 'APPLIED' | 'LOGGED';
 
 /**
- * The next offset to read in a partition. `topic` names the topic to which the offset belongs. If that topic has the table's name, `topic` is null in a
- * response and '' in a request. A request with null skips the node's check that the table still uses the same topic.
+ * The next offset to read in a partition. `topic` names the topic to which the offset belongs. It has these special values:
+ * - In a response, null means the topic that has the table's name.
+ * - In a request, '' means the topic that has the table's name.
+ * - In a request, null tells the node not to check whether the table still uses the same topic.
  */
 export interface PositionData {
   readonly partition: number;
@@ -111,7 +113,7 @@ export interface FailureData {
   readonly current: ConditionData | null;
 }
 
-/** The branches of the unions in the responses of `multiGet` and `multiPut`. */
+/** The outcome for one key in the response to `multiGet`. It is an Avro union, whose value avsc wraps in an object under the name of its type. */
 export type EachReading = { readonly 'bitacora.rpc.Reading': ReadingData } | EachFailure;
 export type EachWritten = { readonly 'bitacora.rpc.Written': WrittenData } | EachFailure;
 export interface EachFailure {

@@ -24,8 +24,8 @@ export interface Frame {
 const headBytes = 8;
 const lengthBytes = 4;
 /**
- * The smallest average size of a message's buffers that is allowed for. A message may have about `bodyBytesMax / smallestBufferBytes` buffers. Avro's own
- * writers use buffers of 8 KiB.
+ * Limits the number of buffers in one message to about `bodyBytesMax / smallestBufferBytes`. So even the largest message may be split into buffers of this
+ * size. Avro's own writers use buffers of 8 KiB.
  */
 const smallestBufferBytes = 1024;
 const firstBodyBytes = 4096;

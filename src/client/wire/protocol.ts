@@ -8,7 +8,7 @@ import { packageFile } from '../../runtime/package-file.ts';
 
 export interface MessageTypes {
   readonly name: string;
-  /** A record of the message's parameters. */
+  /** The Avro record type that has one field for each parameter of the message. */
   readonly requestType: Type;
   readonly responseType: Type;
   /** A union of string and the errors that the message declares. */

@@ -38,7 +38,8 @@ export class GroupMember {
       sessionTimeout: sessionTimeoutMs,
       rebalanceTimeout: sessionTimeoutMs,
       heartbeatInterval: heartbeatEveryMs,
-      // There is nothing to fetch, so this only sets the wait between chances to send a heartbeat.
+      // This consumer only holds the membership in the group. Its partitions are paused, so it fetches no records. But kafkajs sends heartbeats only between
+      // fetches, so the wait of a fetch must be shorter than the heartbeat interval.
       maxWaitTimeInMs: heartbeatEveryMs / 2,
       metadataMaxAge: 30_000,
       allowAutoTopicCreation: false,

@@ -23,7 +23,10 @@ export interface Source {
   readonly topic: string;
   readonly format: AnyFormat;
   readonly steps: readonly Step[];
-  /** The format of the values after the last step, or undefined if no step has changed them. */
+  /**
+   * The format in which the values are written after the last step. The stream's last `map` or `flatMap` sets it. Without such a step, it is undefined, and the
+   * values keep their original bytes.
+   */
   readonly changedFormat?: AnyFormat;
 }
 
@@ -38,6 +41,9 @@ export interface TablePlan {
 export interface Plan {
   readonly source: Source;
   readonly target: string;
-  /** Without a table, the values are written to the target as they are. */
+  /**
+   * Says how to group the stream's values by key, and reduce them to one result for each key in the topic `target`. If it is absent, each value is written to
+   * `target` as a record of its own.
+   */
   readonly table?: TablePlan;
 }

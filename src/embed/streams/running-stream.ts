@@ -225,11 +225,11 @@ export class RunningStream extends Openable {
       (await group.positions(route.topic, partitions, requireStable)).some((position) => position !== undefined);
     try {
       let hasPosition = await isKnown(false);
-      // Results without a position are an error below. But another process may be committing its first results just now, so ask again, and this time wait for
-      // open transactions.
+      // The output table has results, but the consumer group has no committed offset for its input. The stream refuses to start in that state. But another
+      // process may be committing its first results just now. So ask Kafka for the offsets again, and this time wait for open transactions.
       if (hasResults && !hasPosition) hasPosition = await isKnown(true);
-      // Refuse a table that has results while the group has no position: records would be counted twice. This happens, for example, when Kafka drops the
-      // position because the group had no member for `offsets.retention.minutes`.
+      // Refuse an output table that has results while the consumer group has no committed offset, because input records would be counted twice. This happens,
+      // for example, when Kafka drops the offsets because the group had no member for `offsets.retention.minutes`.
       if (hasResults && !hasPosition) {
         const detail = `Table "${target}" has results, but Kafka does not know up to which record: another program has written them, or this stream was not run for a long time. Use a new table.`;
         throw new BitacoraError('topic_unusable', detail);

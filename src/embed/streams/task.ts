@@ -262,7 +262,8 @@ export class Task {
       do {
         const [count, deadLetters, readUpTo] = [this.#uncommitted, this.#deadLetters.size, this.position!];
         [this.#uncommitted, this.#uncommittedBytes] = [0, 0];
-        // Both calls collect their records before any `await`, so the commit has the results of exactly the input up to `readUpTo`.
+        // Take the buffered output records and dead letters for this commit. Both calls empty their buffers synchronously, so no further input can be processed
+        // in between. The commit therefore has the output of exactly the input records before the offset `readUpTo`.
         const written = await Promise.all([work.written(), this.#deadLetters.take()]).catch((error: unknown) => {
           throw recordError(error, `what follows from partition ${partition} of "${topic}" cannot be written`);
         });

@@ -130,7 +130,10 @@ export interface FoldOptions {
   readonly plan: TablePlan;
   readonly table: TopicTable<unknown>;
   readonly partition: number;
-  /** Whether the user's function gets a copy of the previous result. The original then stays intact if the function changes its argument and throws. */
+  /**
+   * Whether a key keeps its previous result if the user's `reduce` function throws. To ensure that, the function gets a copy of the previous result, because it
+   * may modify its argument before it throws.
+   */
   readonly keepsFailedResults: boolean;
 }
 
@@ -140,7 +143,10 @@ export interface FoldOptions {
  */
 const [resultsMax, resultBytesMax] = [500_000, 128 * 1024 * 1024];
 
-/** Reduces the values of each key to one result in the table. Each input partition writes to the table's partition with the same number. */
+/**
+ * Reduces the values of each key to one result, for one partition of a stream's input. The results for input partition n go to partition n of the stream's
+ * output table.
+ */
 export class Fold implements Work {
   readonly format: Format<unknown>;
   readonly #options: FoldOptions;
@@ -174,7 +180,8 @@ export class Fold implements Work {
     const key = record.key!;
     let result = this.#results.get(key);
     if (result === undefined && !this.#results.has(key)) result = table.fresh(key)?.value;
-    // Pass a copy, because the user's function may change its argument.
+    // The user's `reduce` function may modify the result that it gets. So a key without a result starts from a copy of the initial value. With
+    // `keepsFailedResults`, a key's previous result is copied too.
     if (result === undefined) {
       const { initial } = plan;
       result = Buffer.isBuffer(initial) ? Buffer.from(initial) : structuredClone(initial);

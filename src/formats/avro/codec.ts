@@ -7,7 +7,10 @@ import { base64Json, bytesOf, primitives } from './scalars.ts';
 import { Draft, isObject, mismatch, Names, pathTo, type Reading, type Type } from './type.ts';
 import { typeNameOf, typeOf } from './types.ts';
 
-/** Maps each codec to its reader for the form `named`. That reader's JSON also says which branch each union has taken. */
+/**
+ * Maps each codec to a function that decodes Avro bytes to JSON in which each union's value is labeled with the name of its branch. A write uses that JSON to
+ * choose the same branches as the stored value.
+ */
 const namedReaders = new WeakMap<Codec, (bytes: Buffer) => string>();
 
 /**

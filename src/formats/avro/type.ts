@@ -28,7 +28,7 @@ export interface Layout {
   readonly inner?: readonly Type[];
   /** The names of a record's fields. */
   readonly names?: readonly string[];
-  /** The JSON of each value of a null, a boolean or an enum. */
+  /** The JSON texts of all values that the type can have. It is set only for the types null, boolean and enum. */
   readonly constants?: readonly string[];
   /** The size of a value in bytes, if all values have the same size. */
   readonly size?: number | undefined;
@@ -53,7 +53,10 @@ export type Json = Readonly<Record<string, unknown>>;
 /** Collects the Avro bytes of a value while it is being encoded, and holds the options for encoding it. */
 export class Draft {
   readonly parts: Buffer[] = [];
-  /** Whether the value is a default from the schema. Defaults give bytes as Latin-1 text instead of base64. */
+  /**
+   * Whether the JSON that is being encoded at the moment is a field's default from the schema. Avro's defaults give bytes as Latin-1 text, while clients give
+   * them in base64.
+   */
   isDefault = false;
   /** Maps the path of a union to the name of the branch that it should take if the value fits. */
   branches: ReadonlyMap<string, string> | undefined;

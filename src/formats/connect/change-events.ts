@@ -71,7 +71,10 @@ export function isChangeEvent(json: string): boolean {
   return isEvent(membersIn(json));
 }
 
-/** Returns true if the record is certainly a row. This quick check does not parse the JSON, so it returns false for a few rows too. */
+/**
+ * A quick check whether a Debezium record carries a row, as opposed to a deletion, a heartbeat or a schema change. True is certain. False is not, because the
+ * check does not parse the JSON, so the caller must then decode the record.
+ */
 export function isSurelyRow(bytes: Buffer): boolean {
   const op = eventEnd.exec(bytes.toString('latin1', Math.max(0, bytes.length - eventEndBytesMax)))?.[1];
   return op === undefined ? !signsOfNoRow.test(bytes.toString('latin1')) : kindOfOp(op) === 'row';

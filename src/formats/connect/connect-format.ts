@@ -31,7 +31,7 @@ import { checkReadable } from './readable.ts';
 
 export interface ConnectFormatOptions {
   readonly part: Part;
-  /** Whether values are Debezium's change events or unwrapped rows. */
+  /** Whether Debezium wrote the values. Each value may then be either a change event or a row that was already extracted from its event. */
   readonly isDebezium: boolean;
   /** The format for bytes that name a schema. It is undefined if there is no registry. */
   readonly framed: RegistryFormat | undefined;
@@ -174,8 +174,11 @@ export class ConnectFormat implements Format {
   }
 
   /**
-   * Returns `bytes`, or throws if Connect's converter could not read them. Their schema was copied from the stored value `example`. If the converter
-   * cannot read the example either, no converter reads this topic, so the bytes are accepted.
+   * Returns a newly encoded value, `bytes`, after checking that Kafka Connect's `JsonConverter` could read it. Throws if the converter could not. The value
+   * embeds a schema that was copied from the stored value `example`.
+   *
+   * If `example` fails the check too, `bytes` is accepted anyway. The topic then already has a value that stops the converter, so the check would protect no
+   * consumer.
    */
   #readableLike(bytes: Buffer, example: Buffer): Buffer {
     try {

@@ -5,7 +5,10 @@ import { declaring } from '../schema-fields.ts';
 import type { Spelling } from '../spelling.ts';
 import { type ConnectType, connectType } from './types.ts';
 
-/** A key or value of Connect's `JsonConverter`, split into its envelope and its payload. */
+/**
+ * A key or value that Connect's `JsonConverter` wrote as `{"schema":…,"payload":…}`, split into two parts. `envelope` describes the schema, and `payload` is
+ * the JSON of the data.
+ */
 export interface Opened {
   /** The envelope, or undefined if the JSON is not an object of `schema` and `payload`. */
   readonly envelope: Envelope | undefined;
@@ -80,7 +83,10 @@ interface Schema {
   readonly fields?: unknown;
 }
 
-/** If the schema is a struct of one plain integer, returns a pattern for the payloads whose number certainly fits that integer's type. */
+/**
+ * Returns a pattern for payloads such as `{"id":42}`, which can skip decoding because their number certainly fits the field's type. Returns undefined unless
+ * the Connect schema is a struct whose only field is an int32 or int64 without a logical type.
+ */
 function plainPayloads(schema: Schema | null): RegExp | undefined {
   const isStruct = schema?.type === 'struct' && Array.isArray(schema.fields) && schema.fields.length === 1;
   const only = isStruct ? (schema.fields as (Schema | null)[])[0] : undefined;
@@ -133,7 +139,8 @@ export class Envelopes {
       if (known !== undefined)
         return { envelope: known, payload: jsonText(bytes.subarray(known.opening.length, -1), 1).trim() };
     } catch {
-      // This is not an error yet: other members may follow the payload. The code below parses the whole object.
+      // The bytes after `"payload":` are not a single JSON value. The record may still be valid, because other members may follow the payload. So fall through,
+      // and parse the whole object.
     }
     const json = jsonText(bytes).trim();
     const members = new Map(json.startsWith('{') && json.includes('"payload"') ? membersOf(json) : []);

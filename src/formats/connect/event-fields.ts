@@ -57,14 +57,14 @@ function unwrappedReader(root: Field, readerOf: ReaderOf): FieldReader | undefin
   const read = readerOf(row);
   if (read === undefined) return undefined;
   /**
-   * Whether `sign` is just an ordinary column of the current row. `sign` is a member such as `ts_ms`, `data` or `__deleted`, whose name can also mark a change
-   * event, a deletion or one of Debezium's heartbeats.
+   * Some member names, such as `ts_ms`, `data` and `__deleted`, can mark a value as a change event, a deletion or a Debezium heartbeat. `sign` is such a member
+   * of the value that was just read. Returns true if the member marks nothing in this value, and is only an ordinary column.
    */
   const isHarmless = (sign: Field): boolean => {
     if (sign.name === 'ts_ms') return members.some((member) => member !== sign && member.holds !== holds.nothing);
     if (sign.name === 'data') return !isObject(sign);
     const { bytes, start } = sign.json;
-    // 0x66 is the first letter of `false`, which may stand in quotes.
+    // `__deleted` marks no deletion if its JSON is `false` or `"false"`. To test that, skip an opening quote, and compare the next byte with `f` (0x66).
     return (
       sign.name === '__deleted' && sign.holds === holds.json && bytes[start + Number(bytes[start] === quote)] === 0x66
     );

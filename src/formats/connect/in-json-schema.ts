@@ -4,7 +4,8 @@ import { connectTimes } from '../times/numbered.ts';
 import type { JsonType } from './typed-fields.ts';
 import { type ConnectType, connectType, decimalName, variableDecimalName } from './types.ts';
 
-// Converts Connect's logical types in values that have a JSON Schema. Confluent's `JsonSchemaConverter` puts a logical type's name in the `title`.
+// This file converts the values of Connect's logical types, such as decimals and times, between their stored JSON and the JSON that clients and queries see. It
+// handles values that have a JSON Schema, where Confluent's `JsonSchemaConverter` puts the logical type's name in the `title`.
 
 type Schema = Readonly<Record<string, unknown>>;
 

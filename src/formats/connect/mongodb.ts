@@ -3,7 +3,7 @@ import { JsonReader, membersOf, replaceTokens } from '../json/text.ts';
 import { fitsFloat, partsOf, queriedFloat } from '../numbers.ts';
 import { comparableTimeJson, parseTime, type Time } from '../times/time.ts';
 
-// Handles MongoDB's extended JSON, in which Debezium writes documents and their ids.
+// This file handles MongoDB's extended JSON, in which Debezium writes documents and their ids. `objectId` matches the hex text of a MongoDB ObjectId.
 
 const objectId = /^[\da-f]{24}$/i;
 const numberNames: readonly string[] = ['$numberInt', '$numberLong', '$numberDouble', '$numberDecimal'];
@@ -53,8 +53,8 @@ function meaningOf(name: string, json: string): string | Time | undefined {
 }
 
 /**
- * Converts a MongoDB id, as a user typed it, into the possible JSON texts of `_id`. For example, `42` may be a string, a number or a `$numberLong`.
- * Debezium's key is `{"id":TEXT}`, where TEXT holds one such JSON text.
+ * Returns the candidates for looking up a MongoDB document by an id that a user has typed. Debezium writes the document's key as `{"id":TEXT}`, where the
+ * string TEXT holds the JSON of `_id`. Each candidate is one possible TEXT. For example, `42` may mean a string, a number or a `$numberLong`.
  */
 export function idTextsOf(text: string): string[] {
   const meaning = attempt(() => extendedValue(text));

@@ -10,7 +10,10 @@ interface Fields {
   readonly required: readonly string[];
 }
 
-/** Caches the fields of each struct. A request may bring its own huge schema, so checking an object must not take time for each field that it omits. */
+/**
+ * Caches the fields of each struct schema by name, with a list of the required ones. Checking an object then visits only its own members and the required
+ * fields. Walking all fields for each object would be too slow, because a request may bring its own huge schema.
+ */
 const knownFields = new WeakMap<Schema, Fields>();
 const logical = 'org.apache.kafka.connect.data.';
 const dayMs = 86_400_000;

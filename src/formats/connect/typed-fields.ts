@@ -20,7 +20,7 @@ export interface JsonType {
   readonly member?: ((name: string) => JsonType | undefined) | undefined;
 }
 
-/** The `convert` function for types that need no conversion for queries. */
+/** The `JsonType.convert` function for types whose stored JSON is already what queries see. It does nothing, and returns true to report success. */
 export const unchanged = (): boolean => true;
 
 /**
@@ -69,7 +69,10 @@ export function convertTimeText(field: Field): boolean {
   return !isNoText(field) && putTimeText(field, bytes, start + 1, end - 1);
 }
 
-/** The limit of the fast path for times in nanoseconds, in seconds from 1970. A time beyond it may be one of Debezium's values for infinity. */
+/**
+ * The largest distance from 1970, in seconds, at which `convertTime` converts a nanosecond timestamp. A more distant timestamp is left to the slower general
+ * conversion, because it may be one of Debezium's values for infinity.
+ */
 const finiteSecondsMax = 9e9;
 
 /**
@@ -103,7 +106,8 @@ export function convertTime(field: Field, { form, digits }: NumberedTime): boole
 export function convertDecimal(field: Field, scale: number): boolean {
   const { bytes, start, end } = field.json;
   if (!isNoText(field)) return putDecimal(field, base64Integer(bytes, start + 1, end - 1), scale);
-  // The decimal is a JSON number (`decimal.format=NUMERIC`). It needs a conversion only if it has an exponent.
+  // The decimal is a JSON number (`decimal.format=NUMERIC`), which queries can use as it is unless it has an exponent. `e` and `E` are the only bytes of a
+  // number above `9` (0x39). If one occurs, return false, so that the caller uses the slower general conversion.
   for (let at = start; at < end; at += 1) if (bytes[at]! > 0x39) return false;
   return true;
 }

@@ -77,7 +77,8 @@ function spellingsOf(encoding: Encoding, write: (json: string) => Buffer): Spell
     takesAnything: true,
     read,
     write: (json, like, isStrict) => {
-      // Decode the stored key `like`, so that the new key can copy its order of fields. Callers leave `isStrict` undefined if the order does not matter.
+      // If `isStrict` is given, whether true or false, the new key copies the field order of the stored key `like`, so decode `like` first. Callers omit
+      // `isStrict` when the order of fields does not matter to them.
       const example = isStrict === undefined ? undefined : attempt(() => Buffer.from(read(like)));
       return write(
         jsonSpelling

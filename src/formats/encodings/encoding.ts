@@ -15,11 +15,14 @@ export interface Encoding {
   /** Whether each key has exactly one spelling. */
   readonly isUnique?: boolean;
   /**
-   * The sets of field names that a key can have. An empty list allows any names. The property is absent if keys have no fields, or if a key can have several
-   * spellings.
+   * The field names that keys in this encoding can have, with one inner list for each allowed combination. If the outer list is empty, any names are allowed.
+   * Set it only if the keys have fields and `isUnique` is set. For other encodings, the table learns the names from its stored keys.
    */
   readonly shapes?: readonly (readonly string[])[];
-  /** Whether the text of a request always counts as a string, even if it looks like JSON. */
+  /**
+   * Whether a key or value that a client sends as plain text is always encoded as a string. If not, text that is valid JSON, such as `42`, is encoded as that
+   * JSON value.
+   */
   readonly takesText?: boolean;
 }
 

@@ -32,7 +32,7 @@ export function contentBytes(bytes: Buffer): number {
   return isGzipped(bytes) ? (attempt(() => inflated(bytes).length) ?? encodedBytesMax) : bytes.length;
 }
 
-/** Inflating this number of bytes takes about a millisecond at most. */
+/** `hasInflatedMuch` returns true after this many decompressed bytes. Decompressing that much takes about a millisecond at most. */
 const muchBytes = 32 * 1024;
 let recentBytes = 0;
 

@@ -44,8 +44,9 @@ function jsonOf(value: unknown, view: View): string {
 }
 
 /**
- * Describes the layout of one MessagePack type. The type's byte is followed by a count of `lengthBytes` bytes. That count plus `length` is the size
- * of the content: in bytes, array items or map pairs.
+ * Describes the layout of one MessagePack type. The type's byte is followed by a length field, an unsigned integer that is `lengthBytes` wide, or absent if
+ * that is 0. The content's size is that integer plus `length`, counted in bytes, array items or map pairs. `length` is the part of the size that the type's
+ * byte implies, such as the 8 bytes of a double.
  */
 type Head = readonly [content: 'bytes' | 'extension' | 'text' | 'array' | 'map', lengthBytes: number, length: number];
 

@@ -36,7 +36,8 @@ export function floatJson(value: number, view: View): string {
 export function timeJson(nanos: bigint, view: View): string {
   const [unit, size] =
     nanos % 1_000_000n === 0n ? ['millis', 1_000_000n] : nanos % 1_000n === 0n ? ['micros', 1_000n] : ['nanos', 1n];
-  // Format a distant time as for a response, only so that this throws if it is out of range. Queries must not match a value that a response cannot show.
+  // Queries must not match a time that a response cannot show. So if the time is far from 1970, also format it for a response. The result is discarded: the
+  // call only serves to throw if the time is out of range.
   if (view !== 'shown' && (nanos > nearNanos || nanos < -nearNanos)) timeJson(nanos, 'shown');
   const json = avroTimes[`long timestamp-${unit}`]!.jsonOf(nanos / size, view);
   if (json === undefined) throw new MalformedError('it has a time that ISO 8601 cannot express');
@@ -55,8 +56,10 @@ export function nestedNameError(): MalformedError {
 }
 
 /**
- * Throws if a key is being decoded, that is, if `view` is `comparable`. Call it for data that JSON has no type for, such as bytes, because two different keys
- * could otherwise get the same JSON. The table treats a key that fails to decode as raw bytes.
+ * Throws if the caller is decoding a key. `view` is the decoding mode, and only keys are decoded in the mode `comparable`.
+ *
+ * Call it for data that JSON has no type for, such as bytes, because two different keys could otherwise get the same JSON. The table treats a key that fails to
+ * decode as raw bytes.
  */
 export function checkNotKey(view: View): void {
   if (view === 'comparable') throw new MalformedError('it has a value that JSON has no type for');

@@ -33,8 +33,8 @@ function windowed(suffixBytes: number, places: Partial<Record<Field, number>>): 
         if (name === 'sequence') return `"${name}":${suffix.readInt32BE(at)}`;
         const timeMs = suffix.readBigInt64BE(at);
         if (timeMs < 0n || timeMs >= yearTenThousandMs) throw new MalformedError(`its ${name} is not a time`);
-        // Only queries need a special form of the time. For comparing keys, use the same ISO 8601 text as in responses: it always has three decimals, so it
-        // sorts correctly.
+        // `view` says what the JSON is for: responses (`shown`), comparing keys (`comparable`), or queries (`queried`). For comparing keys, use the same ISO
+        // 8601 text as for responses. That text always has three decimals here, so it sorts correctly.
         return `"${name}":${timeJson(timeMs * 1_000_000n, view === 'queried' ? view : 'shown')}`;
       });
       return `{${keyMembers(bytes.subarray(0, -suffixBytes))},${members}}`;

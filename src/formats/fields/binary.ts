@@ -6,7 +6,10 @@ import { afterCharacter, scratch } from './scratch.ts';
 /** A special field for values inside an array or object. A value that is assigned to this field is appended to `scratch` as JSON. */
 export const written = new Field('');
 
-/** The deepest nesting that a field reader accepts. The plain decoders allow at least 64 levels, but count a union or a map as an extra level. */
+/**
+ * The deepest nesting that a field reader accepts. A field reader must not accept a value that the plain decoder refuses. The plain decoders allow at least 64
+ * levels, but count a union or a map as an extra level, so this limit is below half of 64.
+ */
 export const levelsMax = 30;
 
 export const powersOfTen: readonly number[] = Array.from({ length: 23 }, (_, power) => Number(`1e${power}`));

@@ -43,7 +43,7 @@ export class Field {
   readonly name: string;
   /** The UTF-8 of the name. */
   readonly nameBytes: Buffer;
-  /** The wanted members. It is undefined if the whole value is wanted. */
+  /** The sub-fields of this field's object that the query reads. It is undefined if the query needs the field's whole value. */
   readonly children: readonly Field[] | undefined;
   holds: number = holds.nothing;
   /**

@@ -12,8 +12,9 @@ export function readAs({ codec }: FileType, bytes: Buffer, view: 'shown' | 'quer
   if (bytes.length > decodedBytesMax) throw new MalformedError('it is larger than 1 MiB');
   const json = view === 'shown' ? codec.read(bytes) : codec.queried!(bytes);
   const lengthMax = jsonLengthMaxOf(bytes.length);
-  // Refuse a value whose JSON in responses is too long. The JSON for queries can be longer, because it includes Protobuf's defaults. So if that JSON exceeds
-  // the limit, measure the JSON for responses instead. Queries and reads then accept the same values.
+  // Refuse the value if its JSON for responses (the view `shown`) is too long. For the view `queried`, `json` can be longer than that, because it includes
+  // Protobuf's defaults. So if it exceeds the limit, decode the value again for a response, and measure that JSON. Queries and reads then accept the same
+  // values.
   if (json.length > lengthMax && (view === 'shown' || codec.read(bytes).length > lengthMax))
     throw new MalformedError(`its JSON has ${json.length} bytes`);
   return json;
@@ -30,8 +31,8 @@ export function fileFormat(part: Part, type: FileType, misfit: Misfit): Format {
     followsStored: part === 'value' && type.name.startsWith('avro/'),
     members: (latin1) => {
       try {
-        // Decode a key as for comparisons, only so that this throws if the JSON would lose data, such as unknown Protobuf fields. Such a key is shown in
-        // base64, because its JSON could equal that of another key.
+        // Check that a key's JSON loses no data, such as unknown Protobuf fields, because two different keys could then look the same. `spelling.read` throws
+        // for such a key, and the `catch` below shows the key in base64 instead.
         if (part === 'key') spelling.read(bytesIn(latin1));
         return jsonMember(part, readAs(type, bytesIn(latin1)));
       } catch (error) {

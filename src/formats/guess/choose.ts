@@ -23,7 +23,8 @@ const formats: Readonly<Record<Exclude<Kind, EncodingName | FileFormatName>, For
   Avro: 'registry',
   Protobuf: 'registry',
   'JSON Schema': 'registry',
-  // The schema could not be found. `auto` works without a registry, and decodes such bytes as soon as one is configured.
+  // The samples have a schema id, but the schema could not be found. Choose `auto`, which works without a registry, and decodes the samples once the user
+  // configures a registry that has their schema.
   'unknown schema': 'auto',
   binary: 'bytes',
 };
@@ -84,10 +85,11 @@ function formatFor(
   const countOf = (...names: FormatName[]): number =>
     counts.reduce((sum, [kind, count]) => sum + (names.includes(formatOf(kind)) ? count : 0), 0);
   if (part === 'key') {
-    // If all keys name their schema in a header, they have no framing. Only the format `registry` reads such keys, with the schema of their subject.
+    // A key that names its schema in a record header has no schema id in its bytes, and a table decodes keys from their bytes alone. If all keys are like that,
+    // choose `registry`. It is the only format that then falls back to the latest schema of the subject `TOPIC-key`.
     if (findings.every(({ kind, isNamedInHeader }) => isNamedInHeader && kind !== 'unknown schema')) return 'registry';
-    // `wanted` has the formats that the sampled keys suggest. Debezium's keys need the format `connect`, so put it in place of `debezium`. If the values are
-    // change events, also put it in place of `json` and `registry`.
+    // Keys that Debezium wrote need the format `connect`. So among the candidate formats in `wanted`, replace `debezium` with `connect`. If the topic's values
+    // are change events (`isOfDebezium`), Debezium also wrote the keys that look like `json` or `registry`, so replace those two as well.
     for (const name of isOfDebezium ? (['debezium', 'json', 'registry'] as const) : (['debezium'] as const))
       if (wanted.delete(name)) wanted.add('connect');
   }

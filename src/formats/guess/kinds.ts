@@ -86,8 +86,8 @@ async function schemaFindings(
   const findingOf = ({ latin1, contentType }: Bytes, name: SchemaReference): Finding => {
     const { isNamedInHeader } = name;
     const unknown = (problem: string): Finding => ({ kind: 'unknown schema', isNamedInHeader, problem });
-    // Classifies a sample whose schema id is not known to a registry. If the id's highest byte is not zero, the sample counts as other binary data, because
-    // registries assign small ids first.
+    // Classifies a sample that seems to begin with a schema id, although no registry knows that id. Registries count their ids up from 1. So if the id's
+    // highest byte is not zero, the id is implausibly large, and the sample counts as other binary data.
     const unlisted = (problem: string): Finding =>
       !isNamedInHeader && latin1[0] === '\0' && latin1[1] !== '\0'
         ? { kind: 'binary', problem: resemblanceOf(latin1) }

@@ -17,7 +17,10 @@ export function numberSizeOf(all: readonly Bytes[]): number | undefined {
   return [4, 8].find((size) => 2 * all.filter(({ latin1 }) => latin1.length === size).length > all.length);
 }
 
-/** Guesses the numeric type of samples that all have 4 bytes, or all have 8. Returns undefined if `findings` has already recognized most of them. */
+/**
+ * Guesses the numeric type of samples that all have 4 bytes, or all have 8. `findings` has the earlier guess for each sample. Returns undefined if most samples
+ * were already recognized as something else, such as text.
+ */
 export function numberFinding(part: Part, all: readonly Bytes[], findings: readonly Finding[]): Finding | undefined {
   if (2 * findings.filter(isUnread).length < findings.length) return undefined;
   const numbers = all.map(({ latin1 }) => Buffer.from(latin1, 'latin1'));

@@ -64,8 +64,9 @@ export async function withTypes(
 }
 
 /**
- * Returns a warning that `best` may be the wrong type, since a type with few fields can decode many unrelated records. `rivals` are the other types that fit as
- * many samples. Returns undefined if there are no rivals and the name of `best` shares a word with the topic's name.
+ * Returns a warning that `best`, the schema type chosen for the samples, may be the wrong type. A type with few fields can decode unrelated records by chance.
+ * `rivals` are the other types that decode the same number of samples as `best`. There is no warning (undefined) if there are no rivals, and the names of
+ * `best` and of the topic share a word.
  */
 function doubtOf({ topic, part }: TypeSource, best: FileType, rivals: readonly FileType[]): string | undefined {
   const names = rivals.slice(0, rivalsMax).map(({ name }) => name);
@@ -118,8 +119,8 @@ function wordsOfType(format: string): Set<string> {
 }
 
 /**
- * Whether the bytes are a value of this type. Decoding alone would skip unknown Protobuf fields. So the value is also encoded again with `isEdit`, which throws
- * if the original bytes have such fields.
+ * Whether the bytes are a value of this type. Successful decoding does not prove that, because it skips unknown Protobuf fields. So the decoded value is also
+ * encoded again as an edit of the original bytes. That step throws if the bytes have fields that the type lacks.
  */
 function fits(type: FileType, bytes: Buffer): boolean {
   const { codec } = type;

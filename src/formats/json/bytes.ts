@@ -16,7 +16,10 @@ export interface Document {
   bytes: Buffer;
   start: number;
   end: number;
-  /** Whether the JSON was decoded with a schema, so that responses may show its numbers and times as text. */
+  /**
+   * Whether the JSON was decoded with a schema. If so, it may have the internal notation for queries, in which a time is a string that begins with a control
+   * byte. It may also have decimals and large longs as numbers, although responses show those as strings.
+   */
   isTyped: boolean;
   /** The table's setting `types`. A `Path` applies them to the values that it reaches. */
   types?: ReadonlyMap<string, ValueType> | undefined;

@@ -169,8 +169,11 @@ function fieldsOf(schema: unknown): Map<string, Readonly<Record<string, unknown>
 }
 
 /**
- * Chooses the conversion that turns a value's JSON in responses (`shown`) into the JSON that queries compare. `given` is the value as Connect wrote it. Returns
- * `none` if no conversion is needed. Returns undefined if the type alone does not decide; the caller must then work out the edits with `NoteWriter.compare`.
+ * Chooses how queries must convert one stored value. The table stores the value as responses show it (`shown`), but queries may compare another form, such as a
+ * decimal without its quotes. `given` is the value as Connect wrote it.
+ *
+ * Returns the code of the conversion, or `none` if no conversion is needed. Returns undefined if the column's type alone does not decide. The caller must then
+ * compute the form for queries, and pass both forms to `NoteWriter.compare`.
  */
 function ruleOf({ shownAs }: ConnectType, given: string, shown: string): Rule | 'none' | undefined {
   if (given === 'null' || shownAs === 'given') return 'none';

@@ -9,8 +9,8 @@ type Schema = Readonly<Record<string, unknown>>;
 
 const jsonName = 'io.debezium.data.Json';
 /**
- * The nesting levels that may surround a JSON column's content, and that count toward the depth limit. One is the row, and the other is an array, for a column
- * such as PostgreSQL's `json[]`.
+ * A JSON column's content may lie two levels deep: in the row's object, and in an array for a column such as PostgreSQL's `json[]`. These levels count toward
+ * the limit on how deeply a row's JSON may be nested.
  */
 const levelsAbove = 2;
 

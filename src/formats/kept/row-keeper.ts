@@ -108,7 +108,7 @@ function storedRows({ schemas }: Format, misfit: Misfit): Format {
       const members = misfit('value', latin1, reason);
       return hasBytes ? members : members.replace('"value":""', '"value":null');
     },
-    // The result is never stored, because the table refuses all writes.
+    // Return a request's text without encoding it. The result is never stored, because a table with `keep: rows` refuses all writes.
     bytesOf: (text) => text,
     documents: {
       isAsStored: (_, note) => note === undefined,

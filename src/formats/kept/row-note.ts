@@ -27,7 +27,10 @@ const pointAndNanos = '.000000000';
 const usualZonedTime =
   /^"\d{4}-(?:0[1-9]|1[0-2])-(?:0[1-9]|1\d|2[0-8])T(?:[01]\d|2[0-3]):[0-5]\d:[0-5]\d(?:\.\d{1,9})?Z"$/;
 
-/** The conversions from a value's JSON in responses to the JSON that queries compare. The edits that are stored with a row name a conversion by its letter. */
+/**
+ * The functions that convert a value from its JSON in responses to the JSON that queries compare, each under a one-letter code. A table with `keep: rows`
+ * stores these codes with each row, to say which values need which conversion.
+ */
 const rules = {
   /** Removes the quotes from a decimal or a long. */
   n: (json) => json.slice(1, -1),
@@ -48,16 +51,16 @@ export type Rule = keyof typeof rules;
 const textRules = Object.keys(rules).filter((rule) => rule !== 'm') as Rule[];
 
 /**
- * Returns the letter of the conversion that turns a time of this form into the JSON that queries compare. The conversion works only for ISO 8601 times in UTC,
- * with a year of four digits.
+ * Returns the one-letter code (`Rule`) of the conversion that prepares this kind of time, such as a date, for queries. The table stores that code with the row.
+ * The conversion works only for ISO 8601 times in UTC, with a year of four digits.
  */
 export function ruleOfTime(form: TimeForm): Rule {
   return timeRules[timeForms.indexOf(form)] as Rule;
 }
 
 /**
- * Converts a time's JSON to the form that queries compare: adds the byte that marks its form, and pads the fraction to nine digits. The time is not
- * parsed, so it must be in ISO 8601 and UTC, with a year of four digits.
+ * Converts a time's JSON to the JSON that queries compare. It inserts a leading control byte for the kind of time (`form`), such as date or local time, and
+ * pads the fraction to nine digits. The time is not parsed, so it must be in ISO 8601 and UTC, with a year of four digits.
  */
 function markedTime(json: string, form: TimeForm): string {
   const mark = String.fromCharCode(timeForms.indexOf(form) + 1);
@@ -77,7 +80,8 @@ export class NoteWriter {
   #hasTexts = false;
 
   /**
-   * The edits that convert the row for queries, as the string that is stored in place of its content type. The string has one character for each byte of UTF-8.
+   * The recorded edits, as one string with a character for each byte of UTF-8. They turn the row's JSON in responses into the JSON that queries compare. A
+   * decoded row needs no content type, so the table stores this string in that slot.
    */
   get note(): string {
     return noteMark + (this.#hasTexts ? Buffer.from(this.#steps).toString('latin1') : this.#steps);
@@ -127,8 +131,9 @@ export class NoteWriter {
   }
 
   /**
-   * Records the edits that turn an object's JSON in responses (`shown`) into the JSON that queries compare (`queried`). Returns false unless `queried` has all
-   * members of `shown`, in the same order. `queried` may have extra members, which are the fields that Protobuf leaves out.
+   * Compares two JSON texts of one object member by member: `shown` for responses, and `queried` for queries. Records the edits that turn `shown` into
+   * `queried`. Returns false unless `queried` has all members of `shown`, in the same order. `queried` may have extra members, because queries see the default
+   * of an unset Protobuf field, while responses omit that field.
    */
   #compareMembers(start: number, shown: string, queried: string): boolean {
     const [members, others] = [labelled(shown), labelled(queried)];
@@ -150,8 +155,9 @@ export class NoteWriter {
   }
 
   /**
-   * Records an edit that carries its own text, for a change that no predefined conversion can make. The edit replaces the value at index `at` of the row's JSON
-   * with `text`, or inserts `text` there if `length` is 0. In the stored edits, `=` marks a replacement and `+` an insertion.
+   * Records one of the edits that turn the row's JSON in responses into the JSON that queries compare. This kind of edit stores the new text literally, and is
+   * the fallback if none of the conversions in `rules` fits. It replaces the `length` characters at index `at` with `text`. The edit is marked with `=`, or
+   * with `+` if `length` is 0 and it only inserts.
    */
   #text(at: number, length: number, text: string): void {
     this.#steps += `${at - this.#passed}${length === 0 ? '+' : '='}${text.length}:${text}`;
@@ -215,8 +221,10 @@ export function isNote(contentType: string | undefined): contentType is Note {
 }
 
 /**
- * Returns the content type that clients see for a row. A table with `keep: rows` may store an internal note in place of the content type, which clients must
- * not see. For such a note, the result is undefined, unless the row is the raw bytes of an undecodable record. Then it is that record's content type.
+ * Returns the content type that clients see for a row. `stored` is what the table has in the row's slot for the content type. A table with `keep: rows` may use
+ * that slot for internal data (a *note*), which clients must not see:
+ * - If the row is the raw bytes of an undecodable record, its note ends with that record's content type, if any. The function returns that type.
+ * - For any other note, the function returns undefined.
  */
 export function shownType(stored: string | undefined): string | undefined {
   if (!isNote(stored)) return stored;

@@ -31,7 +31,7 @@ type Members = Readonly<Record<string, unknown>>;
 /** A message as an object of its fields, in the form that the Protobuf library's encoder takes. */
 type Fields = Record<string, unknown>;
 
-/** Turns the ProtoJSON value of a message into JSON text. */
+/** Serializes a decoded message as JSON text. `value` is the JavaScript value that the library's ProtoJSON converter has made from the message. */
 type Text = (type: Protobuf.Type, value: unknown) => string;
 
 interface File {
@@ -173,8 +173,8 @@ function withoutIndexes(codec: Codec, type: Protobuf.Type, indexes: Uint8Array):
     },
     queried: (bytes) => {
       const json = codec.queried!(indexed(bytes));
-      // If every field has its default, the bytes may not be this message at all. Call `read` only so that it throws in that case. Queries then skip the same
-      // values that a look-up refuses.
+      // If all fields have their defaults, the bytes may be unrelated data, because Protobuf skips unknown fields. `read`, the stricter decoder for look-ups,
+      // throws for such data. Call it for that check alone, so that queries refuse the same values as look-ups.
       if (json === defaults) read(bytes);
       return json;
     },
@@ -224,7 +224,8 @@ function placesOf(messages: readonly Message[], namespace: string, outer: readon
 /** Rewrites the JSON of a request into the form that `parseJson` and ProtoJSON need. Throws a `MismatchError`. */
 function prepared(type: Protobuf.Type, json: string, isConnect: boolean, key: KeyManner | undefined): string {
   if (!isConnect && !(key && /\d-\d/.test(json)) && !/\d{16}|34028|3\.4028/.test(json)) return json;
-  // `rewritten` needs valid JSON of a limited depth. Invalid JSON is passed on unchanged, so that `parseJson` reports the error.
+  // `jsonText` throws if the JSON is invalid or nested too deeply. Such JSON cannot be rewritten, so return it unchanged. The caller reports the error when it
+  // parses the result.
   if (attempt(() => jsonText(Buffer.from(json))) === undefined) return json;
   const rewrite: Rewrite = (name, text) => {
     if (structName.test(name)) return withDoubles(text);
@@ -241,7 +242,10 @@ function withinFloats(json: string): string {
   return Math.abs(float) === floatMax && fitsFloat(json, 32) ? String(float) : json;
 }
 
-/** Appends `.0` to large integers. Otherwise `parseJson` would turn them into strings, and a `Struct` would store them as text. */
+/**
+ * Appends `.0` to each integer beyond 2^53 in JSON that is meant for a `google.protobuf.Struct`. Our JSON parser turns such integers into strings, which a
+ * `Struct` would store as text. With `.0`, the parser treats them as doubles.
+ */
 function withDoubles(json: string): string {
   return replaceTokens(json, (token) => (isUnsafeInteger(token) ? `${token}.0` : token));
 }

@@ -21,8 +21,9 @@ export function comparableJson(type: Protobuf.Type, value: unknown, manner: Mann
   if (type.fullName.startsWith('.google.protobuf.')) return JSON.stringify(value);
   const members = value as Readonly<Record<string, unknown>>;
   if (manner.view === 'queried') return withDefaults(type, members, manner);
-  // Omit the unset fields after the last set one, so that a key keeps its value when a later version of the schema adds a field. Sort by field
-  // number, because only that tells which field is newer: a field may be declared anywhere, and registries print a `oneof` last.
+  // This JSON is used to compare keys, so it must stay the same when a later version of the schema adds a field. The unset fields after the last set one are
+  // therefore omitted. Sort by field number, so that new fields come last. The declared order would not do: a field may be declared anywhere, and registries
+  // print a `oneof` last.
   const fields = type.fieldsArray.toSorted((a, b) => a.id - b.id);
   const count = Math.max(1, fields.findLastIndex((field) => Object.hasOwn(members, nameOf(field))) + 1);
   const texts = fields.slice(0, count).map((field) => {

@@ -7,7 +7,9 @@ import type { Rewrite } from './messages-in-json.ts';
 
 // Converts the messages in which Confluent's `ProtobufConverter` writes the logical types of Kafka Connect, such as decimals and dates.
 
-/** The fields of a message in ProtoJSON, which leaves out those that are 0. */
+/**
+ * A Protobuf message for a decimal, a date or a time of day, as a ProtoJSON object such as `{ year: 2026, month: 3, day: 1 }`. Fields that are 0 may be absent.
+ */
 interface Fields {
   readonly [name: string]: number | string | undefined;
 }

@@ -53,8 +53,8 @@ export class Step {
    */
   bit = 0;
   /**
-   * Lets `readMessage` skip the field quickly. It is the field's tag for a string or varint that the query does not need and that has no range to
-   * check. Otherwise it is -1.
+   * The field's wire tag if the field reader can skip the field on a fast path, and otherwise -1. The fast path is for strings and varints that the query does
+   * not need, unless they must be checked against a minimum and a maximum.
    */
   skippedTag = -1;
   field: Field | undefined = undefined;

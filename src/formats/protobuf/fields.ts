@@ -55,8 +55,9 @@ function readMessage(plan: Plan, bytes: Buffer, start: number, end: number, leve
   const view = viewOf(bytes);
   let bits = 0;
   let jsonLength = 0;
-  // The plain decoder may refuse a non-empty row in which no known field has a value other than its default, so this reader must decline such rows. `shownId`
-  // is the number of a field that has such a value, or 0 while none was found. It is -1 for nested and empty messages, which need no check.
+  // If a row has bytes but all its known fields have default values, it may have been written with another schema. This reader declines such a row, so that the
+  // plain decoder can check it. `shownId` is the number of a field with a non-default value, or 0 until one is found. It is -1 for nested and empty messages,
+  // which need no check.
   let shownId = level === 0 && start < end ? 0 : -1;
   for (let at = start; at < end; ) {
     const first = at;
@@ -116,7 +117,8 @@ function readItems(step: Step, parent: Plan, bytes: Buffer, start: number, end: 
   }
   const json = plainJson(parent, bytes, start, at);
   if (json === undefined) return -1;
-  // Count the whole JSON as work, not only the wanted field, because the plain decoder has also written the defaults of all other fields.
+  // This map field was read by the slow plain decoder. `plainBytes` counts that decoder's output, to estimate how long the row took. Count the whole JSON,
+  // because the decoder has also written the defaults of the message's other fields.
   scratch.plainBytes += json.length;
   putJson(field, new Map(membersOf(json)).get(field.name)!);
   return at;

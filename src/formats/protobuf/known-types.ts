@@ -48,7 +48,8 @@ export function addKnownTypes(root: Protobuf.Root, sources: string): void {
   for (const file of files) add(root, 'google.protobuf', (file as GoogleFile).nested.google.nested.protobuf.nested);
   for (const source of [googleTypes, confluentTypes]) {
     const { root: known, package: name } = protobuf().parse(source);
-    // Most schemas do not import these types.
+    // Add a package of well-known types only if the schema imports it, which few schemas do. For the package `google.type`, the import path contains
+    // `google/type`.
     if (!sources.includes(name!.replace('.', '/'))) continue;
     add(root, name!, (known.lookup(name!) as Protobuf.Namespace).toJSON().nested!);
   }

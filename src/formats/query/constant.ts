@@ -69,8 +69,8 @@ export class Constant {
   }
 
   /**
-   * Lists all values that the constant can match: the constant itself, and the number, MongoDB id or times that it may stand for. For example, the string "42"
-   * also matches a 42 that a schema has decoded.
+   * Lists the values that the constant can match: the constant itself, and its other interpretations as a number, a MongoDB ObjectId or a time. For example,
+   * "42" may also mean 42, because responses show some of a schema's numbers, such as decimals, as strings.
    */
   get meanings(): Meaning[] {
     if (this.typed === undefined && this.times === noTimes) return [this];
@@ -98,7 +98,8 @@ export class Constant {
     if (kind !== this.kind) return Number.NaN;
     if (kind === kinds.number) {
       const number = shortNumberAt(document, at);
-      // Compare as doubles if they differ. If they are equal, trust that only for a constant of up to 15 digits, because a longer one may have been rounded.
+      // Fast path: compare the stored number and the constant as doubles. Fall through to the exact comparison below in two cases. Either the stored number is
+      // too long for a double (`number` is NaN), or the doubles are equal but the constant may have been rounded (it is not `#isShort`).
       if (number === this.nearest ? this.#isShort : !Number.isNaN(number)) return number - this.nearest;
     } else if (kind === kinds.string) {
       this.#bytes ??= Buffer.from(this.#string!);

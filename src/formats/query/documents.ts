@@ -60,8 +60,8 @@ export class DocumentReader {
   }
 
   /**
-   * Converts a value that the caller holds as a string, instead of in the store's buffer. Returns the JSON that queries read, or the reason why there is none.
-   * Unlike with `read`, the syntax is fully checked, and later calls do not overwrite the result.
+   * Returns a stored value as the JSON that queries read, or the reason why that is impossible. The JSON's syntax is fully checked, and the result stays valid
+   * after later calls.
    */
   of(value: Bytes): Document | NoDocument {
     const { latin1, contentType } = value;

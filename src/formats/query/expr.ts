@@ -20,9 +20,9 @@ export interface Test {
   readonly path: Path;
   readonly visit: Visitor;
   /**
-   * The numbers with which the operator compares, each rounded to a double. They let a caller get the result for most stored numbers without calling `visit`.
-   * With one number, all values below it get the same result, and so do all above it. Only `$in` has several numbers, and any value that is not listed then
-   * fails.
+   * The numeric constants of this filter condition, rounded to doubles: `[5]` for `{"$lt":5}`. They let a column of numbers be filtered without evaluating the
+   * condition for each row. With one constant, three evaluations suffice: below it, at it and above it. Only `$in` has several constants, and a number that is
+   * not among them never matches.
    */
   readonly numbers: readonly number[];
   /**
@@ -54,7 +54,10 @@ export interface Test {
   readonly isExact?: boolean;
 }
 
-/** A range of times from `low` to `high`, in ms since 1970 as `momentAt` returns them. */
+/**
+ * A range of times that includes both `low` and `high`. The bounds are in ms since 1970. A time that lies between two whole ms counts as the lower one plus
+ * 0.5.
+ */
 export interface Moments {
   readonly low: number;
   readonly high: number;
@@ -96,7 +99,10 @@ export interface Condition {
 /** The parts of an expression that indexes can use. */
 export interface Clause {
   readonly conditions: readonly Condition[];
-  /** Whether meeting all `conditions` is enough for a match, provided that the document has no array on their paths. */
+  /**
+   * Whether the conditions that indexes can look up make up the whole filter, so that every row that meets them is a match. This holds only for rows that have
+   * no array on the paths of the filtered fields.
+   */
   readonly isExact: boolean;
   /** Has one list for each `$or`. A matching document meets at least one clause of each list. */
   readonly alternatives: readonly (readonly Clause[])[];

@@ -155,7 +155,11 @@ export class Filter implements Clause {
     return this.needsShownRow ? ShownRow.of(format, key.toString('latin1'), value) : undefined;
   }
 
-  /** Returns whether the document matches, and yields to the event loop after much work. Use it in a loop over documents that do not change meanwhile. */
+  /**
+   * Returns whether the document matches the filter, without blocking other requests in a long loop over documents. The filter counts the bytes that it scans
+   * across calls. When they exceed `searchBytesPerTurn`, this method yields to the event loop and returns a promise. The document must not change until that
+   * promise settles.
+   */
   matchesInTurns(document: Document, row?: ShownRow): boolean | Promise<boolean> {
     this.#searchedBytes += this.passes * (document.end - document.start);
     if (this.#searchedBytes <= searchBytesPerTurn) return this.matches(document, row);
@@ -201,7 +205,8 @@ export class Filter implements Clause {
     if (!json.startsWith('"')) throw invalid(`${operator} takes text.`);
     // `constantOf` throws if the text has half of a surrogate pair.
     constantOf(json);
-    // Count text searches separately for the cost estimate in `passes`. Normalizing case and accents makes them slower than comparisons.
+    // Count the `$search` and `$contains` operators for the estimate of the filter's cost. They cost more than other operators, because they normalize case and
+    // accents.
     this.#searches += 1;
     const text = folded(JSON.parse(json) as string);
     if (text.length > soughtLengthMax) throw invalid(`${operator} takes up to ${soughtLengthMax} characters.`);

@@ -23,8 +23,8 @@ const optional = new RegExp(
   'gu',
 );
 /**
- * Matches letters that folding must not decompose. Cyrillic й, ї and ў are letters of their own, and a single Korean letter must not join the syllable
- * before it.
+ * Matches letters that must not undergo Unicode decomposition when a text is normalized for search. Cyrillic й, ї and ў would lose their marks and become
+ * different letters. A standalone Korean letter would turn into its combining form, and so become part of the syllable before it.
  */
 const whole = /[йїў\u3131-\u318e\uffa1-\uffdc]/i;
 /** Maps a plain spelling to the characters that fold to it, such as `ss` to `ß`. Unicode normalization does not cover these characters. */

@@ -8,7 +8,7 @@ import type { FieldTypes } from './types/types.ts';
 
 /** The setting `relations` of a table. */
 export class Relations {
-  /** The setting's JSON, or undefined if the table has no relations. */
+  /** The JSON of a table's setting `relations`, which defines named joins with other tables. It is undefined if the table has no such setting. */
   readonly json: string | undefined;
   readonly all: readonly Include[];
 
@@ -21,7 +21,7 @@ export class Relations {
   }
 }
 
-/** The facts that decide whether a table can take part in an include. They may come from an open table or from its settings alone. */
+/** The properties of a table that are needed to check and plan a join (an *include*) with it. They may come from an open table or from its settings alone. */
 export interface Includable {
   readonly name: string;
   readonly relations: Relations;
@@ -44,7 +44,10 @@ export interface PlannedInclude<T> extends Omit<Include, 'link' | 'include'> {
   readonly include: readonly PlannedInclude<T>[];
 }
 
-/** Resolves the includes against relations, tables and indexes. Throws `parameter_invalid`, `index_missing`, or any error of `find`. */
+/**
+ * Plans the joins (*includes*) of a request on the table `parent`. It looks up each join's definition, table and index. Throws `parameter_invalid`,
+ * `index_missing`, or any error of `find`.
+ */
 export function planIncludes<T extends Includable>(
   includes: readonly Include[],
   parent: T,
@@ -143,8 +146,8 @@ function checkLink(name: string, { by, parentFields, names }: Link, parent: Incl
 }
 
 /**
- * Chooses the index for an include with `on`, or throws `index_missing`. It prefers a built index. Among those, it prefers one in which the first sort
- * field follows the join fields, so that the query can stop at its limit.
+ * Chooses the index of `source` with which a one-to-many join finds its rows. The index must begin with the join fields, `names`. Throws `index_missing` if
+ * there is none. Built indexes are preferred. The best index continues with the first sort field, because the join can then stop at its limit.
  */
 function indexFor(name: string, { names }: Link, source: Includable, order: Order | undefined): readonly string[] {
   const fitting = source

@@ -5,7 +5,7 @@ import { Order } from './order.ts';
 import { invalid, Path, shown } from './path.ts';
 import { Projection } from './projection.ts';
 
-/** docs/INCLUDES.md states these limits. */
+/** Limits for the joins (*includes*) of one request. docs/INCLUDES.md explains them. */
 export const includeLimits = {
   textBytes: 65_536,
   count: 16,
@@ -15,15 +15,21 @@ export const includeLimits = {
   nameLength: 100,
 } as const;
 
-/** The join condition of an include. It says which rows of another table, the children, belong to a parent row. */
+/** A join condition. It says which rows of another table, the children, belong to a row of the queried table, the parent. */
 export interface Link {
   readonly table: string;
-  /** With `key`, the parent's fields form a key of the table. With `on`, they must equal fields of its rows. */
+  /**
+   * How a join finds rows in the joined table. With `key`, it builds a key from fields of the queried row, and looks up one row. With `on`, it finds all rows
+   * whose join fields equal those of the queried row.
+   */
   readonly by: 'key' | 'on';
   readonly parentFields: readonly Path[];
-  /** For each parent field, the name of the matching key part or child field. The list is empty if one parent field is the whole key. */
+  /**
+   * The joined table's side of the join condition: the names of its fields, or of the parts of its key. In `on: { order_id: 'id' }`, that is `order_id`. The
+   * list is empty for `key: 'customer_id'`, where one field of the queried row supplies the whole key.
+   */
   readonly names: readonly string[];
-  /** The child's join fields. The list is empty unless `by` is `on`. */
+  /** The fields of the joined table that a one-to-many join compares, such as `order_id` in `on: { order_id: 'id' }`. The list is empty for a join by key. */
   readonly childFields: readonly Path[];
 }
 
@@ -46,7 +52,12 @@ const example = '{"customer":{"table":"customers","key":"customer_id"}}';
 export const tooDeep = `Includes may be nested ${includeLimits.depth} levels deep, with those that relations have.`;
 export const tooMany = `A request may have up to ${includeLimits.count} includes, with the nested ones.`;
 
-/** Reads names with commas between them, an array of names, or an object of includes. Throws `parameter_invalid`. */
+/**
+ * Parses a request's parameter `include`, which lists the joins with other tables. Throws `parameter_invalid`. The text has one of three forms:
+ * - names of configured joins, separated by commas, such as `customer,lines`;
+ * - a JSON array of such names;
+ * - a JSON object that maps each name to the options of its join.
+ */
 export function parseIncludes(text: string): readonly Include[] {
   if (Buffer.byteLength(text) > includeLimits.textBytes)
     throw invalid(`"include" may have up to ${includeLimits.textBytes} bytes.`);
@@ -64,7 +75,7 @@ function includesIn(json: string, depth: number): readonly Include[] {
   return [...all].map(([name, member]) => includeOf(checkedName(name), member, depth));
 }
 
-/** Turns a list of relation names into includes. `lines.product` means the include `product` inside `lines`. */
+/** Turns the names of configured joins into `Include` objects. The name `lines.product` means the join `product` nested in the join `lines`. */
 function named(names: readonly string[]): readonly Include[] {
   if (names.length > includeLimits.count) throw invalid(tooMany);
   const inner = new Map<string, string[]>();

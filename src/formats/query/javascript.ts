@@ -154,8 +154,8 @@ export function warnOfOption(method: string, options: unknown, name: string, adv
 }
 
 /**
- * Works like `JSON.parse`, but a number that JavaScript would round becomes a string. An integer stays a number only if JavaScript would
- * write the same one again.
+ * Works like `JSON.parse`, but returns a number as a string if a double would lose any of its digits. The rule is stricter for integers: `String(number)` must
+ * give the same value. So 2^64 becomes a string although a double holds it exactly, because JavaScript prints it as 18446744073709552000.
  */
 export function parseExactly(text: string): unknown {
   return parseNumbersAsText(text, (number) => (/^-?\d+$/.test(number) ? isRounded(number) : !fitsFloat(number, 64)));
@@ -163,7 +163,8 @@ export function parseExactly(text: string): unknown {
 
 export function isPlainObject(value: unknown): value is Record<string, unknown> {
   if (typeof value !== 'object' || value === null) return false;
-  // Test runners make objects in another realm, which has its own `Object.prototype`.
+  // Accept any prototype that has no prototype itself, instead of comparing with `Object.prototype`. Test runners make objects in another realm, which has a
+  // different `Object.prototype`.
   const prototype: unknown = Object.getPrototypeOf(value);
   return prototype === null || Object.getPrototypeOf(prototype) === null;
 }

@@ -28,7 +28,10 @@ export interface ViewSettings {
   readonly relations: readonly string[];
 }
 
-/** Defines a view of the configuration file. `bind` puts a client's claims into its filter. See docs/adr/0046-views.md. */
+/**
+ * A view as it is declared in the configuration file. Its filter may have placeholders for claims of a client's JWT, which `bind` fills in. See
+ * docs/adr/0046-views.md.
+ */
 export class NamedView {
   readonly settings: ViewSettings;
   readonly name: string;
@@ -61,7 +64,10 @@ export class NamedView {
     this.shown = new Projection(settings.fields, { isQueried: true });
   }
 
-  /** Returns the view for a client with these claims, or the error `access_denied` if they do not fit. */
+  /**
+   * Returns the view for one client, with each `$claim` placeholder in its filter replaced by that claim of the client's JWT. Returns the error `access_denied`
+   * if a claim is missing, or has a value that the filter cannot use.
+   */
   bind(claims: Claims | undefined, types: FieldTypes | undefined): BoundView | BitacoraError {
     const refusal = (need: string): BitacoraError =>
       new BitacoraError('access_denied', `The view "${this.name}" needs a JWT ${need}.`);
@@ -70,7 +76,8 @@ export class NamedView {
         const claim = claimOf(claims, name);
         const items = takesList(operator) && Array.isArray(claim) ? claim : [claim];
         const isText = operator === '$prefix' || operator === '$contains';
-        // An empty text would match every row.
+        // Check that the claim can be the operand of its operator. For `$prefix` and `$contains` (`isText`), refuse an empty string, because it would match
+        // every row.
         if (isText ? typeof claim === 'string' && folded(claim) !== '' : items.every(isClaimValue))
           return JSON.stringify(takesList(operator) ? items : claim);
         const kind = isText ? 'a text that is not empty' : 'a text, a number or a boolean';
@@ -125,7 +132,7 @@ export class NamedView {
 export class BoundView {
   readonly definition: NamedView;
   readonly filter: Filter;
-  /** Two bound views have the same id only if their names, settings and filters are equal. */
+  /** A hash of the view's settings and of its filter with the client's claims filled in. Two clients get the same id only if both are equal. */
   readonly id: string;
 
   constructor(definition: NamedView, filter: Filter) {
@@ -137,12 +144,14 @@ export class BoundView {
   }
 
   /**
-   * Restricts a client's query to this view, and returns the filter and the fields to run it with. Throws `parameter_invalid` if the query names a field that
-   * the view hides.
+   * Restricts a client's query to this view. Returns the fields to return, and a filter that combines the view's filter with the client's. Throws
+   * `parameter_invalid` if the query names a field that the view hides.
    *
-   * `inner` lists the query's paths below a field of the view, such as `address.zip` if the view shows `address`. Such a path could also match a hidden member
-   * named "address.zip". So if there are any, the caller must pass each row through `withoutDotted`, and test the result with the client's filter alone. The
-   * returned filter has the client's filter in its property `second`.
+   * `inner` lists the query's paths that lead inside a field of the view, such as `address.zip` inside `address`. Such a path could also read a hidden member
+   * named "address.zip". So unless `inner` is empty, the caller must test each row in three steps:
+   * 1. Apply the view's filter to the whole row.
+   * 2. Remove the hidden members with `withoutDotted`.
+   * 3. Apply the client's filter, which is `filter.second` in the result.
    */
   narrow({ filter, grouping, order, fields }: Query): Pick<Query, 'filter' | 'fields'> & { inner: readonly Path[] } {
     const { definition } = this;
@@ -178,9 +187,9 @@ export class BoundView {
   }
 
   /**
-   * Keeps a query from reading a hidden member whose name has a dot. If the view shows `address`, the path `address.zip` would also find a hidden
-   * top-level member named "address.zip". So a row that may have such a member is first reduced to the view's fields. `inner` lists the query's paths
-   * that lead inside those fields. The result may lack the fields that the view's own filter tests.
+   * Reduces a row to the view's fields if a query could otherwise read a hidden member with a dot in its name. For example, if the view shows `address`, the
+   * path `address.zip` would also find a hidden top-level member named "address.zip". `inner` lists the query's paths of that kind. Apply the view's own filter
+   * before this call, because that filter may need the hidden fields.
    */
   withoutDotted(document: Document, inner: readonly Path[]): Document {
     const bytes = document.bytes.subarray(document.start, document.end);

@@ -46,7 +46,8 @@ export function oneOf(path: Path, constants: readonly Constant[]): Test {
       if (time !== undefined) timeTexts[mark] = (timeTexts[mark] ?? new Set()).add(time.text);
   }
   const present = new Set(meanings.map(({ kind }) => kind));
-  // A quick check that rules out most numbers. It lists NaN, which `shortNumberAt` returns for a long number, so that those reach the exact check.
+  // The numbers of the `$in` list as doubles. A stored number that is not in this set is rejected without the slower exact comparison. A number that is too
+  // long for a double is read as NaN, so the set includes NaN to let it through.
   const listedNumbers = new Set([Number.NaN, ...numbers]);
   const lengthMax = Math.max(0, ...points.map(({ length }) => length)) + 1;
   const isListed: Visitor = (document, at) => {
@@ -107,8 +108,8 @@ export function prefixed(path: Path, { kind, text }: Constant, type?: FieldType)
   const condition: Condition = { path, ranges, rangesWithoutTimes: [[start, successor(start)]] };
   const test: Test = { op: 'test', path, visit: begins, numbers: [], condition, isExact: true };
   if (!/^.([-:\d]|$)/.test(start)) return test;
-  // A time is matched by the text that responses show, but an index stores it in UTC, and scans only the prefixes in `starts`. Require a time's UTC text to
-  // have one of those prefixes, so that a query finds the same rows with and without an index.
+  // `$prefix` matches a time by the text that responses show, which may be in any zone. An index stores times in UTC, and is scanned only for `starts`: the
+  // wanted prefix and the days before and after it. Apply the same restriction here, so that a query finds the same rows with and without an index.
   const compared: Visitor = (document, at) =>
     isTime(document, at) && starts.some((each) => textAt(document, at).startsWith(each));
   return { ...test, isExact: false, onTimes: onTimes(path, compared, begins) };
@@ -139,12 +140,13 @@ export function containing(path: Path, sought: string, type?: FieldType): Test {
 }
 
 /**
- * Returns a test that lets `$prefix` or `$contains` match a time by the text that users see in responses. Queries hold times in a normalized form instead, so
- * the test has two steps. First, `compared` must accept the normalized value, which shows that it is a suitable time. Then `shown` must accept the text from
- * the response.
+ * Returns a test that lets `$prefix` or `$contains` match a time by the text that responses show. The test runs two predicates. `compared` gets the field in
+ * the normalized form that queries use, and must reject everything but times. It runs first, so that other rows need not be decoded again. `shown` then gets
+ * the field as responses show it, and looks for the operand.
  */
 function onTimes(path: Path, compared: Visitor, shown: Visitor): NonNullable<Test['onTimes']> {
-  // Responses show MongoDB's dates as objects, such as {"$date":0}. Such a date is matched by its ISO 8601 text in UTC instead.
+  // Responses show a MongoDB date as an object such as {"$date":0}, which has no text for `$prefix` or `$contains` to match. Detect such objects, so that the
+  // date's ISO 8601 text in UTC can be matched.
   const isObject: Visitor = (document, at) => kindAt(document, at) === kinds.object;
   const inUtc: Visitor = (document, at) => {
     if (!compared(document, at, false)) return false;
@@ -171,7 +173,10 @@ function isTime(document: Document, at: number): boolean {
   return timeMarkAt(document, at) > 0;
 }
 
-/** Whether the value is a string other than a time. Times are excluded, because queries hold them in another spelling than users see. */
+/**
+ * Whether the value is an ordinary string, and not a time. Queries hold times as strings in an internal format, which `$prefix` and `$contains` must not match
+ * because users never see it.
+ */
 function isText(document: Document, at: number): boolean {
   return kindAt(document, at) === kinds.string && !isTime(document, at);
 }

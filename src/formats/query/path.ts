@@ -18,12 +18,16 @@ import {
 import { rowParts } from '../records/record-row.ts';
 
 /**
- * A callback for each value of a path. `at` is the value's position in `document`, or `missing`. Returning true ends the search. `document` may be
- * JSON that is nested in a string. `isSpread` says that the value is an array whose items were visited already.
+ * A callback for each value that a path leads to. `at` is the value's byte offset in `document`, or `missing`. Returning true skips the remaining values.
+ * `document` may be JSON that is nested in a string. `isSpread` says that the value is an array whose items were visited already.
  */
 export type Visitor = (document: Document, at: number, isSpread: boolean) => boolean;
 
-/** Where following a path through a document has stopped, after `depth` parts. `at` is the field's value, the first array on the way, or `missing`. */
+/**
+ * The result of walking down a field path in a JSON document. The walk stops at the field's value, or earlier at an array, where the path may branch into
+ * several items. `at` is the byte offset of that value or array, or `missing` if the field does not exist. `depth` counts the parts of the path that were
+ * walked.
+ */
 export interface Reached {
   document: Document;
   at: number;
@@ -38,8 +42,10 @@ const knownPaths = new Map<string, Path>();
 const knownPathsMax = 128;
 
 /**
- * Returns a bit mask (see `rowParts`) of the parts of a Kafka record that must be decoded to read the field `name`. The parts are the value, the key with the
- * headers, and the time with the partition and offset.
+ * Returns a bit mask that says which parts of a Kafka record must be decoded to read the field `name`:
+ * - `rowParts.fields` for a field of the value;
+ * - `rowParts.place` for the time, partition or offset;
+ * - `rowParts.labels` for the key or headers.
  */
 function rowPartsOf(name: string): number {
   if (!/^\$record(\.|$)/.test(name)) return rowParts.fields;
@@ -73,7 +79,7 @@ export class Path {
   readonly name: string;
   readonly rowParts: number;
   readonly parts: readonly string[];
-  /** Whether the last search for this path's values came across an array. */
+  /** Whether the path came across an array in the last document that `some` has walked. */
   hasMetArray = false;
   /** Each dot-separated part of the path, encoded as UTF-8. */
   readonly names: readonly Buffer[];
@@ -84,8 +90,8 @@ export class Path {
   /** For each part, the array index that it may mean, or -1 if the part is not a number. */
   readonly indexes: readonly number[];
   /**
-   * The arrays that the current search has already visited. A numeric part such as `0` may mean both an array item and a field, so two routes may lead to
-   * the same array. Without this set, each such part would double the work. It is created only when such a part is met.
+   * The arrays that the current walk through a document has already visited. A numeric part such as `0` may mean both an array item and a field, so two routes
+   * may lead to the same array. Without this set, each such part would double the work. The set is created only when such a part is met.
    */
   #searched: Set<number> | undefined;
   /** A second result of `#inObjects`: how many parts of the path its last call has followed. */
@@ -95,8 +101,8 @@ export class Path {
   #type: ValueType | undefined;
 
   /**
-   * Returns the path with this name, or throws `parameter_invalid`. Paths are cached and shared, and hold the state of the running search. So a `Visitor`
-   * must not start another search.
+   * Returns the path with this name, or throws `parameter_invalid`. Paths are cached and shared, and a path keeps state while it walks a document. So a
+   * callback that runs during such a walk must not start another walk.
    */
   static of(name: string): Path {
     if (knownPaths.size > knownPathsMax) knownPaths.clear();
@@ -107,7 +113,7 @@ export class Path {
   }
 
   private constructor(name: string) {
-    // A name with an empty part, such as `Order no.`, is not split at its dots.
+    // A field name with a leading, trailing or doubled dot, such as `Order no.`, is taken literally instead of being split at its dots.
     const parts = /^\.|\.\.|\.$/.test(name) ? [name] : name.split('.', partsMax + 1);
     if (name.length > lengthMax || parts.length > partsMax) {
       const allowed = `up to ${lengthMax} characters in ${partsMax} parts are allowed`;
@@ -190,13 +196,11 @@ export class Path {
   }
 
   /**
-   * Finds a member whose name covers several parts of the path, as the member "a.b" does for the path `a.b.c`. It searches the object at `start`. `first` is
-   * the number of parts that have already been followed to reach that object.
+   * Handles JSON members with dots in their names: the path `a.b.c` may lead through a member "a.b" or "a.b.c" as well as through "a". Returns such a dotted
+   * member of the object at `start`, or undefined if the path should not use one. `first` is the number of path parts that led to this object.
    *
-   * If several members lead to a value, this order decides:
-   * 1. The member named like the whole remaining path ("a.b.c"), but only if the ordinary member ("a") is a string.
-   * 2. The ordinary member. The result is then undefined, as it is if no member leads to a value.
-   * 3. The member with the longest name.
+   * Only members through which the path reaches a value count. The plain member "a" normally wins, and otherwise the longest name does. As an exception, the
+   * exact name "a.b.c" beats a member "a" that is a string with JSON inside.
    */
   dottedMember(document: Document, start: number, first: number): Reached | undefined {
     if (findMember(document.bytes, start, document.end, this.#stems[first]!, true) === missing) return undefined;
@@ -221,8 +225,8 @@ export class Path {
     const at = this.#inObjects(document, findMember(bytes, start, end, this.names[first]!), first + 1);
     if (first + 1 === length || (at !== missing && this.#depth === length)) return at;
     if (at === missing) {
-      // Following the path part by part found nothing, so look for one member named like the whole remaining path, such as "a.b.c". If it exists, it beats
-      // shorter names such as "a.b". If only two parts remain, there are no shorter names with a dot. In both cases, the search ends here.
+      // The path `a.b.c` has found nothing through the member "a", so look for a member named "a.b.c". Only if that is missing too, and the path has more than
+      // two parts left, does the slower code below try names such as "a.b".
       const whole = findMember(bytes, start, end, this.#rests[first]!);
       this.#depth = length;
       if (whole !== missing || first + 2 === length) return whole;
@@ -242,8 +246,9 @@ export class Path {
   }
 
   /**
-   * Finds the members of the object at `start` whose names match the path's next part or parts, such as "a" and "a.b". `first` is the number of parts that have
-   * already been followed. In the result, element `n` is the position of the value that is reached after `n` parts of the path.
+   * Finds the members of the object at `start` through which the path may continue. A member's name may contain dots, so the path `a.b.c` may continue through
+   * "a", "a.b" or "a.b.c". `first` is the number of path parts that led to this object. Returns a sparse array: for a member whose name covers `n` parts, index
+   * `first + n` has the byte offset of its value.
    */
   #members({ bytes, end }: Document, start: number, first: number): number[] {
     const members: number[] = [];

@@ -22,8 +22,8 @@ const texts = [text, Buffer.from(text).toString('base64'), Buffer.from(text).toS
 const hstore = { [text]: text };
 
 /**
- * Every JSON value that Debezium's placeholder can become, depending on the column's type. In an array of integers, it becomes the bytes of the
- * placeholder text. Protobuf shows those numbers as strings if they are longs.
+ * Debezium writes a placeholder for a large column that an update has left unchanged. This set has the placeholder's JSON for every type of column. In an array
+ * of integers, the placeholder is written as one number for each byte of its text. With Protobuf, 64-bit numbers appear as strings.
  */
 const placeholders: ReadonlySet<string> = new Set(
   [...texts, ...texts.map((each) => [each]), [uuid], codes, codes.map(String), hstore, JSON.stringify(hstore)].map(
@@ -64,7 +64,10 @@ export function unavailableMember(members: string): string {
   return fields.length === 0 ? '' : `,"unavailable":${JSON.stringify({ fields, advice: unavailableAdvice })}`;
 }
 
-/** Has 1 for each byte that may come before the first letter or digit in the JSON of Debezium's placeholder, such as a quote, a bracket or a space. */
+/**
+ * A table by byte value, with 1 for JSON punctuation that can open a value: quotes, opening brackets and braces, backslashes and white space. These bytes are
+ * skipped when looking for Debezium's placeholder text, which may be wrapped in an array, an object or an escaped string.
+ */
 const punctuation = Uint8Array.from({ length: 256 }, (_, byte) =>
   Number(byte <= 0x22 || byte === 0x5c || (byte | 0x20) === 0x7b),
 );

@@ -99,8 +99,9 @@ export class Projection {
     if (first === '[') {
       const items = reader.map(() => this.#cut(reader, kept, opensTexts && reader.first !== '"'));
       const left = items.filter((item) => item !== undefined);
-      // A path such as `items.price` removes the array items that cannot have fields, such as numbers. If the result will be queried, put null in their place,
-      // because they sort as null in the original row. If all items were removed, return an empty array, which sorts as null too.
+      // For a path such as `items.price`, array items that cannot have fields, such as numbers, are dropped. But a sort treats the missing `price` of such an
+      // item as null. So if the result will be queried, keep a null in the item's place. That is unnecessary if no item is left, because the `price` of an
+      // empty array sorts as null too.
       return `[${this.#isQueried && left.length > 0 ? items.map((item) => item ?? 'null') : left}]`;
     }
     let dropped: Set<string> | undefined;

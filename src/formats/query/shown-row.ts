@@ -25,9 +25,9 @@ export interface RowBytes {
 /** A large row is searched in pieces of this many characters, with a pause after each. */
 const pieceLength = 32 * 1024;
 /**
- * A long row is searched in pieces, and this combining accent is appended to every piece but the last. It prevents a match at the very end of a piece, because
- * `hasPart` rejects a match that ends inside a character. The character might really continue in the next piece, which overlaps this one and decides on the
- * match. The accent itself never matches, because it is removed from search texts.
+ * A combining accent that marks a piece of text as unfinished. A long row is searched in overlapping pieces, and a piece may end in the middle of a character,
+ * such as a Korean syllable. A match at the very end of a piece could therefore be false. Appending this accent prevents such a match, because a match may not
+ * end before an accent. The next piece then finds the match if it is real. Search texts have their accents removed, so they never match this one.
  */
 const unfinished = '\u0300';
 const noFields = documentOf('{}');
@@ -97,7 +97,8 @@ export class ShownRow {
     for (const i of this.#allParts().keys()) {
       for (const piece of foldedPieces(this.#read(i) ?? noFields)) {
         if (hasPart(piece, text)) return true;
-        // Count each character as four bytes of work, because normalizing case and accents takes longer than comparing.
+        // `pause` adds up the bytes scanned, and yields to the event loop when they exceed a budget. Report four bytes for each character, because normalizing
+        // case and accents is slower than plain scanning.
         await pause(4 * piece.length);
       }
     }

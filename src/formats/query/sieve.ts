@@ -2,11 +2,20 @@ import { backslash, type Document } from '../json/bytes.ts';
 import { tags } from '../sort-text.ts';
 import type { Clause } from './expr.ts';
 
-/** How many bytes the sieve scans in one search, starting at the current document. A longer document is scanned whole. */
+/**
+ * `Sieve` rules out rows by searching their raw bytes for a string that the filter requires. One search covers this many bytes, from the current row on into
+ * the rows stored after it. A longer row is searched whole.
+ */
 const searchBytes = 32 * 1024;
-/** The sieve is used only for documents that lie close together in a buffer: each must begin at most this many bytes after the previous one's end. */
+/**
+ * `Sieve` rules out many rows with one search of a buffer, which pays only if the rows are visited in their stored order. So it checks a row only if the row
+ * begins at most this many bytes after the end of the previous one.
+ */
 const gapBytesMax = 1_024;
-/** The sieve turns itself off if it does not pay: when the number of its searches exceeds the number of documents that it has ruled out by more than this. */
+/**
+ * The initial credit of a `Sieve`, which rules out rows by searching their raw bytes. Each search costs one credit, and each row that is ruled out earns one.
+ * When the credit falls below 0, the searches do not pay, and the sieve turns itself off.
+ */
 const patience = 64;
 
 /**
@@ -14,7 +23,10 @@ const patience = 64;
  * faster than finding the field in each.
  */
 export class Sieve {
-  /** One search looks for the text. The other looks for a backslash, because an escape may hide the text. */
+  /**
+   * Two searches in the rows' raw JSON: one for the string that the filter requires, and one for a backslash. A row with a backslash cannot be ruled out,
+   * because it may spell that string with escapes.
+   */
   readonly #searches: readonly Search[];
   #bytes: Buffer | undefined;
   #lastEnd = 0;

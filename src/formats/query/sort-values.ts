@@ -24,7 +24,7 @@ export interface Sorted {
   readonly isDescending: boolean;
 }
 
-/** A sort field and the progress along its path: the first `depth` parts have been followed. */
+/** One field of a query's `sort`, during a walk down a JSON document. The walk has already passed the first `depth` parts of the field's path. */
 interface Step {
   readonly field: Sorted;
   /** The field's index in the sort. */
@@ -41,8 +41,8 @@ class Steps {
   readonly all: readonly Step[];
   readonly ended: readonly Step[];
   /**
-   * The sort fields whose paths have at least two parts that have not been followed yet, such as `a.b`. These parts may also match a single JSON member named
-   * "a.b".
+   * The sort fields that have two or more parts of their path left at this level of the JSON document, such as `a.b`. They need an extra check, because the
+   * object may have a single member named "a.b".
    */
   readonly nested: readonly Step[];
   #branches: readonly Branch[] | undefined;
@@ -76,7 +76,9 @@ interface Branch {
   readonly name: Buffer;
   readonly index: number;
   readonly onward: Steps;
-  /** A bit mask of the sort fields whose paths have `name` as the next part to follow. Bit `n` stands for the field at index `n` of the query's `sort`. */
+  /**
+   * A bit mask of the sort fields whose paths continue into this branch of the JSON document. Bit `n` stands for the field at index `n` of the query's `sort`.
+   */
   readonly bits: number;
 }
 
@@ -115,8 +117,8 @@ function follow(document: Document, at: number, steps: Steps, texts: Texts): voi
 }
 
 /**
- * Follows the remaining paths of the sort fields in `steps`, starting at the JSON value at `at`. Stores each field's value in `texts`, encoded as a sortable
- * string. Unlike `follow`, it treats an array at `at` as one value, and does not choose among its items.
+ * Reads sort values from the JSON value at byte offset `at`, and stores them in `texts` as sortable strings. `steps` lists the sort fields, each with the rest
+ * of its path. A field whose path ends here gets the value itself, even if that is an array. The other fields descend into the value's members.
  */
 function inValue(document: Document, at: number, steps: Steps, texts: Texts): void {
   const { bytes, end } = document;
@@ -132,8 +134,9 @@ function inValue(document: Document, at: number, steps: Steps, texts: Texts): vo
 }
 
 /**
- * Finds the sort values of fields whose paths match a member with dots in its name, and stores them in `texts`. For example, `a.b.x` and `a.b.y` both match the
- * member "a.b". Such fields are followed together: if the member is an array, MongoDB's rules require both values to come from the same item.
+ * Reads the sort values that lie in members with dots in their names, and stores them in `texts`. For example, the paths `a.b.x` and `a.b.y` may both lead
+ * through a member named "a.b". Fields that share a member are read in one call, because if the member is an array, they must take their values from the same
+ * item.
  */
 function inDottedMembers(document: Document, at: number, { nested }: Steps, texts: Texts): void {
   const byMember = new Map<number, Step[]>();
@@ -145,8 +148,8 @@ function inDottedMembers(document: Document, at: number, { nested }: Steps, text
 }
 
 /**
- * Follows the sort fields' paths from an object's member, whose value is at `at`, and stores each field's sort value in `texts`. If the member is a string that
- * holds JSON, paths that do not end at the member continue inside that JSON.
+ * Reads sort values from one member of an object, and stores them in `texts`. `at` is the byte offset of the member's value. If that value is a string with
+ * JSON inside, such as a database's JSON column, longer paths descend into that JSON.
  */
 function inMember(document: Document, at: number, steps: Steps, texts: Texts): void {
   follow(document, at, steps, texts);
@@ -181,8 +184,8 @@ function inArray(document: Document, at: number, steps: Steps, texts: Texts): vo
 }
 
 /**
- * Follows the sort fields' paths from the array item that a number selects, as the `0` in `items.0` does. Stores each field's sort value in `texts`. If a path
- * ends at this item and the item is a non-empty array, that whole array is the sort value.
+ * Reads sort values from an array item that a path names by its index, as in `items.0`, and stores them in `texts`. If the path ends there and the item is
+ * itself a non-empty array, that whole array is the sort value.
  */
 function inNumberedItem(document: Document, item: number, steps: Steps, texts: Texts): void {
   const { bytes, end } = document;

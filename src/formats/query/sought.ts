@@ -2,8 +2,8 @@ import { backslash } from '../json/bytes.ts';
 import { folded } from './fold.ts';
 
 /**
- * The quick search `mayBeIn` looks for at most this many characters, from the end of the search text. The limit exists because it tracks partial matches with
- * one bit for each character.
+ * The pre-filter for text searches looks only for the last 30 characters of a longer search text. It needs one bit for each character, and 30 bits fit into one
+ * of V8's small integers.
  */
 const bitsMax = 30;
 const escapes: ReadonlyMap<number, number> = new Map(
@@ -17,8 +17,8 @@ let foldedByCode: (string | undefined)[] | undefined;
 /** Tests four bytes in one step. Returns 0 if all are ASCII and none is a backslash. The XOR and subtraction set the top bit of a backslash's byte. */
 const unusualBits = (word: number): number => (word | ((word ^ 0x5c5c5c5c) - 0x01010101)) & 0x80808080;
 /**
- * Returns an index into `#grams`: a 14-bit hash of the first bytes of a four-byte word, ignoring letter case. The low zero bits of `factor` shift the
- * remaining bytes out of the product.
+ * Hashes the first 1 to 4 bytes of a 32-bit word to 14 bits, ignoring letter case. The multiplier `factor` determines how many bytes count: for each zero byte
+ * at its low end, one more byte at the end of the word is ignored.
  */
 const gramSlot = (word: number, factor: number): number => Math.imul(word | 0x20202020, factor) >>> 18;
 
@@ -32,7 +32,8 @@ export interface WordBytes {
 export class Sought {
   readonly text: string;
   /**
-   * True for `$contains`, and false for `$search`. `$contains` reads one field of the row's value, and that field may lie in JSON that is nested in a string.
+   * True for `$contains`, which searches one field of the row's value, and false for `$search`, which searches the whole row. If true, the pre-filter ignores
+   * the key and headers. It also lets through any row with an escaped backslash, because the field may lie in JSON that is nested in a string.
    */
   readonly isInField: boolean;
   /**
@@ -42,14 +43,16 @@ export class Sought {
   readonly #places = new Int32Array(256);
   readonly #lastPlace: number;
   /**
-   * The length of the *grams*, which are the search text's substrings of one fixed length, at most four characters. The fast search (`mayBeInWords`) first
-   * scans a row for any gram. It can advance by `#stride` bytes at a time, because every occurrence of the search text has a gram at one of the offsets that it
-   * visits.
+   * The length of a *gram*, from 1 to 4. Grams are short substrings of the search text: with a length of 4, "kafka" has "kafk" and "afka". A fast pre-filter
+   * looks for any gram in a row. It can skip some offsets of the row, because a real match has grams at several consecutive offsets.
    */
   readonly #gramLength: number;
   readonly #stride: number;
   readonly #factor: number;
-  /** A hash table of the search text's short substrings: it has 1 at the `gramSlot` of each. The first call of `mayBeInWords` fills it. */
+  /**
+   * A pre-filter for the search: a table that has 1 at the hash of each short substring (*gram*) of the search text. If a row's bytes hash to an entry with 0,
+   * they are not such a substring. The table is built at its first use.
+   */
   #grams: Uint8Array | undefined;
 
   constructor(text: string, isInField = false) {
@@ -143,8 +146,9 @@ export class Sought {
   }
 
   /**
-   * Advances the search by one character, and returns the new bit mask of partial matches. It reports a full match, to be safe, for a character that is
-   * invalid or that can be normalized only together with its neighbor.
+   * Advances the pre-filter's search by one character, and returns the new bit mask of partial matches. It reports a full match for a character that is
+   * invalid, or that cannot be normalized without its neighbor. A false match does no harm, because each row that passes the pre-filter is then searched
+   * exactly.
    */
   #stateAfter(matched: number, code: number): number {
     if (code < 0x80) return ((matched << 1) | 1) & this.#places[code]!;
@@ -159,7 +163,10 @@ export class Sought {
   }
 }
 
-/** Returns a character's index in a table of 256 slots. Characters beyond ASCII share slots, which can only cause false positives. */
+/**
+ * Returns a character's index in the 256-entry mask table of the search's pre-filter. Characters beyond ASCII share entries. That may let a row pass the
+ * pre-filter needlessly, but never loses a match.
+ */
 function slotOf(code: number): number {
   return code < 0x80 ? code : 0x80 | (code & 0x7f);
 }

@@ -66,8 +66,8 @@ function parsedMoment(document: Document, at: number): number {
 }
 
 /**
- * Parses a JSON string as a time. Unlike `parseTime`, it accepts only texts that begin with a date such as `2026-03-01`,
- * because an index can find no others.
+ * Parses a JSON string as a time, but only if it begins with a date such as `2026-03-01`. An index sorts strings as text, so it can find times only in that
+ * form. Other forms are refused here too, so that a query finds the same rows with and without an index.
  */
 function plainTime({ bytes, end }: Document, at: number): Time | undefined {
   const after = skipString(bytes, at, end);

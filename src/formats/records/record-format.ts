@@ -65,7 +65,8 @@ const yearTenThousandMs = 253_402_300_800_000;
 
 /** Returns the format of a table of records. Each record becomes a row with the fields of its value, plus the member `$record`. See docs/EXPLORE.md. */
 export function recordsFormat(options: TableFormatOptions): TableFormat {
-  // The records' keys are decoded with a value format too, so that queries can access their fields.
+  // Build one decoder for the records' keys, and one for their values. Both are made as if for a table's values (`keys.value` and `values.value`), because only
+  // a decoder of values gives queries access to single fields.
   const [keys, values] = (['key', 'value'] as const).map((part) =>
     tableFormat({ ...options, key: 'bytes', value: options[part], valuesAre: part, types: undefined }),
   ) as [TableFormat, TableFormat];
@@ -186,8 +187,8 @@ class RecordFormat implements Format {
   }
 
   /**
-   * Builds the JSON row for a stored record, with only the `rowParts` selected in `parts`. Returns undefined if the row is for a query and needs a
-   * schema that has not been fetched.
+   * Builds the JSON row for a stored record. `parts` is a bit mask that says what the row must have, such as the value's fields or the key and headers. Returns
+   * undefined if the row is for a query and needs a schema that has not been fetched.
    */
   #row(
     bytes: Buffer,
@@ -354,7 +355,8 @@ function decode(
     if (json !== undefined) return documentOf(json, true);
     return format.lacksSchema?.(latin1, contentType) ? 'lacking' : undefined;
   }
-  // Text is not parsed as JSON. In the format `auto`, every key is text, and so is each value that is not an object or an array.
+  // Do not parse the bytes as JSON if their format is `bytes` or `string`. Parse a key only if its format is `json`. Here, `names.value` names the format of
+  // whichever part is being decoded, even the key.
   if (names.value === 'bytes' || names.value === 'string' || (isKey && names.value !== 'json')) return undefined;
   const document = { bytes, start: skipSpace(bytes, start, end), end, isTyped: true, types: undefined };
   const mayBeJson = document.start < end && (names.value === 'json' || (bytes[document.start]! | 0x20) === openBrace);

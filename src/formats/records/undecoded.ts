@@ -38,7 +38,7 @@ export function isUndecoded(format: Format, { bytes, start }: Document, stored: 
   reader.parts = rowParts.fields | rowParts.place;
   const row = reader.of(stored.copy());
   if (typeof row === 'string') return false;
-  // Replace control characters, which `JSON.parse` would refuse. The JSON for queries marks decoded times with them.
+  // The JSON for queries marks each decoded time with a control character. `JSON.parse` would refuse those characters, so replace them with spaces.
   const json = row.bytes.toString('latin1', row.start, row.end).replace(/[^ -\xff]/g, ' ');
   const { value, encoding, decodeError } = (JSON.parse(json) as { $record: OwnMembers }).$record;
   // The format `auto` shows damaged JSON as a string, so a string that begins with `{` counts as undecoded too.

@@ -75,15 +75,18 @@ async function getSchema(servers: RegistryServers, path: string): Promise<Respon
   const response = await servers.get(path);
   const barePath = withoutQuery(path);
   if (barePath === path) return response;
-  // The first request named both the schema id and the subject. After a 403, it is unknown whether the subject has that id. Retry without the subject only if
-  // the registry has a single context (a namespace of ids). With several contexts, the id alone could name a different schema.
+  // The request named both the schema id and the subject. Ask again by the id alone in two cases:
+  // - The registry has not found the id under that subject.
+  // - Access to the subject is forbidden, and the registry has only one context (namespace of ids). With several contexts, the id alone could name a different
+  // schema.
   const isUnambiguous = isNothing(response) || (response.status === 403 && (await hasOneContext(servers)));
   return isUnambiguous ? servers.get(barePath) : response;
 }
 
 async function hasOneContext(servers: RegistryServers): Promise<boolean> {
   const { status, body } = await servers.get('contexts');
-  // Confluent and Apicurio write the default context differently.
+  // The registry has only one context (namespace of schema ids) if it lacks the `/contexts` endpoint, or lists only the default context. Confluent names the
+  // default context ".", and Apicurio names it ":.:".
   return status === 404 || (status === 200 && ['["."]', '[":.:"]'].includes(JSON.stringify(parsed(body))));
 }
 

@@ -63,7 +63,10 @@ export class RegistryServers {
     return this.#servers.map(({ name }) => name).join(', ');
   }
 
-  /** Requests a path, and rejects if no server works. It tries a second time if there is a new token, or after a short `Retry-After`. */
+  /**
+   * Sends a GET request for a URL path of the registry, and rejects if no server works. It retries once in two cases: after a short `Retry-After`, or after a
+   * 401 if the login has a fresh access token by then.
+   */
   async get(path: string): Promise<Response> {
     const clock = this.#clock;
     const headers = await this.#headers();

@@ -15,8 +15,8 @@ type Ends = readonly [afterAll: bigint, beforeAll: bigint];
 
 const microEnds: Ends = [9_223_372_036_825_200_000n, -9_223_372_036_832_400_000n];
 /**
- * The numbers that Debezium writes for PostgreSQL's `infinity` and `-infinity`, by unit: 0 for days, 3 for milliseconds, 6 for microseconds and 9 for
- * nanoseconds. Dates have two pairs, because they overflow differently when Debezium reads the log and when it takes a snapshot.
+ * The pairs of numbers that Debezium writes for PostgreSQL's `infinity` and `-infinity`. The index is the type's number of fractional digits: 3, 6 or 9 for
+ * timestamps, and 0 for dates. Dates have two pairs, because Debezium's arithmetic overflows differently for streamed changes and for its initial load.
  */
 const endsByDigits: Readonly<Record<number, readonly Ends[]>> = {
   0: [
@@ -31,7 +31,7 @@ const endsByDigits: Readonly<Record<number, readonly Ends[]>> = {
 const shownNanosMax = 100_000_000n * dayNanos;
 
 const daySeconds = 86_400;
-/** The beginning of the year 10000. */
+/** The beginning of the year 10000, in seconds since 1970. The fast path for formatting times handles only earlier times. */
 const usualSecondsMax = 253_402_300_800;
 const twoDigits = Array.from({ length: 60 }, (_, number) => String(number).padStart(2, '0'));
 
@@ -92,7 +92,10 @@ export class NumberedTime {
     return `"${day}T${clock}.${String(fraction).padStart(this.digits, '0')}${this.form === 'zoned' ? 'Z' : ''}"`;
   }
 
-  /** Returns the number to store for a text. Returns undefined if the text is not a time of this form, or is more precise than the type. */
+  /**
+   * Converts the text of a time to the number that this logical type stores. Returns undefined if the text is the wrong kind of time, such as a time of day for
+   * a date type, or is more precise than the type. The text must be ISO 8601 unless `isKey` is set: keys may be written in other common notations.
+   */
   parse(text: string, isKey = false): bigint | undefined {
     const form = this.form;
     const time = parseTime(text);

@@ -45,8 +45,8 @@ export class Span {
   /** Divides a zone's local time into ranges of this length, and returns the range that contains the moment `ms`. Ranges have no gaps and never overlap. */
   rangeAt(ms: number, zone: Zone): [startMs: number, endMs: number] {
     if (this.isOfClock) return [this.#clockStart(ms, zone), this.#clockEnd(ms, zone)];
-    // Step back to an earlier range if this one begins after `ms`. That can happen if the clocks are set back just after midnight,
-    // which repeats the date change.
+    // Start with the range of the local date at `ms`, and step back if that range begins after `ms`. For example, if the clocks go back from 00:01 to 23:01,
+    // midnight comes twice, and the new day counts from the second one. The minute after the first midnight then belongs to the old day.
     for (let number = this.#numberOf(ms + zone.offsetAt(ms)); ; number -= 1) {
       const startMs = zone.momentOf(this.#localStartOf(number));
       if (startMs <= ms) return [startMs, zone.momentOf(this.#localStartOf(number + 1))];

@@ -100,7 +100,8 @@ export function clockTextOf(nanos: bigint): string {
 /** Returns a text that sorts like the time, among times of the same form. For usual times, it is ISO 8601 with nine digits after the second. */
 export function comparableText({ form, nanos }: Time): string {
   const isOfDay = isClock(form);
-  // Times outside the usual range get a prefix: `-` sorts before all texts that begin with a digit, and `:` sorts after them.
+  // ISO 8601 text sorts correctly only for the years 0 to 9999, and a time of day only from 0 up to 100 hours. Write other times as a padded number with a
+  // prefix. Earlier times get `-`, which sorts before the digits, and later times get `:`, which sorts after them.
   if (nanos < (isOfDay ? 0n : yearZero)) return `-${String(infinity + nanos).padStart(30, '0')}`;
   if (nanos >= (isOfDay ? clockMax : yearTenThousand)) return `:${String(nanos).padStart(30, '0')}`;
   if (isOfDay) return clockTextOf(nanos) + (form === 'zonedClock' ? 'Z' : '');
@@ -147,8 +148,8 @@ export function withoutTimeMarks(json: string): string {
 export function timeTextJson(json: string, view: View): string {
   const time = view === 'shown' ? undefined : timeIn(json);
   if (time === undefined) return json;
-  // The form `comparable` is used to compare keys. There, treat a time without a zone as UTC. The key in a client's request gets a zone when it is encoded, and
-  // must still match a stored key that has none.
+  // When keys are compared (the view `comparable`), treat a time without a zone as UTC. `zonedKeyJson` adds a zone to the time in a requested key, which must
+  // still match a stored key that has no zone.
   const form = view === 'comparable' && time.form === 'local' ? 'zoned' : time.form;
   return comparableTimeJson({ form, nanos: time.nanos }, view as Exclude<View, 'shown'>);
 }

@@ -58,8 +58,10 @@ export class Zone {
   }
 
   /**
-   * Converts a local time to UTC. If a clock change skips that local time, it returns the moment of the change. If the clocks are set back and show that time
-   * twice, it returns the second occurrence. The exception is the exact time to which the clocks are set back, which gives the first occurrence.
+   * Converts a local time to UTC. If a clock change skips that local time, returns the moment of the change.
+   *
+   * If the clocks go back, say from 01:00 to 00:00, some times occur twice. The start of the repeated period (00:00) gives its first occurrence, so that a day
+   * that begins then includes both passes. Later times (00:01) give their second occurrence.
    */
   momentOf(localMs: number): number {
     const [changeMs] = this.changesIn(localMs - dayMs, localMs + dayMs);

@@ -107,7 +107,10 @@ export class BrokerConnection {
   #failure: WireClientError | undefined;
   #refuseOpening: ((error: WireClientError) => void) | undefined;
   #isOpen = false;
-  /** Whether the broker has answered a request after the connection was opened. That shows that no login is missing. */
+  /**
+   * Whether the broker has answered a request after the connection's setup. A broker that lacks a required SASL login closes the connection instead. So once
+   * this is true, error messages no longer suggest a login.
+   */
   #isServed = false;
   #freshUntilMs = Number.POSITIVE_INFINITY;
   #endsWhenIdle = false;
@@ -326,7 +329,8 @@ export class BrokerConnection {
     const { clock, onThrottle } = this.#options;
     const waitMs = onThrottle?.(api, throttleTimeMs) ?? throttleTimeMs;
     this.#throttledUntilMs = clock.monotonicMs() + waitMs;
-    // If the client waits less than the broker asked, the broker still ignores this connection after the wait. So have callers open a new one at that time.
+    // The broker has throttled this client, and reads nothing from this connection for `throttleTimeMs`. If the client waits only for a shorter `waitMs`, this
+    // connection is still blocked afterwards. So mark it as stale from the end of `waitMs`, which makes callers open a new one.
     if (waitMs < throttleTimeMs) this.#freshUntilMs = Math.min(this.#freshUntilMs, this.#throttledUntilMs);
   }
 

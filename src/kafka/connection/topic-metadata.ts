@@ -53,8 +53,8 @@ export function topicMetadata(topic: string, response: MessageValue<typeof metad
 }
 
 /**
- * For this long, responses with older leader epochs than the cached ones are ignored as stale. After that, the client assumes that the cluster was
- * restored from a backup, and accepts them.
+ * A metadata response with older leader epochs than the cache has is normally stale, and those epochs are ignored. But if no up-to-date response has come for
+ * this long, the client assumes that Kafka was restored from a backup, and accepts the older epochs.
  */
 const newerForgottenMs = 10_000;
 

@@ -22,7 +22,10 @@ interface Following {
 /** After a batch of this many records, the handler yields to the event loop, so that a replay does not starve requests. */
 const yieldRecords = 1_000;
 
-/** Returns a handler for a reader. It applies each delivered record to memory exactly once, and advances the lineage's positions. */
+/**
+ * Returns the callbacks for a topic's reader. They apply each delivered record to memory exactly once, and record the progress in `lineage`, which tracks how
+ * far each partition has been read.
+ */
 export function applyingHandler(
   lineage: Lineage,
   { memory, logger, reads }: Pick<TopicFinderOptions, 'memory' | 'logger' | 'reads'>,

@@ -82,8 +82,8 @@ export class Follower implements Service {
   #accepted: TopicDescription | undefined;
   #isResuming = false;
   /**
-   * The state of the attempt to serve from a snapshot before Kafka first answers. It is `resumed` while the node serves that
-   * snapshot, and `over` afterwards.
+   * If Kafka is unavailable at the start, the node tries once to serve reads from its snapshot. This field is `untried` before that, and `resumed` while the
+   * node serves the snapshot. It is `over` if there was no usable snapshot, or once Kafka has answered.
    */
   #early: 'untried' | 'resumed' | 'over' = 'untried';
   /** Whether the topic is being read again after memory was dropped. */
@@ -323,7 +323,8 @@ export class Follower implements Service {
         const { deleteRetentionMs = Number.POSITIVE_INFINITY } = (await log.describe()) ?? {};
         lineage.setRetention(Math.min(lineage.deleteRetentionMs, deleteRetentionMs));
       }
-      // A journal has no tombstones that could be missed.
+      // `cutOff` returns a reason to rebuild if the node was behind for so long that Kafka may have removed tombstones that it has not read. Skip that check
+      // for a journal, from which Kafka removes nothing.
       const cutOff = isJournal ? undefined : lineage.cutOff(ends.map(({ end }) => end));
       if (cutOff !== undefined) return cutOff;
       lineage.sight(ends, at);
@@ -337,7 +338,7 @@ export class Follower implements Service {
       const verdict = await this.#inspect(lineage, positions, ends);
       if (verdict.kind === 'rebuild') return verdict.reason;
       if (verdict.kind === 'refuse') this.#refuse(verdict.reason);
-      // The topic was unusable until now and may have lost records meanwhile, so read it again from its beginning.
+      // The topic was unusable until now, and may have lost records meanwhile. Returning a reason makes the caller rebuild memory from the topic's beginning.
       else if (this.#refusal !== undefined) return 'the topic can be used again';
       else {
         if (ends.length > positions.length) this.#readNewPartitions(lineage, ends);
@@ -354,7 +355,10 @@ export class Follower implements Service {
     }
   }
 
-  /** Drops the records from memory that Kafka has deleted. If some deleted records were not read yet, reading continues after them. */
+  /**
+   * Frees the memory of records that Kafka's retention has deleted. If Kafka has deleted records that this node had not read yet, the reader skips to the first
+   * offset that still exists.
+   */
   async #dropDeleted(lineage: Lineage, ends: readonly PartitionEnds[]): Promise<void> {
     const { log, memory, logger } = this.#options;
     const { logStarts, positions } = lineage;

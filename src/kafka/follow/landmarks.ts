@@ -44,7 +44,8 @@ export class Landmarks {
     const [key, value] = [slice(at.keyStarts, at.keyLengths), slice(at.valueStarts, at.valueLengths)];
     const fingerprint = fingerprintOf({ key, value, timestampMs: timestampsMs[i]!, producerId });
     this.#latest.set(partition, [partition, offsets[i]!, fingerprint]);
-    // The first landmark needs no check before it is trusted, because memory holds nothing from an earlier topic yet.
+    // A landmark is normally *trusted*, that is, known to match the rows in memory, only after a check that the topic was not recreated. The very first
+    // landmark is trusted at once, because memory cannot hold rows of an earlier topic yet.
     if (this.#trusted.length === 0) this.#trusted = this.latest;
   }
 

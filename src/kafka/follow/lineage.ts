@@ -40,8 +40,8 @@ export interface Opening {
 }
 
 /**
- * The shortest lag after which a node rereads a topic for fear of missed tombstones. Without it, a short delete.retention.ms would cause constant
- * rereading.
+ * A node rereads a topic if it was behind for longer than delete.retention.ms, because it may have missed tombstones. A shorter delete.retention.ms than this
+ * counts as this long, or the node would reread the topic constantly.
  */
 const retentionFloorMs = 60_000;
 
@@ -97,7 +97,7 @@ export class Lineage {
     return this.#logStarts;
   }
 
-  /** Records that memory has dropped all records before these offsets. */
+  /** Sets each partition's first offset to `starts`. Call it after the records before those offsets have been dropped from memory. */
   droppedBefore(starts: readonly number[]): void {
     this.#logStarts = starts;
   }
@@ -208,8 +208,8 @@ export class Lineage {
   }
 
   /**
-   * Whether more than `retentionFloorMs` has passed since the node was last known to have every record of the topic. The node must then check whether it has
-   * missed tombstones.
+   * Whether the node was last known to have every record of the topic more than a minute ago. If so, the caller must check whether Kafka may have removed
+   * tombstones that the node has not read.
    */
   get isOutOfTouch(): boolean {
     return this.#caughtUp !== undefined && this.#msSince(this.#caughtUp) > retentionFloorMs;
@@ -240,7 +240,10 @@ export class Lineage {
     return this.#loss;
   }
 
-  /** Returns the facts by which `inspectTopic` recognizes the topic. The caller must have copied `positions` before it asked Kafka about the topic. */
+  /**
+   * Returns what this node knows of the topic, for comparison with Kafka's current state to detect a recreated or truncated topic. `positions` must be a copy
+   * from before Kafka was asked for the partitions' ends. Later positions could exceed those ends, which would look like a truncation.
+   */
   known(positions: readonly number[]): KnownTopic {
     return { topic: this.topic, positions, logStarts: this.#logStarts, witnesses: this.#witnesses };
   }
@@ -260,8 +263,8 @@ export class Lineage {
   }
 
   /**
-   * The timestamp for each partition's next `Witness`, or undefined for a partition without records. It is one millisecond after the newest record, so the
-   * first offset at or after that time lies beyond all records that have been read.
+   * For each partition, the time to use for a new witness: one millisecond after the newest record read, or undefined if there is none. Kafka's first offset at
+   * that time then lies behind all records read. In a recreated topic, the same time gives a lower offset, which reveals the change.
    */
   get witnessTimesMs(): (number | undefined)[] {
     return this.#newestMs.map((newestMs) => (newestMs < 0 ? undefined : newestMs + 1));

@@ -6,7 +6,7 @@ export interface Retention {
   readonly bytes?: number;
 }
 
-/** Whether a table may use a topic from which Kafka deletes old records. */
+/** The rule for topics whose retention deletes old records: whether a table may use such a topic, and by which setting a user can allow it. */
 export interface RetentionRule {
   readonly isAllowed: boolean;
   /**

@@ -19,8 +19,9 @@ export interface TopicFinderOptions {
   /** Selects the partitions to read. The others count as empty. By default, all are read. */
   readonly reads?: ((partition: number) => boolean) | undefined;
   /**
-   * A callback that makes the follower skip the beginning of each partition, by returning `ends` with higher `earliest` offsets. If it is set, the
-   * follower does not warn about the topic's settings.
+   * A callback for tables of records, which keep only a topic's newest records. It returns `ends` with higher `earliest` offsets, so that the follower skips
+   * the start of each partition. Such a table does not need a compacted topic or all of its records, so setting this also turns off the warnings about the
+   * topic's settings.
    */
   readonly narrow?: ((ends: readonly PartitionEnds[]) => Promise<readonly PartitionEnds[]>) | undefined;
   readonly memory: TopicMemory;
@@ -113,8 +114,8 @@ export class TopicFinder {
   }
 
   /**
-   * Returns `ends`, but first asks again for each end that lies below the offset in `positions`. The second request has the replicas confirm the leader,
-   * because a leader that was replaced without knowing it reports an outdated end.
+   * Returns `ends` after double-checking each end that lies below this node's position. Such an end suggests that Kafka has lost records, but it may only come
+   * from a deposed leader that does not know of the election. The second request is the one for linearizable reads, whose answer is current even then.
    */
   async confirmed(ends: readonly PartitionEnds[], positions: readonly number[]): Promise<readonly PartitionEnds[]> {
     const isShort = ({ partition, end }: PartitionEnds): boolean => end < (positions[partition] ?? 0);

@@ -198,9 +198,9 @@ const zstdDecoder = new ZSTDDecoder();
 async function decompressZstd(compressed: Buffer, maxBytes: number): Promise<Buffer> {
   const possibleBytes = possibleZstdBytes(compressed, maxBytes);
   if (possibleBytes === 0) return Buffer.alloc(0);
-  // The decoder gives no reason for a failure. So a failure counts as "too large" if `possibleBytes` exceeds the room, and otherwise as damage. `possibleBytes`
-  // counts a partly filled block as full, so allow one block more than `maxBytes`. Otherwise, a damaged frame just below the limit would be reported as too
-  // large.
+  // `possibleBytes` is an upper bound of the decompressed size, and `roomBytes` is how much output the decoder may write. The decoder gives no reason when it
+  // fails, so a failure is reported as "too large" if the room was below that bound, and otherwise as damage. The bound may be one block too high. So allow one
+  // block beyond `maxBytes`, or damaged data just below the limit would count as too large.
   const roomBytes = Math.min(possibleBytes, maxBytes + zstdMaxBlockBytes);
   if (compressed.length + roomBytes > zstdMemoryBytes) throw tooLarge('zstd', zstdMemoryBytes);
 

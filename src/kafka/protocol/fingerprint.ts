@@ -9,8 +9,8 @@ export interface FingerprintedRecord {
 }
 
 /**
- * Returns a fingerprint that distinguishes a record from a different record at the same offset, as in a recreated topic. Compaction does not change the
- * fingerprint. If another producer writes the same key, value and timestamp again, the new record gets a different fingerprint.
+ * Returns a fingerprint of a record's timestamp, producer id, key and value. It tells the record from a different one at the same offset, as in a recreated
+ * topic. Because it includes the producer id, it differs even if another producer has written the same data again. Compaction does not change it.
  */
 export function fingerprintOf({ key, value, timestampMs, producerId }: FingerprintedRecord): string {
   const sumOf = (bytes: Buffer | null): string => (bytes === null ? '-' : crc32c(bytes).toString(16));

@@ -95,8 +95,8 @@ export class FrameReader {
   }
 
   #grow(bytesMin: number): void {
-    // Once an eighth of the frame is needed, allocate all of it, because each further step would leave a buffer as garbage. The unused part costs nothing yet:
-    // the operating system provides memory only when it is written to.
+    // The frame's buffer doubles as bytes arrive, and each step leaves the old buffer as garbage. Once the buffer must hold an eighth of the frame, go straight
+    // to the full size. The unused part costs nothing yet, because the operating system provides memory only when it is written to.
     const isLast = bytesMin * 8 >= this.#neededBytes;
     const bytes = isLast ? this.#neededBytes : Math.max(bytesMin, this.#held.length * 2);
     const larger = this.#pool?.take(this.#neededBytes, bytes) ?? Buffer.allocUnsafe(bytes);

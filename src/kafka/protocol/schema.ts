@@ -399,8 +399,8 @@ interface ApiOptions {
 }
 
 /**
- * The most array elements in a response. The list of all topics has seven elements for a partition with three replicas, so this is enough for
- * 570,000 partitions. A Fetch response of 50 MiB may list 670,000 aborted transactions.
+ * The most array elements that a response may have in total. It must allow for the largest real responses. Metadata takes seven elements for each partition
+ * with three replicas, so 570,000 partitions fit. So do the 670,000 aborted transactions that a Fetch response of 50 MiB can list.
  */
 export const responseElementsMax = 4_000_000;
 

@@ -12,7 +12,10 @@ export type UnpackedRecords =
   | { readonly records: Uint8Array<ArrayBuffer> }
   | { readonly reason: CodecError['reason']; readonly message: string };
 
-/** Batches up to these sizes are unpacked on the main thread. That takes a few milliseconds, about as long as exchanging messages with a thread. */
+/**
+ * A batch of up to this compressed size is decompressed on the main thread. That takes only a few milliseconds, so handing it to a worker thread would gain
+ * nothing.
+ */
 const packedSyncBytesMax = 128 * 1024;
 const unpackedSyncBytesMax = 1024 * 1024;
 

@@ -74,8 +74,8 @@ export class Delivery {
   }
 
   /**
-   * Moves the cursor across a gap, from offset `from` to `to`. It does nothing if the cursor is no longer at `from`, or if a new leader has not yet
-   * confirmed the records that were read.
+   * Moves the partition's cursor from offset `from` to `to`, across offsets that hold no records. It does nothing if the cursor has moved meanwhile, or if the
+   * check for log truncation after a leader election (KIP-320) is still pending.
    */
   skip(cursor: PartitionCursor, from: number, to: number): Promise<void> {
     const { handler, signal } = this.#options;

@@ -395,7 +395,8 @@ export class FetchLoop {
     let turnSinceMs = clock.monotonicMs();
     const responses = held.answer.responses.filter((each) => each.topic === topic || each.topicId === topicId());
     const answers = responses.length === 1 ? responses[0]!.partitions : responses.flatMap((each) => each.partitions);
-    // Kafka guarantees a whole batch only to the first partition of a Fetch. In a fetch session the broker picks the order, so take the first with records.
+    // Find the partition to which the broker owed a whole batch, because a cut batch is an error only there. Kafka guarantees a whole batch only to the first
+    // partition of a Fetch. In a fetch session, the broker chooses the order, so that is the first partition in the response that has records.
     const first = isIncremental
       ? answers.find(({ records }) => records?.length)?.partitionIndex
       : selection.partitions[0];

@@ -17,27 +17,35 @@ export interface EmptyRange {
 }
 
 const topicResource = 2;
-/** The first version of the ListOffsets request that can ask for the newest record, and for the first offset on the broker's own disk. */
+/**
+ * The lowest versions of ListOffsets that support two special queries. `newest` asks for the record with the highest timestamp. `earliestLocal` asks for the
+ * first offset that is on the broker's own disk, and not only in tiered storage.
+ */
 const versionsMin = { newest: 7, earliestLocal: 8 } as const;
 /** The topic settings that turn tiered storage on. */
 const tieringSettings = ['remote.storage.enable', 'confluent.tier.enable', 'redpanda.remote.read'];
 
 export interface GapOptions {
-  /** Sends a Fetch of uncommitted records at the range's offset. Returns the offset at which its first batch begins, if it brings one. */
+  /**
+   * Fetches with the isolation level `read_uncommitted`, starting at the first offset of the suspected gap. Returns the base offset of the first batch in the
+   * response, or undefined if there is no batch.
+   */
   readonly nextBatchOffset: () => Promise<number | undefined>;
   /**
-   * Whether Fetches of the offset range have returned nothing for a long time. A topic that is neither compacted nor tiered should have no gaps, but it may
-   * have old ones if it was compacted in the past. In such a topic, `isGap` accepts a gap only after this wait.
+   * Whether the caller has retried its empty Fetch until its deadline. A topic that is not compacted should have no offsets without records, so an empty Fetch
+   * is first taken for a passing fault. But the topic may have been compacted in the past. So after the wait, a gap is accepted there too, unless the topic has
+   * tiered storage.
    */
   readonly hasWaited?: boolean;
 }
 
 /**
- * Whether an offset range for which a Fetch returned nothing really has no records, so that the reader may skip it. With tiered storage, a Fetch can also be
- * empty because the records are still in the remote store. So the range does not count as a gap if any of these holds:
- * - The topic is not compacted, so nothing should have removed records. `hasWaited` overrides this if the topic is not tiered either.
- * - The range begins before the first offset on the broker's own disk, so its records may be in the remote store.
- * - The partition's newest record lies in the range.
+ * Whether the offsets from `offset` up to `end`, for which a Fetch returned nothing, really hold no records. If so, the reader may skip them. An empty Fetch
+ * alone is no proof, because with tiered storage the records may still be in the remote store. The result is false in these cases:
+ * - The topic is not compacted, so nothing should have removed records. This rule is waived for a topic without tiered storage if the caller has retried for
+ * long (`hasWaited`).
+ * - `offset` lies before the first offset on the broker's own disk, so its records may be in the remote store.
+ * - The partition's newest record has one of these offsets, so they hold at least one record.
  */
 export async function isGap(
   brokers: Brokers,

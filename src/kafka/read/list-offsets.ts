@@ -13,7 +13,10 @@ const consumerReplicaId = -1;
 export interface OffsetsQuestion {
   readonly topic: string;
   readonly partitions: readonly PartitionMetadata[];
-  /** A time or one of `places`, for all partitions or for each one. */
+  /**
+   * The timestamp to look up, or a special negative value such as -1 for the latest offset and -2 for the earliest. A function gives a separate value for each
+   * partition.
+   */
   readonly timestamp: number | ((partition: number) => number);
   readonly isolationLevel?: number;
 }

@@ -45,7 +45,10 @@ interface Failure {
 const checkEveryMs = 1_000;
 const answerWithinMs = 1_500;
 const avoidMs = 10_000;
-/** If no leader has named a follower after this long, none will, and the node logs advice about the rack. */
+/**
+ * If the client's rack is configured, leaders should redirect its Fetches to a replica in that rack (KIP-392). If no redirect has come after this long, the
+ * node logs advice about the rack's configuration.
+ */
 const adviseAfterMs = 10_000;
 /** The last version of Fetch that identifies topics by name. Later versions use ids (KIP-516). */
 const byNameVersionMax = 12;
@@ -134,8 +137,9 @@ export class NearReplicas {
   }
 
   /**
-   * Returns the node id of the follower to test against the leader's end: the one in use if the reader has not reached that end, or a failed one that is
-   * due for a retry. Returns undefined if no test is needed.
+   * The reader may fetch a partition from a nearby follower, which could have fallen behind its leader. Returns the id of the broker to check for such a lag,
+   * or undefined if no check is needed. That is the current follower if the reader has not reached `end`, the leader's last known end. Otherwise it is a
+   * follower that was given up after a fault and is due for another try.
    */
   #followerToCheck({ cursor, leaderEpoch, end }: Mark): number | undefined {
     if (leaderEpoch !== cursor.leaderEpoch) return undefined;
@@ -147,7 +151,10 @@ export class NearReplicas {
     return failure.retryAtMs <= this.#options.clock.monotonicMs() ? failure.nodeId : undefined;
   }
 
-  /** Forgets failed followers that are now the leader or no longer a replica, because the leader cannot name them again. */
+  /**
+   * Removes brokers from the list of followers to avoid if they have become the partition's leader, or are no longer one of its replicas. The leader will not
+   * redirect Fetches to those brokers again.
+   */
   #forgetRemoved(): void {
     const { brokers, topic } = this.#options;
     for (const [cursor, { nodeId }] of this.#failures) {
@@ -163,8 +170,8 @@ export class NearReplicas {
   }
 
   /**
-   * Asks the leaders for the partitions' current ends. The next health check tests whether the follower replicas have reached those offsets. It covers only the
-   * partitions that are read from a follower, or whose follower has failed.
+   * Asks the leaders for the partitions' current ends, and returns them as targets that the followers must reach by the next health check. It asks only for
+   * partitions that are read from a follower, or that went back to their leader after a fault of the follower.
    */
   async #mark(): Promise<Mark[]> {
     const { cursors, clock, seekLeaders } = this.#options;
@@ -239,15 +246,18 @@ export class NearReplicas {
     const faults = new Map<Mark, string | undefined>();
     for (const mark of marks) {
       const answer = answers.get(mark.cursor.partition);
-      // Leave the partition unjudged if the response omits it, as a throttled response does, or if FENCED_LEADER_EPOCH shows that a new leader was elected.
-      // Neither is a reason to stop reading from this follower.
+      // Draw no conclusion about the follower's health if the response omits the partition, as a throttled response does, or if FENCED_LEADER_EPOCH shows that
+      // a new leader was elected. Neither is the follower's fault.
       if (answer === undefined || answer.errorCode === kafkaErrors.FENCED_LEADER_EPOCH.code) continue;
       faults.set(mark, faultOf(answer, mark.end));
     }
     return faults;
   }
 
-  /** Warns if the configured rack has no effect. Kafka silently ignores a rack that it cannot use, and only the bill for traffic would show that. */
+  /**
+   * Warns if the configured rack has no effect. The rack should make the node fetch from replicas in its own zone, which saves the fees for traffic between
+   * zones. Kafka silently ignores a rack that it cannot use, so nothing else would tell the user.
+   */
   async #advise(rack: string): Promise<void> {
     const { brokers, topic, cursors, logger, signal } = this.#options;
     const question = { topics: [], allowAutoTopicCreation: false };

@@ -56,7 +56,8 @@ export class PartitionCursor {
 
   moved(position: number, readEpoch: number): void {
     this.position = position;
-    // Records below `knownTo` are being read for the second time. Do not take their leader epoch, which may be older than `readEpoch`.
+    // After a start from a snapshot, the records up to `knownTo` are read a second time. They must not update `readEpoch`, the leader epoch of the newest
+    // record ever read, because their epoch may be older.
     if (position < this.knownTo) return;
     this.knownTo = position;
     if (readEpoch >= 0) this.readEpoch = readEpoch;

@@ -66,8 +66,9 @@ export class Stalls {
           logger.debug(`could not find out why partition ${cursor.partition} sends nothing: ${rootMessage(error)}`);
           return undefined;
         });
-        // If no gap was found, leave the remaining partitions for the next round. Each check costs a request, and they probably have no gap either: in a long
-        // replay, many partitions get nothing only because other partitions fill the responses.
+        // This loop probes the stalled partitions for gaps, that is, offsets without records. If this partition has no gap, postpone the other partitions by a
+        // second. Each probe costs a request, and would probably find nothing too: in a long replay, many partitions stall only because others fill the Fetch
+        // responses.
         if (end === undefined) break;
         await this.#options.delivery.skip(cursor, stall.offset, end);
       }
@@ -75,7 +76,10 @@ export class Stalls {
     [this.#isWatching, this.#hasReported] = [false, false];
   }
 
-  /** Returns the end of the gap at the offset, or undefined if there is no gap. */
+  /**
+   * Checks whether the partition is stalled because the offsets from `offset` on hold no records, as can happen after compaction. Returns the offset at which
+   * to continue reading, or undefined if nothing may be skipped.
+   */
   async #endOfGap(cursor: PartitionCursor, { offset, sinceMs }: Stall): Promise<number | undefined> {
     const { brokers, topic, isolation, clock, logger } = this.#options;
     const { partition } = cursor;

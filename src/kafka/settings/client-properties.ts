@@ -117,7 +117,8 @@ export function readClientProperties(path: string): SettingsFile {
   const isWritten = (name: string): boolean =>
     compressions.some((each) => each === file.peek(name)?.text.toLowerCase());
   file.map({ KAFKA_COMPRESSION: compressionNames.filter(isWritten) });
-  // Ignore a size that this client cannot parse. Writes are correct without the setting, so it must not keep the node from starting.
+  // Use `max.request.size` or `message.max.bytes` only if its value is a valid size. Writes work without these settings, so an invalid value must not keep the
+  // node from starting.
   const isSize = (name: string): boolean => byteSize(1).parse(tidied(file.peek(name)?.text ?? '')) !== undefined;
   file.map({ KAFKA_REQUEST_BYTES_MAX: requestSizeNames.filter(isSize) });
   const protocol = protocolOf(file);
@@ -287,8 +288,8 @@ class ClientProperties {
   }
 
   /**
-   * Supplies variables from a key store or trust store. `parts` has a function that extracts each variable's value. The file
-   * is opened only when one is read.
+   * Maps a Java key store or trust store to bitacora's TLS settings. `store` is the prefix of the store's properties. `parts` maps the name of each bitacora
+   * setting to a function that extracts its value from the store. The store's file is opened lazily, when such a value is first needed.
    */
   #mapStore(store: string, keyPassword: readonly string[], parts: Record<string, (store: TlsFile) => string>): void {
     const location = this.take(`${store}.location`);
@@ -335,7 +336,8 @@ class ClientProperties {
       throw this.fault(`has ${unsupported}, which is not supported: ${refused[unsupported]}`);
     if (this.settings.size === 0) throw this.fault('has no setting for a connection: expected a client.properties');
     const ignored = [...this.#unused.values()].map(({ name, line, hasSeparator }) => {
-      // Report an odd line by its number only, because it may be a part of a secret that was split across lines.
+      // The warning about ignored settings names a setting only if its line looks like `some.name=value`. Any other line is reported by its line number,
+      // because it may be part of a secret that was split across lines.
       const isName = hasSeparator && (name.startsWith(jaas) || /^[a-z]+(\.[a-z0-9_-]+)*$/.test(name));
       if (!isName) return `line ${line}`;
       return Object.hasOwn(remarks, name) ? `${name} (${remarks[name]})` : name;
@@ -347,7 +349,10 @@ class ClientProperties {
     return new FatalError(`${env} (${JSON.stringify(this.#path)}) ${predicate}`);
   }
 
-  /** Looks for a relative path in the working folder, as other clients do, and then beside the properties file, where providers put such files. */
+  /**
+   * Resolves a path from the properties file, such as that of a certificate. A relative path is tried in the working folder first, as in other clients. It is
+   * then tried beside the properties file, because hosted Kafka services deliver those files together.
+   */
   #resolvePath(path: string): string {
     const beside = resolve(dirname(this.#path), path);
     return !existsSync(path) && existsSync(beside) ? beside : path;

@@ -2,7 +2,7 @@
 export interface Property {
   readonly name: string;
   readonly value: string;
-  /** The number of the line on which it begins. */
+  /** The number of the line on which the property begins, counted from 1. */
   readonly line: number;
   /** Whether `=` or `:` follows the name. It is false for a line such as `name value` or `name`, which Java accepts too. */
   readonly hasSeparator: boolean;

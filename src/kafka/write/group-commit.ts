@@ -49,14 +49,15 @@ const answerFraction = 0.5;
 const fewWrites = 64;
 
 /**
- * The one queue of a partition, for plain writes and for the operations of an owner. One batch is in flight, and the writes that arrive
- * meanwhile go out together in the next one. So latency is one round trip, and throughput grows with the number of writers.
+ * The write queue of one partition, for both plain writes and the operations of an owner. One batch is in flight, and the writes that arrive meanwhile go out
+ * together in the next one. So latency is one round trip, and throughput grows with the number of writers.
  *
- * - Every write settles by its deadline: as appended, as not appended, or as unknown. It never fails if its records may be in the topic.
- * - A batch with an unknown outcome is sent again unchanged until there is an answer or nobody waits. Since Kafka appends it at most once,
- *   most unknown outcomes are resolved that way, for example after a broker's restart.
- * - The writes of a batch that was not appended wait again, and their records are made anew.
- * - While nothing gets through, new writes are refused at once, and so are those that were never sent.
+ * - Every write settles by its deadline: as appended, as not appended, or with an unknown outcome. "Not appended" is reported only if that is certain.
+ * - A batch with an unknown outcome is sent again unchanged, until Kafka answers or no write waits for it. Kafka appends it at most once, so this resolves most
+ * unknown outcomes, for example after a broker's restart.
+ * - If a batch was not appended, its writes return to the queue. Their records are built again for the next batch, because an operation's result may have
+ * changed.
+ * - While Kafka is unavailable, new writes are refused at once, and so are queued writes that were never sent.
  * - While Kafka throttles the client, writes wait. Those that would have to wait for too long are refused at once.
  */
 export class GroupCommit {
@@ -132,7 +133,8 @@ export class GroupCommit {
         const prepared = composer.prepare?.(writes.queue);
         if (prepared !== undefined) {
           await prepared;
-          // `prepare` may have waited for a throttle. Reject the writes that now have too little time left.
+          // A throttle by Kafka may have delayed `prepare`. If the client is being throttled, fail the queued writes whose deadline is now too near to await
+          // Kafka's response. They get the quota error.
           const quotaError = this.#options.quotaError?.();
           if (quotaError !== undefined) writes.rejectQueued(quotaError, (write) => this.#isLate(write, 0));
         }

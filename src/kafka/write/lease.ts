@@ -33,8 +33,8 @@ export class Lease implements BatchSender {
   /** The last moment at which the owner was known to have no successor. It is undefined until the first such proof. */
   #since: Moment | undefined;
   /**
-   * When `renew` last finished. `send` does not renew the lease again shortly after this moment, even if it has expired. That happens when Kafka answers so
-   * slowly that a lease expires during its renewal, and a second renewal would be just as slow.
+   * When `renew` last finished. A lease counts from the start of its renewal, so if Kafka is very slow, it has expired by the time the renewal finishes. For
+   * half a lease after this moment, `send` goes ahead despite that, because another renewal would be just as slow.
    */
   #renewedAt: Moment | undefined;
 
@@ -79,9 +79,9 @@ export class Lease implements BatchSender {
   }
 
   /**
-   * Renews the lease by confirming that no other node has taken over. A take-over writes a transaction marker, so an unchanged high watermark is proof
-   * enough. If somebody else has written to the partition, it asks the coordinator whether this owner's epoch is still current. So most owners need only the
-   * partition's leader.
+   * Renews the lease by confirming that no other node has taken over. Usually only this owner writes to the partition, and one request for the high watermark
+   * suffices: a take-over would have moved it by writing a transaction marker. If the high watermark has moved, this method also asks the transaction
+   * coordinator whether this owner's epoch is still current.
    */
   async #renew(): Promise<void> {
     const { highWatermark, checkEpoch, clock } = this.#options;

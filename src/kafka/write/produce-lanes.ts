@@ -39,7 +39,10 @@ interface Lane {
 /** The batches that one Produce request carries, by topic and partition. */
 type Load = Map<string, Map<number, { readonly parcel: Parcel; readonly records: Buffer }>>;
 
-/** The number of connections (lanes) to each broker for Produce requests. Taking over a partition needs two more, so writes need eight in all. */
+/**
+ * The number of connections (lanes) to each broker for Produce requests. Each lane carries one request at a time. With several lanes, a request that waits for
+ * slow replicas does not hold up the others.
+ */
 const laneCount = 6;
 /**
  * The most connections to a broker that stuck partitions may occupy, so that the others stay free for healthy partitions. A partition is stuck if its last
@@ -47,9 +50,9 @@ const laneCount = 6;
  */
 const stuckLanesMax = 3;
 /**
- * A batch waits while this many recent Produce requests of its kind are in flight to the broker, each on its own connection (lane). Batches thus collect into
- * fewer, larger requests, which cost less for each record. A request is recent for `overdueMs`. Its kind is its transactional id, its timeout, and whether its
- * partitions are stuck waiting for replicas.
+ * The most Produce requests in flight to a broker before further batches wait. The waiting batches then share one larger request, which costs less for each
+ * record. Only *prompt* requests count, that is, those sent within the last 50 ms. Requests also count only against batches that could have shared them, for
+ * example those with the same transactional id.
  */
 const promptLanesMax = 2;
 /** A request is overdue after this long, and later batches no longer wait for it. */
@@ -174,7 +177,10 @@ export class ProduceLanes {
     return prompt < promptLanesMax && !(parcel.isStuck && stuck >= stuckLanesMax);
   }
 
-  /** Collects the batches for one request: it removes those that can be sent together with `head` from the queue, and encodes them. */
+  /**
+   * Builds the content of one Produce request. It takes the queued batches that may share a request with the batch `head`, up to the size limit, and returns
+   * them encoded, by topic and partition.
+   */
   #load(encoder: BatchEncoder, head: Parcel): Load {
     const load: Load = new Map();
     const left: Parcel[] = [];

@@ -12,7 +12,7 @@ export interface TakeOverOptions {
   readonly topic: string;
   readonly partition: number;
   readonly highWatermark: () => Promise<number>;
-  /** How long to wait for a coordinator that is starting, and for the marker. */
+  /** How long a take-over waits for a transaction coordinator that is starting, and how long it waits for its fence to appear in the partition. */
   readonly timeoutMs: number;
   readonly clock: Clock;
 }

@@ -93,7 +93,10 @@ export class PartitionWriter implements PlainSender {
     return identity && lanes ? this.#produce(lanes, identity, batch) : this.#prepareAndSend(batch);
   }
 
-  /** Drops the producer id, so that the next batch gets a new one. If `options.producer` is set, all later batches are rejected instead. */
+  /**
+   * Drops the producer id, so that the next batch gets a new one. An owner's writer is different: its id and epoch come from its take-over, and cannot be
+   * replaced. After this call, such a writer rejects all batches.
+   */
   forget(): void {
     this.#identity = undefined;
   }
@@ -122,8 +125,8 @@ export class PartitionWriter implements PlainSender {
       for (;;) {
         const prepared = await withDeadline(preparing, checkQuotaEveryMs, clock);
         if (prepared !== undefined) return this.#produce(...prepared, batch);
-        // The batch is still waiting for a producer id or for the partition's leader. If Kafka is throttling the client, that wait may be long, so return
-        // `not-sent` now. If a write timed out while `send` was pending, the caller could not tell that it was never sent, and would report an unknown outcome.
+        // The batch is still waiting for a producer id or for the partition's leader. If Kafka is throttling the client, give up now and report the batch as
+        // not sent. Otherwise its writes could time out during the long wait, and clients would be told of an unknown outcome although nothing was sent.
         const throttled = throttles.current(['requests']);
         if (throttled !== undefined) return { kind: 'not-sent', error: throttled };
       }

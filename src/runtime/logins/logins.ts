@@ -201,8 +201,8 @@ export class Logins {
   }
 
   /**
-   * Warns of lines in ACCESS_FILE that name an unknown issuer or table. That is no error, because ACCESS_FILE and CONFIG_FILE cannot change at the same
-   * moment.
+   * Warns of lines in ACCESS_FILE that name an issuer or table that CONFIG_FILE lacks. This is only a warning, because when a user edits both files, one of
+   * them is always reloaded first.
    */
   #warnOfIdleLines(): void {
     const { list, names, logger } = this.#options;

@@ -40,8 +40,8 @@ export function takesPairs({ placeholder }: OptionType<unknown>): boolean {
 }
 
 /**
- * Validates an entry of a configuration file, and converts it to the text of the option's variable. Relative paths start at `folder`. Throws a
- * `FatalError`.
+ * Validates an entry of a configuration file, and converts it to the text that the option's environment variable would have. Relative paths are resolved
+ * against `folder`. Throws a `FatalError`.
  */
 export function variableOf(option: Option, entry: YamlValue, folder: string): FileVariable {
   const typed = textOf(option.type, entry);

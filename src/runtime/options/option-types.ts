@@ -29,11 +29,12 @@ export interface Option<T = unknown> {
    */
   readonly env?: string;
   /**
-   * Set this if other programs use an environment variable of the same name, and an earlier release of bitacora ignored that variable. An invalid value then
-   * counts as unset, and only causes a warning. It is still an error if the variable has the prefix `BITACORA_`, or if the value is one typo away from one of
-   * the type's `choices`.
+   * Set this for a newly added option whose environment variable other programs also use. Users may have set it for those programs, and an upgrade must not
+   * make the node fail. So an invalid value only causes a warning, and counts as unset.
    *
-   * For an option that guards access or data, set this only if its type has `choices`. Otherwise a typo would turn the guard off.
+   * An invalid value is still an error if it was clearly meant for bitacora: if it is set under the option's other name, `BITACORA_NAME`, or is one typo away
+   * from one of the type's `choices`. For an option that guards access or data, set this only if its type has `choices`. Otherwise a typo would turn the guard
+   * off.
    */
   readonly hasCommonName?: true;
   /** The flag without its dashes, if it is not the option's name in kebab case. */

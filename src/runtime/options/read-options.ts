@@ -109,8 +109,8 @@ export function readOptions<const O extends Options>(
       throw new UsageError(`${flag} would show the secret to everybody on this machine: set ${secretPlaces(option)}`);
     }
     const flagged = texts.map((text) => parseValue(option, { source: flag, texts: [text] }, warnings));
-    // A repeated flag is an error, with two exceptions. An option may take many values. And if an option can also be set by an environment variable, its last
-    // flag wins, because scripts append a flag to override such a setting.
+    // A flag may be repeated only if its option takes many values, or can also be set by an environment variable. In the second case the last flag wins,
+    // because scripts append a flag to override such a setting.
     if (flagged.length > 1 && !option.many && !option.env)
       throw new UsageError(`${flag} is given ${flagged.length} times`);
     if (option.env) dropPrefix(option.env, option, environment, variables);

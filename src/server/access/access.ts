@@ -120,8 +120,8 @@ export class Access implements Service {
       audit(need);
       throw new BitacoraError('access_denied', `"${name}" lacks the right "status", which a JWT needs for this page.`);
     }
-    // Long-running requests look up their token again, to get its current rights. A node's signature is not checked again, because it expires after a
-    // moment.
+    // A long-running request looks up its token again later, to get the client's current rights. That does not apply to requests of other nodes. They have a
+    // short-lived signature instead of a token, and a later check of it would wrongly fail.
     const isLasting = need !== 'nothing' && token !== undefined;
     const latestEntry = (): Entry => (isLasting ? (this.#entryOf(latest?.() ?? credentials) ?? nobody) : entry);
     return tables.for({

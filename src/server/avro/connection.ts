@@ -123,7 +123,10 @@ export class Connection {
   #isStarting = false;
   /** The call whose token is being verified. Its bytes count toward the limit on incomplete messages, because the sender has not logged in yet. */
   #unverified: [serial: number, handshake: Buffer | undefined, walk: Walk] | undefined;
-  /** The units of work done since this connection last yielded to the event loop. */
+  /**
+   * An estimate of the CPU work since this connection last yielded to the event loop. It grows with failed calls, with scans, queries and watches, and with
+   * large responses. The connection yields when it reaches `turnWorkMax`.
+   */
   #work = 0;
   #unknownProtocols = 0;
   /** The reason for closing. Once it is set, the connection takes no more calls, and closes after the last response. */
@@ -160,14 +163,18 @@ export class Connection {
     socket.on('close', () => this.#release());
   }
 
-  /** Closes the connection if it has been silent, incomplete or stuck for too long. Call it about once a second. */
+  /**
+   * Enforces the connection's timeouts. It closes the connection if the client is idle, leaves a handshake or message unfinished, or does not read its
+   * responses for too long. Call it about once a second.
+   */
   check(nowMs: number): void {
     const { handshakeTimeoutMs, messageTimeoutMs, idleTimeoutMs } = this.#options.limits;
     const isOver = (sinceMs: number | undefined, timeoutMs: number) =>
       sinceMs !== undefined && nowMs - sinceMs > timeoutMs;
     const { socket } = this.#options;
     if (socket.isPaused()) {
-      // The connection may be paused until calls of other connections end. Nothing notifies it of that, so it tries again here.
+      // Reading may be paused because the calls of other connections have used up a shared memory budget. No event tells this connection when that memory is
+      // free again, so this periodic check tries to resume reading.
       this.#pump();
       // Count a paused connection as active, because the node cannot see the client's activity while it does not read.
       this.#activeMs = nowMs;
@@ -390,7 +397,8 @@ export class Connection {
   #enter(need: Need): ClientTables {
     const { access, tables, socket } = this.#options;
     if (access === undefined) return tables;
-    // Only a ping passes `login` as `need`. Pings do not count toward the user's request limit, because refusing one would fail the whole connection.
+    // `need` is the permission that the call requires, and only a ping requires just `login`. Pings do not count toward the request limit of a user. Clients
+    // send their handshake with a ping, so refusing a ping could fail the whole connection.
     const isFree = need === 'login';
     return access.enter({ credentials: this.#credentials, need, address: socket.remoteAddress, isFree });
   }
@@ -430,7 +438,8 @@ export class Connection {
     };
     count(-1);
     this.#pumpSoon();
-    // When this call's JWT stops being valid, end all long polls of the connection with an empty page, even those that were sent with a newer token.
+    // When this call's JWT stops being valid, make the call return with an empty page, so that the client polls again and its token is checked. All long polls
+    // of a connection share one abort signal, so the others end too, even if they have a newer token.
     const stopWaiting = client?.whenLoginEnds?.(() => {
       this.#waitsEnd?.abort();
       this.#waitsEnd = undefined;
@@ -444,7 +453,8 @@ export class Connection {
   }
 
   #finishCall(requestBytes: number, respond: () => void): void {
-    // Release the shared memory now and not when the response is sent, so that a client that reads slowly does not block others.
+    // Return the request's bytes to the memory budget that all connections share. Do it now and not when the response is sent, so that a client that reads
+    // slowly does not block other clients.
     this.#options.held.callBytes -= requestBytes;
     this.#pendingResponses.push(() => {
       this.#openCalls -= 1;

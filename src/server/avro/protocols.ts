@@ -68,7 +68,10 @@ export interface ServedProtocol {
   readonly handlers: Readonly<Record<string, Handler>>;
   /** Encoders by message name, for the handlers whose results avsc cannot write. */
   readonly encoders?: Readonly<Record<string, Encoder<never>>>;
-  /** Converts an error to a value of the protocol's error type. `topic` is the table's topic, or undefined if it has the table's name. */
+  /**
+   * Converts an error to a value of the protocol's error type. Versions and positions in the error must name their Kafka topic, which `topic` supplies. `topic`
+   * is undefined if the table is named like its topic.
+   */
   failureOf(error: BitacoraError, topic: string | undefined): unknown;
 }
 
@@ -83,7 +86,10 @@ export interface Method {
   parametersAt(walk: Walk): unknown;
 }
 
-/** The messages of a served protocol, for clients with a given version of it. */
+/**
+ * The RPC methods, which Avro calls messages, of one of the node's protocols. There is one instance for each version of the protocol that clients use. It
+ * compiles each method at its first call, to read requests that were written with the client's version.
+ */
 export class Methods {
   readonly served: ServedProtocol;
   readonly #client: Protocol;

@@ -97,7 +97,8 @@ export class OpenTables<About> {
       whyWait: undefined,
       holdWrites: undefined,
       refuseWrites: () => readOnly,
-      // Neither event stops the process: the table's status reports it, and the other tables go on.
+      // A full memory does not stop `bitacora explore`, and neither does a fatal error of one table (`onFatal`). That table's status reports the problem, and
+      // the other tables keep working.
       onMemoryFull: () => {},
       onFatal: ({ message }) => logger.error(`topic "${name}" cannot be shown: ${message}`),
     });

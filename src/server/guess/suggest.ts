@@ -27,7 +27,7 @@ export interface SuggestedTable
   readonly allowRetention?: boolean | undefined;
   /** How far back a table of records reaches, in milliseconds. */
   readonly since?: number | undefined;
-  /** Why the table is left out. The file gets this reason as a comment instead of the table. */
+  /** Set if this table cannot be served. The suggested configuration file then has a comment with this reason in place of the table's settings. */
   readonly problem?: string | undefined;
 }
 
@@ -43,7 +43,8 @@ const timeUnits = [
 export function suggestedYaml(config: SuggestConfig, tables: readonly SuggestedTable[]): string {
   const topics = new Set(tables.flatMap(({ topic, problem }) => (problem === undefined ? topic : [])));
   const judged = tables.map((table) => ({ ...table, problem: table.problem ?? whyNotServed(table, topics) }));
-  // Nodes find each other in topics that end in `membersSuffix`, so a node serves a topic with such a name only if PEERS is set.
+  // Topic names that end in `-members` are reserved, because nodes use such topics to find each other. Listing the nodes in `peers` turns that off and frees
+  // the names. So the suggested file must set `peers` if one of its tables has such a topic.
   const needsPeers = judged.some(({ topic, problem }) => problem === undefined && topic.endsWith(membersSuffix));
   const peers = `peers: ${options.apiHost.default}:${options.apiPort.default}`;
   const lines = [

@@ -437,7 +437,8 @@ export class HttpServer implements Service {
     const values = operation.query.read(url, path.length);
     const api = this.#api;
     const { explore } = this.#options;
-    // Skip looking up a table and checking the right to it. The operation finds its own tables, or is a page of `explore`, whose only token has all rights.
+    // Skip the table look-up and its access check if the operation finds its own tables. In the command `bitacora explore`, also skip them if the operation has
+    // no parameter `table`: the only user there has all rights.
     if (operation.findsTables || (explore !== undefined && !('table' in values))) {
       return this.#call(operation, { api, table: undefined!, tables, values, body: undefined, request, response });
     }
@@ -581,7 +582,7 @@ function refuseMalformed(error: NodeJS.ErrnoException, socket: Socket): void {
   // in `_httpMessage`, and checks it for the same reason.
   const { _httpMessage: current } = socket as Socket & { _httpMessage?: ServerResponse | null };
   const isResponding = current != null && (current.req.complete || current.headersSent);
-  // No response can be sent before the TLS handshake has ended.
+  // A socket that is still in its TLS handshake cannot carry an HTTP error response, so it is just closed.
   const isSecuring = (socket as TLSSocket & { secureConnecting?: boolean }).secureConnecting === true;
   if (error.code === 'ECONNRESET' || !socket.writable || isResponding || isSecuring) {
     socket.destroy();

@@ -101,8 +101,8 @@ export function prepareEntries(
 }
 
 /**
- * Whether the table's keys or values have the format gzip. If so, the size limits of scans and batches apply to the decompressed JSON. For other formats, the
- * limits apply to the stored bytes, and clients rely on that.
+ * Whether the table's keys or values have the format gzip, and so may be far larger in a response than in memory. The size limits of scans and batches then
+ * count the decompressed JSON. For other formats they count the stored bytes. Do not change that, or responses that clients now get in full would be cut short.
  */
 export function inflates({ names }: TableFormat): boolean {
   return names.key === 'gzip' || names.value === 'gzip';

@@ -75,7 +75,10 @@ export class LiveSocket {
     return sockets.get(request);
   }
 
-  /** Completes the handshake, waits for the first message, and turns `request` into the POST that the message stands for. */
+  /**
+   * Accepts a WebSocket for live queries. It completes the handshake and waits for the first message, which has the client's login and queries. It then
+   * rewrites `request` into the equivalent `POST /rpc/live`, so that the usual handler can serve it.
+   */
   static async accept(request: IncomingMessage, response: ServerResponse, api: ApiContext): Promise<void> {
     // Refuse an http page that connects to an https node, unless its origin is allowed. `WebGuard` misses this case: Chromium sends no `Sec-Fetch-Site` with
     // a WebSocket handshake, and the guard then compares only the host.

@@ -41,7 +41,7 @@ interface Asked {
   readonly query: Query;
 }
 
-/** One query of a stream. */
+/** The state of one live query within a client's streaming response. */
 interface Feed {
   /** The beginning of each line for this query, including the query's name. */
   readonly head: string;
@@ -61,8 +61,8 @@ interface Encoded {
   /** The JSON member `result` or `error`. */
   readonly member: Chunk;
   /**
-   * Caches this result as a complete output line, ready to send, so that clients can share the bytes. The line depends on the transport and on the query's
-   * name, so the key is `Feed.framingKey`. The cache is cleared in the next microtask, because its memory does not count toward the limit on results.
+   * Caches the complete output lines for this result, so that clients can share their bytes. There is one line for each combination of transport and query
+   * name. This memory does not count toward any limit, so it must not be held for long: the map is cleared in the next microtask.
    */
   readonly lines: Map<string, Chunk>;
 }
@@ -133,7 +133,8 @@ class ResultStream {
   async run(): Promise<void> {
     const { response } = this.#call;
     const { signal } = this.ending;
-    // A WebSocket has no response headers, so an empty line tells the client that its queries were accepted.
+    // Tell the client that its queries were accepted. Over HTTP, sending the response headers does that. A WebSocket has no such headers, so it gets an empty
+    // line.
     if (this.#socket === undefined) openStream(this.#call, this.#format.contentType);
     else this.#writeParts(this.#format.heartbeat);
     this.#isOpen = !signal.aborted;

@@ -26,8 +26,8 @@ export class LongResponse extends LongList {
   }
 
   /**
-   * Sends the pieces once the response exceeds `wholeBytesMax`. It waits for the socket to drain, so that a slow client holds no more memory than a
-   * fast one.
+   * Is called with the buffered pieces of the response body whenever a piece is added. Up to `wholeBytesMax`, it leaves them buffered, so that the response can
+   * be sent whole. Beyond that, it streams them to the client, and waits for the socket to drain, so that a slow client holds no more memory than a fast one.
    */
   protected override async passOn(pieces: Buffer[]): Promise<void> {
     const { api, request, response } = this.#call;

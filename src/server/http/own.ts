@@ -5,7 +5,10 @@ import type { BodyLimit } from './body.ts';
 import { parseObject } from './json.ts';
 import type { Call } from './operation.ts';
 
-/** The base size limit for a body of writes that another node forwards. `groupsLimit` adds room for one largest value in base64. */
+/**
+ * The size limit for a request in which another node forwards writes to this node as their owner. The request calls its items `groups`. The actual limit also
+ * adds room for one value of the largest size in base64.
+ */
 const groupsBytes = 2 * 1024 * 1024;
 const bodyValuesMax = 100_000;
 

@@ -43,8 +43,8 @@ function sendJson(response: ServerResponse, json: object | string, status = 200)
 }
 
 /**
- * The routes for health, status and the console. Pages that need `nothing` are public: orchestrators and other nodes read them without a login, or
- * their content is the same in every copy of the program.
+ * The routes for health, status and the console. Each names the permission that it needs, and `nothing` makes it public. A page is public for one of two
+ * reasons: orchestrators or other nodes must read it without a login, or it has the same content in every installation.
  */
 export const pages = {
   // This page ignores the state of Kafka, so that an orchestrator does not restart nodes during a Kafka outage.
@@ -174,8 +174,8 @@ function readinessOf(table: Table, { changes }: ApiContext['tables']) {
       next: changes.nextOf(name),
       refuses: table.writes.isReadOnly ? 'read_only' : swapping,
     },
-    // "bitacora status" reads this page without a login, and reports a table that is empty because nodes have skipped records, such as those without a key.
-    // With SHARD, the table is empty only if all shards are. So every node sends `empty` then, even if it has skipped nothing itself.
+    // These members let "bitacora status" warn, without a login, that a table has no rows because all its records were skipped, for example for lack of a key.
+    // With SHARD, that command must know whether every shard is empty, so a node sends `empty` even if it has skipped nothing itself.
     ...((skipped || table.shard) && { skipped, empty: ready && values + tombstones === 0 }),
   };
 }

@@ -184,7 +184,8 @@ export class PlainReads {
     if (headers.host === undefined) return undefined;
     this.#options.guard.checkHost(headers.host);
     const credentials = credentialsOf({ headers, socket });
-    // A node's signature cannot be cached, because it is valid for only one path and only for a moment.
+    // Leave requests of other nodes to node:http. They log in with a signature that is valid only briefly and for one path, whereas the result of this method
+    // is cached for the connection's later requests.
     if (credentials !== undefined && 'signature' in credentials) return undefined;
     return { text, credentials, representation: representationOf({ headers }) };
   }

@@ -159,12 +159,15 @@ function showValue(
 ): { readonly etag: string; readonly fields: FieldText; readonly body: () => string | Buffer } {
   const version = versionText(found);
   const entryOf = (): string => `${jsonEntry(format, key, found, { version, topic, source, headers, more })}\n`;
-  // A strong ETag must differ whenever the body does. So it has the version and the representation, and for JSON also whether the value came from a peer.
+  // Build the part of the ETag that names the body's form, because a strong ETag must differ whenever the body does. The form is the representation, and
+  // whether the JSON has the record's headers. The JSON also has a member `source`, so a value from a peer gets the suffix `-peer`.
   const form = headers === undefined ? representation : 'json-headers';
   const tagged = representation === 'json' && source === 'peer' ? `${form}-peer` : form;
   const json = representation === 'json' && (!format.isPlain || more !== undefined) ? entryOf() : undefined;
-  // Add a checksum to the ETag if the same version can give different bodies. That happens if a missing schema is found later, if other nodes are configured
-  // with other formats, or if included rows change.
+  // Add a checksum to the ETag if the same version of a value can give different bodies:
+  // - `json` is set if the body is decoded, or has joined rows of other tables. A schema may arrive later, other nodes may use other formats, and the joined
+  // rows may change.
+  // - With `keep: rows` or a view, even the raw value is derived from the record by settings that may change.
   const varying = json ?? ((format.keep ?? format.isOfView) && found.latin1);
   const checksum = varying === undefined ? '' : `-${crc32(varying).toString(36)}`;
   const etag = `"${version.join('-')}-${tagged}${checksum}${topicSuffix(topic)}"`;

@@ -80,8 +80,8 @@ export class RequestBorder {
     const { headers } = this.#last!;
     if (headers['transfer-encoding'] !== undefined) return;
     const bodyBytes = Number(headers['content-length'] ?? 0);
-    // Find out whether the bytes end exactly between two requests. They do if the last request has no body and they end in a blank line, because any byte
-    // after that request, other than a line break, would have begun another one.
+    // Find out whether `bytes`, which node:http has just parsed, end exactly at the end of a request. That is so if the last request that began has no body,
+    // and `bytes` end in a blank line. That blank line must be the end of this request's headers, because further text would have begun another request.
     const endsWithHead = bodyBytes === 0 && bytes.toString('latin1', bytes.length - blankLine.length) === blankLine;
     const isOne = wasWhole && this.#begun === 1 && bytes[0] !== blankLine.charCodeAt(0);
     this.#isWhole = endsWithHead || (isOne && bytes.indexOf(blankLine) + blankLine.length + bodyBytes === bytes.length);

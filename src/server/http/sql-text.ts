@@ -6,7 +6,7 @@ import { namedTopic } from '../other-topic.ts';
 import { type Problem, problemOf } from './problem.ts';
 import { formatAllPositions } from './session-position.ts';
 
-// Writes the responses of /rpc/sql as text. Nothing here needs an HTTP connection.
+// This file formats the responses of /rpc/sql as JSON or CSV. It does not depend on an HTTP connection.
 
 type Cell = string | null;
 

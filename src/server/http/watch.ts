@@ -44,7 +44,10 @@ interface Events {
 const changesPerPage = 500;
 /** Decoded values may be far larger than the stored ones, so a page is sent in chunks of about this many characters. */
 const chunkLengthMax = 4 * 1024 * 1024;
-/** An idle watch sends a bookmark this often, because proxies close connections that stay silent for much longer. */
+/**
+ * An idle watch sends a `bookmark` event this often, which has no change but only the watcher's current position. Without it, proxies would close the silent
+ * connection.
+ */
 const bookmarkEveryMs = 15_000;
 /** The minimum delay before `EventSource` reconnects. Each stream gets a random delay between this and twice this. */
 const retryMsMin = 2_000;
@@ -56,8 +59,8 @@ interface EventFormat {
   /** Formats one event. `json` must be the text of a JSON object. */
   write(name: string, id: string, json: string): string;
   /**
-   * Returns the last text of a stream that cannot continue, because the changes after its position `id` are no longer available. A client that tries to
-   * resume from `id` is told so too, and must start over.
+   * Returns the text that ends the response if the watch cannot continue, because the changes after the position `id` are no longer available. The client must
+   * then discard its entries and start over.
    */
   lost(id: string): string;
   /** Caches the first chunk of encoded events for each page of changes. Watchers of the same keys get the same page, so they can share these bytes. */
@@ -77,8 +80,8 @@ const serverSentEvents: EventFormat = {
   // The delay is random, because ten thousand clients may reconnect when a node stops.
   opening: () => `retry: ${retryMsMin + Math.floor(Math.random() * retryMsMin)}\n\n`,
   write: (name, id, json) => `event: ${name}\nid: ${id}\ndata: ${json}\n\n`,
-  // When the changes after the watcher's position are gone, send no `reset` event yet, only a short delay for reconnecting. After `EventSource` has
-  // reconnected, it gets `reset` together with the new entries, so a web page is never empty in between.
+  // The watcher has fallen too far behind, and must start over. Do not send the `reset` event now: a web page would clear its rows, and stay empty until it has
+  // reconnected. Only set a short delay for reconnecting. The next response then has `reset`, followed at once by all current entries.
   lost: () => `retry: ${Math.floor(Math.random() * retryMsMin)}\n\n`,
   written: new WeakMap(),
 };

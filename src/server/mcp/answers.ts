@@ -1,6 +1,9 @@
 import { itemsOf, membersOf, withoutSpace } from '../../formats/json/text.ts';
 
-/** The result of a tool. Text from rows must never get into `words`: any producer can write that text, and an agent could take it for instructions. */
+/**
+ * The result of an MCP tool. Text from rows must never get into the explanations in `words`: any producer can write that text, and an agent could take it for
+ * instructions.
+ */
 export interface Answer {
   /** Explanations for the agent. The server writes them itself, and they never quote a row. Items that are `false` are left out. */
   readonly words: readonly (string | false)[];
@@ -79,7 +82,10 @@ export async function fittingPage(
   };
 }
 
-/** Returns two blocks of text: the server's words, and then the data. */
+/**
+ * Converts a tool's result to two MCP text blocks. The first has the server's own explanations. The second has the JSON data, which is kept apart because an
+ * agent must not take text in rows for instructions.
+ */
 export function contentOf({ words, json }: Answer): { type: 'text'; text: string }[] {
   const data = partOf(json, limits.bytes);
   const sentences = [

@@ -72,7 +72,10 @@ export function mcpServer(agent: Agent, logger: Logger, leaving?: AbortSignal): 
   return server;
 }
 
-/** Turns an error into a tool's result. The error's detail goes into the data block, because it may quote a row. */
+/**
+ * Turns an error into a tool's result. The error's detail goes into the result's JSON and not into its explanatory text. The detail may quote a row, and an
+ * agent could take that quote for instructions.
+ */
 function failure(problem: string): Answer {
   const { type: _type, status: _status, title, ...rest } = JSON.parse(problem);
   const cure = advice[rest.code as ErrorCode] ?? 'The "detail" in the data says what is wrong.';

@@ -21,7 +21,7 @@ import type { ClientTables, Tables } from '../tables.ts';
 import { type Answer, fitting, fittingPage, limits, partOf } from './answers.ts';
 import type { ToolName } from './descriptions.ts';
 
-/** Holds all that the tools need to serve one client. */
+/** The context in which MCP tools run for one client, an AI agent: its access to the tables, and the node's services. */
 export interface Agent {
   readonly tables: Tables;
   /** The tables as this client may use them: the result of `Access.enter`, or `tables` itself. */
@@ -155,8 +155,8 @@ async function describeTable(table: TableApi, { tables, signal }: ToolCall): Pro
 }
 
 /**
- * Returns the JSON of a few sample rows from the query's page. If the query found only values that are not JSON, the rows come from a scan instead.
- * That scan is made only if the client may read the whole table.
+ * Returns the JSON of a few sample rows from the query's page. Queries leave out values that are not JSON, so the page may be empty although the table has
+ * rows. The sample then comes from a scan, which returns any value, but only if the client may read the whole table.
  */
 async function sampleOf(table: TableApi, { entries, notJson }: QueryPage): Promise<string[]> {
   const { format } = table;

@@ -11,7 +11,7 @@ export interface RowSource {
 /** Hands out the rows of a result in portions of any size. */
 export class Rows {
   readonly columns: readonly ResultColumn[];
-  /** Counts the rows that were taken. */
+  /** The cursor's position in the result: how many rows have been handed out or skipped so far. */
   position = 0;
   readonly #source: RowSource;
   #batch: Cell[][];

@@ -91,7 +91,10 @@ export class Session {
     return withoutParser(text) ?? this.#options.sql.split(this.#options.client, text, signal);
   }
 
-  /** Throws if the statement is of the kind `refused`. Also throws in a failed transaction, unless the statement is empty, COMMIT or a ROLLBACK. */
+  /**
+   * Throws if the statement may not run. The parser gives the kind `refused` to valid SQL that bitacora does not support, such as INSERT, and its error is
+   * thrown here. In a failed transaction, only COMMIT, a ROLLBACK or an empty statement may run.
+   */
   checkUsable(parsed: Parsed | undefined): void {
     if (this.transaction.status === 'E' && !/^(commit|rollback|rollbackTo)$/.test(parsed?.kind ?? 'commit')) {
       throw failure('25P02', 'current transaction is aborted, commands ignored until end of transaction block');

@@ -46,7 +46,10 @@ export class Transaction {
     return { ...this.initial, ...(Object.fromEntries(changed) as Settings) };
   }
 
-  /** Returns the value of one of `ownSettings`. */
+  /**
+   * Returns the current value of a setting that the node handles itself instead of passing it to the SQL process, such as `application_name` or
+   * `bitacora.consistency`.
+   */
   own(name: string): string {
     const given = this.#current[name] ?? this.initial[name];
     return given ?? (name === 'transaction_isolation' ? this.own(`default_${name}`) : ownSettings.get(name)!.initial);

@@ -57,7 +57,10 @@ export interface Command {
   readonly readsFields?: true;
   /** Whether the command runs immediately even after MULTI, instead of being queued. EXEC is such a command. */
   readonly isAtOnce?: true;
-  /** Applies the command to its keys: at the owner, in a transaction or in a script. It may throw an `ErrorReply`, but only before any change. */
+  /**
+   * Runs the command synchronously on the values in `keys`. The same function serves a command that is sent alone, one in a transaction, and one that a script
+   * calls. For writes, it runs at the owner of the keys. It may throw an `ErrorReply`, but only before it has changed anything.
+   */
   readonly apply?: (keys: Keyspace, args: readonly Buffer[]) => Reply;
   /**
    * Runs the command outside a transaction or script. Without `run`, the command's entry in `shortcuts` is used, or else `runAlone`, which calls `apply`.

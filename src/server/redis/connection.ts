@@ -87,7 +87,10 @@ export class Connection implements Session {
   readonly #changes = new SideBySide(() => this.#endChanges());
   /** A batch of consecutive plain writes, such as `SET key value`. The batch is written in one call, before another command begins or `#pump` returns. */
   #sets: { readonly writes: PlainWrite[]; readonly changes: Change[]; readonly writesMax: number } | undefined;
-  /** A request that has been parsed, but waits for the running changes to end or for the connection's next turn. */
+  /**
+   * A request that has been parsed but not started. It waits until this connection's earlier write commands have finished, or until the connection resumes
+   * after yielding to others.
+   */
   #next: readonly Buffer[] | undefined;
   /** Whether the connection takes no more commands, and closes after the last reply. */
   #isEnding = false;
@@ -287,8 +290,9 @@ export class Connection implements Session {
       this.#refuse(error);
     }
     if (this.#sets !== undefined) void this.#writeSets();
-    // `sendSoon` delays the replies to send them with those of other connections, whereas `notify` sends them now. Do not delay them if the client comes
-    // through a reader thread (`#tunnel`). `settled` below lets that thread answer reads itself, and its replies could then overtake the delayed ones.
+    // Send the replies. `sendSoon` delays them briefly, to send them together with those of other connections, and `notify` sends them at once. A client that
+    // comes through a reader thread (`#tunnel`) must get them at once. That thread may answer the client's next reads itself, and those answers would overtake
+    // delayed replies.
     if (this.tracking === undefined && this.#tunnel === undefined && !this.#isEnding) this.#replies.sendSoon();
     else this.notify();
     this.#hold(this.#reader.heldBytes + this.#changes.bytes + this.pending.bytes);
@@ -419,8 +423,9 @@ export class Connection implements Session {
     try {
       if (counts) this.countRequest();
       const table = this.#tableFor(command.needs);
-      // Track the keys that the command reads. CLIENT CACHING applies only to the next command, so `begins` also resets it. MULTI, WATCH and other `isAtOnce`
-      // commands do not call `begins`, so a CLIENT CACHING before MULTI applies to the whole transaction.
+      // For client-side caching, start tracking the keys that the command reads. This also uses up a preceding CLIENT CACHING YES or NO. Skip it for commands
+      // that control a transaction, such as MULTI and WATCH (`isAtOnce`), so that a CLIENT CACHING before MULTI is still in effect when EXEC tracks the keys of
+      // the whole transaction.
       if (!command.isAtOnce) tracking?.begins(keysReadBy({ command, args }));
       const call = { args, table, session: this, shared: this.#options.shared };
       return isTracing() ? tracedCall(`redis ${command.name}`, () => run(call)) : run(call);

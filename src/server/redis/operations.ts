@@ -13,7 +13,8 @@ import { add, type Swap, type Swapped, swap } from './data/strings.ts';
 import { evalCommands } from './lua/eval.ts';
 import { bytesIn, ErrorReply, encodeReply, type Reply, type Version } from './resp.ts';
 
-// Runs the commands that depend on a key's current value. They run at the owner of the key's partition, so even a node without a Redis port needs them.
+// This file defines the operations for Redis commands that depend on a key's current value. Nodes forward such commands to the owner of the key's partition.
+// Any node may be that owner, so even a node without a Redis port must have these operations.
 
 interface Keyed {
   readonly key: Buffer;
@@ -142,7 +143,8 @@ export function applier(keys: Keyspace, count: number): (request: Request) => Re
   return (request) => {
     const reply = applyRequest(keys, request);
     bytes += bytesIn(reply);
-    // A reply with a single value is exempt from the limit, because VALUE_BYTES_MAX may allow larger values.
+    // The replies together may have up to `resultBytesMax` bytes. A lone reply with a single value is exempt, because VALUE_BYTES_MAX may allow one value to be
+    // larger than that.
     const isOneValue = count === 1 && !(reply instanceof Map) && !(Array.isArray(reply) && reply.length > 1);
     if (bytes <= resultBytesMax || isOneValue) return reply;
     throw new Refusal(`The reply has more than ${resultBytesMax} bytes: ask for less.`);
@@ -161,7 +163,8 @@ function timeLimit(keys: Keyspace): () => boolean {
   const endMs = performance.now() + keys.msMax;
   const before = process.cpuUsage();
   return () => {
-    // Once a script has started, it has set its own, later deadline in `keys.endMs`. That deadline then applies to the whole transaction.
+    // The Redis transaction is not too slow while its deadline has not passed. If the transaction contains a script, the deadline is the later one that its
+    // first script has set in `keys.endMs`.
     if (performance.now() <= (keys.endMs ?? endMs)) return false;
     const { user, system } = process.cpuUsage(before);
     return (user + system) / 1_000 > keys.msMax;

@@ -8,7 +8,9 @@ import { Shared, type SharedOptions } from './shared.ts';
 
 /** Limits the arguments of one request. It allows an MSET of 5,000 keys, as many as a batch may have over HTTP. */
 const argumentsMax = 10_001;
-/** The default size limit of a request. The actual limit is larger if VALUE_BYTES_MAX plus `aroundValueBytes` exceeds it. */
+/**
+ * The size limit of a request. If VALUE_BYTES_MAX allows values of about this size or more, the limit is raised to fit one such value with its key and command.
+ */
 const requestBytes = 16 * 1024 * 1024;
 const aroundValueBytes = 256 * 1024;
 /** Limits the memory for the requests of all connections together. */

@@ -170,9 +170,9 @@ async function byValue(call: Call, text: Buffer): Promise<Item | undefined> {
   try {
     ({ found } = (await table.reads.get(text, levelOf(call))).reading);
   } catch (error) {
-    // The read above converts the client's text to the key's stored bytes, and checks the client's rights again for those bytes. Treat the key as missing if
-    // the text is not valid in the table's key format, or if the client may not read the converted key. This hides no error about the key as it was sent,
-    // because the right to that key has been checked already.
+    // The table has converted the client's text to the key's stored bytes, and checked the client's rights to those bytes. Treat the key as missing if the text
+    // is not valid in the table's key format, or if the client may not read the converted key. A client that may not read the key as it was sent has already
+    // got an error earlier.
     const isNoRow =
       error instanceof BitacoraError && (error.code === 'parameter_invalid' || error.code === 'access_denied');
     if (!isNoRow) throw error;

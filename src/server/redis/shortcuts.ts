@@ -54,7 +54,10 @@ export const shortcuts: ReadonlyMap<string, Run> = new Map<string, Run>([
   ['persist', ({ table, args }) => expire(table, persistenceOf(args[0]!))],
 ]);
 
-/** Turns a command's arguments into a plain write. Returns undefined if the command is invalid or depends on the key's value; it then runs by itself. */
+/**
+ * Turns a command's arguments into an unconditional write, which can share a batch with the writes pipelined around it. Returns undefined if the command is
+ * invalid or depends on the key's current value. Such a command is run separately.
+ */
 export type PlainWriteOf = (args: readonly Buffer[], clock: Clock) => PlainWrite | undefined;
 
 /** The commands that may be a plain write: an unconditional write of one key, with the reply OK. A connection batches consecutive plain writes. */

@@ -148,7 +148,10 @@ export class Tracking implements KeyListener {
     }
   }
 
-  /** Stops tracking keys that the client was not allowed to read. */
+  /**
+   * Stops tracking these keys. Keys are tracked before a command runs, so call this if the command was then refused for lack of rights. The client would
+   * otherwise learn when those keys change.
+   */
   forget(keys: readonly Buffer[]): void {
     for (const key of keys) this.#drop(key.toString('latin1'));
   }

@@ -77,8 +77,9 @@ function discard({ session: { pending } }: Call): Reply {
 async function watch({ args, table, session }: Call): Promise<Reply> {
   const { pending } = session;
   if (pending.queue !== undefined) return new ErrorReply('ERR WATCH inside MULTI is not allowed');
-  // If WATCH fails, the following EXEC must abort, because many clients send WATCH, MULTI and EXEC without awaiting the replies.
-  // EXEC aborts while `pending.topic` is undefined. So clear it now, and set it again only when this WATCH has succeeded.
+  // If this WATCH fails, the following EXEC must abort, because many clients send WATCH, MULTI and EXEC without awaiting the replies. EXEC aborts if
+  // `pending.topic` is undefined, so that field is cleared below and restored only on success. `wasSound` remembers whether all earlier WATCH commands are
+  // still valid. If not, the field stays cleared.
   const wasSound = !pending.isWatching || pending.topic === table.topic;
   pending.isWatching = true;
   pending.topic = undefined;
@@ -89,7 +90,8 @@ async function watch({ args, table, session }: Call): Promise<Reply> {
     return new ErrorReply(`ERR A client may watch up to ${togetherMax} keys, of ${resultBytesMax / 2} bytes together`);
   }
   let readings = await table.reads.readMany(keys, linearizable, 0);
-  // Throw access errors first. Otherwise the time that `removeExpired` takes below would reveal something about keys that the client may not read.
+  // Throw access errors before calling `removeExpired`. That call checks no rights, and waits for a write only if a key has expired. Its duration would
+  // therefore tell the client about keys that it may not read.
   for (const reading of readings) if (reading instanceof BitacoraError) throw reading;
   // Remove expired values now. Otherwise the node would soon write their tombstones, and EXEC would take those for changes.
   if (await table.writes.removeExpired(keys)) readings = await table.reads.readMany(keys, linearizable, 0);

@@ -1,14 +1,14 @@
 import type { Clock } from '../../runtime/clock.ts';
 
 /**
- * A gap this long between two calls of `pending` means that the process was frozen.
- * The value must be under a second, because peers consider a node gone after a second of silence.
+ * The node polls `CatchUp` several times a second. A gap of this length between two polls means that the process was suspended, and may have missed a swap, so
+ * the node checks for swaps again. The value must be under a second, because peers consider a node gone after a second of silence.
  */
 const pauseMsMin = 750;
 
 /**
- * Updates the node's knowledge of swaps at its start, and after the process was frozen.
- * Without this, a node that wakes up would handle the requests queued at its ports before it learns that a table has been swapped.
+ * Updates the node's knowledge of swaps at its start, and after the process was suspended. Without this, a node that wakes up would handle the requests queued
+ * at its ports before it learns that a table has been swapped.
  */
 export class CatchUp {
   readonly #learn: () => Promise<void>;
@@ -25,9 +25,11 @@ export class CatchUp {
   }
 
   /**
-   * Returns undefined if the node's knowledge of swaps is up to date. If the node has just started or was frozen, this method starts an update, and returns a
-   * promise for its end. If an update fails, the next call starts a retry. Until a retry succeeds, calls return the rejected promise of the failed update.
-   * Call this several times a second, because a longer gap between calls is taken for a freeze.
+   * Returns undefined if the node knows of all swaps. Otherwise it starts an update, unless one is running, and returns a promise for the update's end. An
+   * update is needed at the start, and after the process was suspended. Call this several times a second, because a longer gap between calls is taken for a
+   * suspension.
+   *
+   * After an update has failed, calls return its rejected promise, while they retry in the background until an update succeeds.
    */
   pending(): Promise<void> | undefined {
     this.#notice();

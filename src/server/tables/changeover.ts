@@ -20,20 +20,23 @@ export interface ChangeoverOptions {
   publish(): void;
 }
 
-/** A table that a relation reads, and the index that the relation needs there, if any. A relation is a configured link from rows to rows of another table. */
+/**
+ * A table that a relation reads, and the index that the relation needs there, if any. A *relation* is a join with another table that is defined in a table's
+ * settings.
+ */
 interface Use {
   readonly table: string;
   readonly index: string | undefined;
 }
 
-/** A table or index that a relation will read under the new configuration. */
+/** A table or index that a configured join (*relation*) will read under the new configuration. */
 interface Need extends Use {
-  /** The table that has the relation. */
+  /** The table whose settings define the join (*relation*) that has this need. */
   readonly parent: string;
   readonly relation: string;
 }
 
-/** A set of tables that must switch to the new configuration at the same moment, because relations between them change. */
+/** A set of tables that must switch to the new configuration at the same moment, because the configured joins between them change. */
 interface Group {
   readonly names: readonly string[];
   readonly needs: readonly Need[];
@@ -45,16 +48,22 @@ type View = (table: string) => Includable | undefined;
 const none = new Relations();
 
 /**
- * Decides when swaps and changed relations take effect. A relation is a configured link from a table's rows to rows of another table. Until a change takes
+ * Decides when swaps and changed relations take effect. A *relation* is a join with another table that is defined in a table's settings. Until a change takes
  * effect, this class keeps open the old tables and indexes that the current relations read. See docs/adr/0026-swaps.md.
  */
 export class Changeover {
   readonly #options: ChangeoverOptions;
   /** The tables as the configuration has them. */
   #wanted: ReadonlyMap<string, Includable> = new Map();
-  /** The relations that requests currently use, by table name. They may be older than the configuration. */
+  /**
+   * For each table, the definitions of its joins with other tables (*relations*) that requests currently use. After the configuration has changed, the old
+   * definitions stay here until the new ones can work.
+   */
   readonly #served = new Map<string, Relations>();
-  /** The sets of tables that still wait to switch to their newly configured topics or relations. The tables of one set must switch at the same moment. */
+  /**
+   * The sets of tables whose new configuration has not taken effect yet. Each table has a new topic, or takes part in a join whose definition has changed. The
+   * tables of one set must switch at the same moment.
+   */
   #groups: readonly Group[] = [];
   /** The time until which reads may use each table or index. The keys come from `keyOf`. */
   readonly #usedUntilMs = new Map<string, number>();
@@ -69,8 +78,9 @@ export class Changeover {
   }
 
   /**
-   * Adopts a new configuration of the tables. The caller must first pass each table's new settings to its `Slot`, the object that holds the table's loaded
-   * topics. Afterwards it must call `publish`, which makes the changes visible to requests.
+   * Sets the configuration that the tables should move to, and switches those tables that are ready for it. The others follow in later calls of `advance`.
+   * Before this call, pass each table's new settings to its `Slot`, the object that holds the table's loaded topics. After it, call `publish`, so that requests
+   * see the new list of tables.
    */
   want(list: TableList): void {
     this.#wanted = wantedIn(list);
@@ -84,7 +94,7 @@ export class Changeover {
   }
 
   /**
-   * Returns why the table cannot switch to its newly configured topic or relations yet. For example, another table must switch at the same moment, and is not
+   * Returns why the table cannot switch to its newly configured topic or joins yet. For example, another table must switch at the same moment, and is not
    * ready. Returns undefined if nothing holds the table back.
    */
   whyHeld(table: string): string | undefined {
@@ -93,8 +103,8 @@ export class Changeover {
   }
 
   /**
-   * Switches the tables that are ready to their newly configured topics and relations, and frees the tables and indexes that are no longer used. Call this
-   * several times a second.
+   * Switches the tables that are ready to their newly configured topics and joins, and frees the tables and indexes that are no longer used. Call this several
+   * times a second.
    */
   advance(): void {
     const slots = [...this.#options.slots().values()];
@@ -134,8 +144,8 @@ export class Changeover {
         const coming = usesOf(table, relation, (name) => this.#wanted.get(name));
         const needs = coming.map((use) => ({ ...use, parent: table, relation }));
         if (before.get(relation) === after.get(relation)) {
-          // The relation's definition is unchanged, so the tables that it links need not change over together.
-          // But a table that is moving to a new topic must first build the relation's index for that topic.
+          // This configured join (*relation*) has not changed, so its tables need not switch at the same moment. But if a joined table is being swapped to a
+          // new topic, its swap must wait until the index that the join uses is built for that topic.
           for (const need of needs) if (isSwapped(need.table)) add({ names: [need.table], needs: [need] });
           continue;
         }
@@ -163,14 +173,17 @@ export class Changeover {
       // Do not wait for an index whose build has failed. It may fit into memory once the swap has freed the old topic.
       if (incoming !== undefined && indexOf(incoming, index)?.failure !== undefined) continue;
       const why = whyUnusable(incoming ?? serving, index);
-      // If `why` is set, switching to the new configuration now would leave this relation without a table or index that it needs. Waiting has a cost, because a
-      // table refuses writes until its swap is done. So wait only if the relation works at present, and the switch would break it.
+      // `why` says why a table or index that a configured join needs is not usable yet. Delay the new configuration for that only if the join works now, so
+      // that switching would break it. A needless delay is costly, because a table refuses writes until its swap is done.
       if (why !== undefined && this.#works(parent, relation)) return why;
     }
     return undefined;
   }
 
-  /** Whether requests can use the relation at present. */
+  /**
+   * Whether requests can currently use the join named `relation` in the settings of the table `parent`. They cannot if it is not in effect yet, or while a
+   * joined table is still loading or its index is not built.
+   */
   #works(parent: string, relation: string): boolean {
     const uses = usesOf(parent, relation, this.#view('all'));
     const slots = this.#options.slots();
@@ -189,8 +202,8 @@ export class Changeover {
   }
 
   /**
-   * Makes a set of tables switch together: requests now use each table's newly configured topic and relations (its links to other tables). The method is
-   * synchronous, so no request sees only a part of the change.
+   * Makes a set of tables switch together: requests now use each table's newly configured topic and joins (*relations*). The method is synchronous, so no
+   * request sees only a part of the change.
    */
   #commit(group: Group): void {
     this.#groups = this.#groups.filter((each) => each !== group);
@@ -200,8 +213,9 @@ export class Changeover {
   }
 
   /**
-   * Returns a function that looks up a table by name, with the topic and relations that requests use at present.
-   * `indexes` selects which indexes the table appears to have: `all`, or with `lasting` only those that are built and still in the configuration.
+   * Returns a function that describes a table as it is being served now, which may lag behind the configuration. It is used to find out which tables and
+   * indexes the current joins read. With `all`, the description lists every index. With `lasting`, it lists only those that are built and still configured,
+   * which shows whether a join can do without the obsolete indexes.
    */
   #view(indexes: 'all' | 'lasting'): View {
     return (name) => {
@@ -217,8 +231,8 @@ export class Changeover {
   }
 
   /**
-   * Marks tables and indexes as in use for the next `graceMs`, so that they are not freed. It marks those that are needed by a relation (a configured link from
-   * one table to another) for which `isChosen` returns true.
+   * Marks tables and indexes as in use for the next `graceMs`, so that they are not freed. It marks those that are needed by the configured joins (*relations*)
+   * for which `isChosen` returns true.
    */
   #noteUses(isChosen: (table: string, relation: string) => boolean): void {
     const untilMs = this.#options.clock.monotonicMs() + this.#options.graceMs;
@@ -230,8 +244,8 @@ export class Changeover {
     const uses = [...this.#wanted.keys()].flatMap((table) =>
       namesAt(table).flatMap((relation) => (isChosen(table, relation) ? usesAt(table, relation) : [])),
     );
-    // A relation may lead to a table that has been removed from the configuration. From there, a request can follow the removed table's own relations. So find
-    // the removed tables, and mark the tables and indexes that their relations need as in use too.
+    // A table that was removed from the configuration stays open while another table's join still reads it. A request can then nest the removed table's own
+    // joins inside that join. So also keep open the tables and indexes that those joins need.
     const removed = new Set(uses.map(({ table }) => table).filter((table) => !this.#wanted.has(table)));
     for (const table of removed) uses.push(...namesAt(table).flatMap((relation) => usesAt(table, relation)));
     for (const { table, index } of uses) this.#usedUntilMs.set(keyOf(table), untilMs).set(keyOf(table, index), untilMs);
@@ -249,7 +263,8 @@ export class Changeover {
         close(slot);
         continue;
       }
-      // Keep an old index until its replacement is built. Even if no configured relation needs it, a request may define an include that does.
+      // While the replacement of an obsolete index is being built, extend the old index's grace period on every call, so that it is not dropped. Even if no
+      // configured join uses the old index, a request may define a join of its own that needs it.
       for (const index of serving.replacedIndexes) this.#usedUntilMs.set(keyOf(name, index), nowMs + graceMs);
       serving.dropIndexes(serving.spareIndexes.filter((index) => !isUsed(keyOf(name, index))));
     }
@@ -277,14 +292,14 @@ function keyOf(table: string, index?: string): string {
   return JSON.stringify([table, index]);
 }
 
-/** Returns the JSON of each relation, by its name. */
+/** Returns the JSON of each of a table's configured joins (*relations*), by its name. */
 function textsOf({ json }: Relations): ReadonlyMap<string, string> {
   return new Map(json === undefined ? [] : membersOf(json));
 }
 
 /**
- * Returns the tables and indexes that are read to follow `relation`, a configured link from `table` to another table. `view` looks up tables by name. The list
- * is empty if the relation does not exist or cannot be followed, for example because `view` lacks a table that it needs.
+ * Returns the tables and indexes that a configured join reads. `relation` is the join's name in the settings of `table`, and `view` looks up tables by name.
+ * The list is empty if the join does not exist or cannot be planned, for example because `view` lacks a table that it needs.
  */
 function usesOf(table: string, relation: string, view: View): Use[] {
   const find = (name: string): Includable => {

@@ -17,13 +17,19 @@ export interface HandoverOptions extends OwnEntryOptions {
 export interface Situation {
   /** Whether this node and all nodes that it knows serve the same topic for the table, and none of them is about to switch to another topic. */
   isAgreed(): boolean;
-  /** Whether the node has finished reading this table, and is loading no other table. */
+  /**
+   * Whether the node has finished loading: the table that the `Handover` is for is ready, and no table is still being read into memory. A table that has no
+   * record in the register gets one only then.
+   */
   isLoaded(): boolean;
 }
 
 /** The progress of announcing a swap. This node announces it by writing a record to the register that names the table's newly configured topic. */
 interface Move {
-  /** The time at which this node found its announcement of the swap in the register. It is undefined until the swap has been announced. */
+  /**
+   * The time at which this node finished announcing the swap, by writing a record to the register or by finding that the register names the new topic already.
+   * It is undefined until then.
+   */
   atMs?: number;
   /** Whether this node has asked all other nodes which topic they serve. It asks only after they have had time to read its announcement of the swap. */
   isHeard?: boolean;
@@ -34,8 +40,8 @@ interface Move {
 /** A running node reads a new record of the register well within this time. A node that was frozen or down reads it before its next write. */
 export const noticeMs = 2_000;
 /**
- * A swap is abandoned if no running node has served the new topic for this long. The wait is long because a changed configuration file may take a minute to
- * reach all nodes. Until then, a single node may have the new topic, and a restart of that node must not cancel the swap.
+ * Nodes cancel a swap if no running node has served the new topic for this long. The wait is long because a changed configuration file can take a minute to
+ * reach all nodes. During that minute, perhaps only one node is configured with the new topic, and a restart of that node must not cancel the swap.
  */
 export const abandonedAfterMs = 120_000;
 /** When a node starts with a different topic for a table, the other nodes of its cluster notice that and stop their writes within this time. */
@@ -80,8 +86,8 @@ export class Handover {
   }
 
   /**
-   * Returns whether the register has gained a record for the table, since the last call, that seems to come from another cluster. Each record lists the nodes
-   * of its cluster, and such a record lists none that this node knows.
+   * Returns whether another cluster seems to have written a record for the table to the register since the last call. A record seems to be another cluster's if
+   * this node knows none of the nodes that the record lists.
    */
   noteForeignRecords(): boolean {
     return this.#entry.noteForeignRecords();
@@ -148,11 +154,12 @@ export class Handover {
   whyNotServe(): string | undefined {
     const isKnown = this.#move?.isHeard === true && !this.#isWithdrawn && this.#unnamed === undefined;
     if (!isKnown || this.#options.catchUp.pending() !== undefined) return 'the other nodes are learning of the swap';
-    // `isUnlisted` means that this node was refused when it tried to join the list of members. The other nodes then never learn of it, so waiting for them is
-    // pointless. A starting node serves its configured topic anyway, because it has no old topic to serve in the meantime.
+    // Let a starting node serve at once if it was refused entry to the list of members (`isUnlisted`). The other nodes never learn of such a node, so they
+    // would never stop their writes for it. The node also has no old topic that it could serve while it waits.
     if (this.#served === undefined && this.#options.cluster.isUnlisted) return undefined;
-    // Wait until no other node takes writes to another topic, because this node's readers would never see those writes. Normally, check all nodes that have the
-    // table. But a starting node gives them only `noticedWithinMs` to stop. After that, it checks only the nodes known to be in its own cluster (`colleagues`).
+    // Choose the nodes that must stop writing to the table's old topic before this node serves the new one. Clients of this node would never see those writes.
+    // A running node waits for all nodes that have the table (`#others`). A starting node does so only for a limited time (`#awaitsNotice`). It then assumes
+    // that nodes which still write belong to another cluster, and waits only for the known nodes of its own (`colleagues`).
     const counted = this.#served !== undefined || this.#awaitsNotice() ? this.#others : this.#entry.colleagues;
     const unaware = counted.find(({ topic, takesWrites }) => takesWrites && topic !== this.#topic);
     return unaware && `node ${unaware.id} has not learned of the swap yet`;
@@ -189,8 +196,10 @@ export class Handover {
   }
 
   /**
-   * Returns why the missing topic must not be created yet, or undefined if it may be created.
-   * The register names an earlier topic for the table. A node that has just started, and is not listed yet, may still serve that topic.
+   * Returns why the node must not yet create the table's configured topic, or undefined if it may. Call it if that topic does not exist, and the register names
+   * an earlier topic for the table (`former`).
+   * If another node still serves `former`, this is a swap, and a swap must never create its topic. Such a node may have just started and not be listed as a
+   * member yet, so this method waits `noticeMs` before it asks all nodes.
    */
   async #whyNotCreate({ topic: former }: TopicChoice): Promise<string | undefined> {
     const { cluster, clock } = this.#options;
@@ -258,9 +267,9 @@ export class Handover {
   }
 
   /**
-   * Returns whether this starting node must keep waiting because other nodes still accept writes to another topic for the table. Nodes of the same cluster stop
-   * those writes when they notice this node. The wait ends after `noticedWithinMs`. A node that still writes by then cannot reach this node, so it counts as
-   * part of another cluster.
+   * Returns whether this starting node must keep waiting for the running nodes to notice it. That is necessary if it is configured with a different topic for
+   * the table than they serve, which begins a swap. Nodes of the same cluster stop their writes to the table when they notice this node. The wait ends after
+   * `noticedWithinMs`, and any node that still writes then is assumed to belong to another cluster.
    */
   #awaitsNotice(): boolean {
     const { cluster, clock } = this.#options;
@@ -281,7 +290,10 @@ export class Handover {
     return this.#entry.colleagues.find(({ id, topic }) => topic !== this.#topic && !choice.nodes.includes(id));
   }
 
-  /** Whether the announcement is no longer in the register, because a node has canceled the swap or another cluster has overwritten the record. */
+  /**
+   * Whether the record by which this node announced the swap is gone from the register. That happens if a node has canceled the swap, or another cluster has
+   * overwritten the record.
+   */
   get #isWithdrawn(): boolean {
     return this.#isWrittenElsewhere || (this.#options.register.isKept && this.choice === undefined);
   }

@@ -146,8 +146,8 @@ export class TableKeeper implements Service {
       if (user === name) continue;
       throw new FatalError(`table "${user}" still serves topic "${topic}": give it to table "${name}" after that swap`);
     }
-    // Refuse a view that has the name of a table that is still open. Even a removed table stays open for a while if other tables link to it. Rights are granted
-    // by name, so a client's right to the view would also give it access to that whole table.
+    // Refuse a view that has the name of a table that is still open. Rights are granted by name, so a client's right to the view would also give it access to
+    // that whole table. Even a table that was removed from the configuration stays open for a while if other tables are configured to join its rows.
     const taken = list.flatMap(({ views = [] }) => views).find(({ name }) => this.#slots.has(name))?.name;
     if (taken !== undefined)
       throw new FatalError(`table "${taken}" is still open: remove it first, and add the view when it has closed`);
@@ -190,8 +190,9 @@ export class TableKeeper implements Service {
   }
 
   /**
-   * Finds out whether any table has been swapped to another topic. It reads the register, and asks the other nodes if the register leaves doubt. It then
-   * updates which tables refuse writes. Rejects with a `BitacoraError`.
+   * Finds out whether this node has missed a swap, and makes each table refuse writes while its swap is under way. It reads the register first. It also asks
+   * the other nodes if the register has no record of this cluster for some table, or has a new record that lists only unknown nodes. Rejects with a
+   * `BitacoraError`.
    */
   async #learn(register: Register): Promise<void> {
     const { cluster, clock, logger } = this.#options;
@@ -224,7 +225,8 @@ export class TableKeeper implements Service {
 
   #advance(): void {
     const { register, memory, clock, logger } = this.#options;
-    // Tell any other process with this node's id that the id is taken. Skip that during shutdown, so that this node's replacement can use the same id.
+    // Another process may have written a record to the register's topic that asks whether this node's id is in use. Reply that it is. Do not reply during
+    // shutdown, so that this node's replacement can use the same id.
     if (!this.#isRetired) register?.answer();
     for (const slot of this.#slots.values()) {
       slot.advance();
@@ -257,7 +259,8 @@ export class TableKeeper implements Service {
         if (reading.settings.readOnly) return isReadOnly ? undefined : readOnly;
         return slot.refusal ?? (slot.serving === reading ? undefined : notServed);
       },
-      // The call is deferred, because it may close the table, which is in the middle of applying records.
+      // `#readInTurns` may close this table in order to reload the tables one at a time. Defer it, because the table calls `onMemoryFull` in the middle of
+      // applying records.
       onMemoryFull: () => queueMicrotask(() => this.#readInTurns(reading)),
       onFatal: (error) => this.#fail(reading, error),
     });

@@ -24,9 +24,11 @@ interface Topics {
 export const forgottenAfterMs = 600_000;
 
 /**
- * Finds the record of this node's cluster among the register's records for a table. Several clusters may share a name and thus a register. So each record lists
- * the nodes of its cluster, and a node recognizes its record by the nodes that it has *met*. It has met a node that responds, and that either serves the same
- * topic for the table or takes no writes to the table. See docs/adr/0038-clusters-that-share-a-name.md.
+ * Finds the register's record for one table that belongs to this node's cluster. Several clusters may have the same name, and then share a register. So each
+ * record lists the nodes of its cluster, and this node looks for a record that lists itself or a node that it has *met*.
+ *
+ * A responding node counts as met if it serves the same topic for the table. It also counts if it takes no writes to the table, because a cluster's nodes stop
+ * their writes during a swap. See docs/adr/0038-clusters-that-share-a-name.md.
  */
 export class OwnEntry {
   readonly #name: string;
@@ -86,8 +88,10 @@ export class OwnEntry {
     let entry = 0;
     if (choice !== undefined && isFree(choice)) entry = choice.entry;
     else while (used.has(entry)) entry += 1;
-    // A record of the register lists the nodes to which it applies. If it starts a swap (`from` is set), list all nodes known to be in this cluster, so that it
-    // also binds those that are down. Otherwise list only those that are still members (`present`), so that the list does not keep growing.
+    // Choose the nodes that the new record lists. A node obeys a record only if it lists that node or one of its cluster. `known` has the nodes of this
+    // cluster, including those that are down or gone.
+    // The record of a swap (`from` is set) lists them all, so that a node that is down obeys it after a restart. Any other record lists only the current
+    // members (`present`), so that the list does not keep growing.
     const bound = from === undefined ? present.filter((id) => known.has(id)) : known;
     const nodes = [...new Set([cluster.ownId, ...colleagues.map(({ id }) => id), ...bound])].slice(0, choiceNodesMax);
     return { topic: this.#topics().wanted, from, node: cluster.ownId, nodes, entry };
@@ -118,8 +122,9 @@ export class OwnEntry {
     const { cluster, clock } = this.#options;
     const { wanted, served = wanted } = this.#topics();
     const nowMs = clock.monotonicMs();
-    // Record which nodes belong to this cluster: those that take no writes to the table, and those that serve the same topic as this node. A node that still
-    // takes writes to another topic is left out. It would have stopped them if it could reach this node, so it counts as part of another cluster.
+    // Note which nodes belong to this cluster. A cluster's nodes all serve the same topic for a table, except during a swap, when they all stop their writes to
+    // the table. So a node belongs if it takes no writes (this loop), or serves this node's topic (the next loop). A node that writes to another topic counts
+    // as part of another cluster.
     for (const { id, takesWrites } of standings) if (!takesWrites) this.#metAtMs.set(id, nowMs);
     for (const id of cluster.serving(this.#name, served)) this.#metAtMs.set(id, nowMs);
     for (const [id, atMs] of this.#metAtMs) if (nowMs - atMs > forgottenAfterMs) this.#metAtMs.delete(id);
@@ -134,9 +139,9 @@ export class OwnEntry {
     const fitting = records.filter(({ topic, from }) =>
       from === undefined ? topics.has(topic) : maySwap && (topics.has(topic) || topics.has(from)),
     );
-    // `fitting` has the register's records that name a topic of this cluster's nodes. If some node serves another topic than this node's configured one
-    // (`wanted`), the cluster has probably not finished a swap to `wanted`. A record that names `wanted` with no swap in progress is then probably outdated or
-    // another cluster's, so choose it only as a last resort.
+    // Prefer the records that match the state of the cluster. `topics` has more than one item if a peer serves another topic than this node is configured with
+    // (`wanted`). The cluster has then not finished a swap to `wanted`. So filter out each record that says the opposite, by naming `wanted` with no swap in
+    // progress (no `from`). Such a record is probably outdated or another cluster's.
     const likely = fitting.filter(({ topic, from }) => topics.size === 1 || from !== undefined || topic !== wanted);
     return likely.at(-1) ?? fitting.at(-1);
   }

@@ -86,8 +86,9 @@ export class Register {
   }
 
   /**
-   * Checks whether a running node of another cluster has this node's id. That happens if two clusters start from copies of one Compose file. If so, this node
-   * stops using the register (`isKept` becomes false). Otherwise the other cluster would take a swap that this node records for a swap of its own, and would
+   * Checks whether a running node of another cluster has this node's id, as when two clusters start from copies of one Compose file. If so, this node stops
+   * using the register (`isKept` becomes false).
+   * A cluster recognizes its records in the register by the node ids in them. So the other cluster would otherwise mistake this node's swaps for its own, and
    * refuse writes to the table. Rejects with a `BitacoraError`.
    */
   checkId(): Promise<void> {

@@ -25,13 +25,22 @@ export interface SlotHost {
   readonly logger: Logger;
   open(slot: Slot, settings: TableSettings, occasion: Occasion): Reading;
   close(reading: Reading, snapshot: 'keep' | 'remove'): void;
-  /** The other nodes that have a table of this name. */
+  /**
+   * Returns the state of the table at each other node that has it: the topic that the node serves, the topic that it is going to switch to, and whether it
+   * takes writes.
+   */
   standings(name: string): readonly Standing[];
   /** Whether any table is being read into memory. */
   isLoading(): boolean;
-  /** Returns why the table waits for another table before it switches, or undefined if it does not wait. */
+  /**
+   * Returns why the table cannot switch to its new topic yet because of another table, which must switch at the same moment. Returns undefined if no table
+   * holds up the swap.
+   */
   whyHeld(name: string): string | undefined;
-  /** Makes changes of the tables visible: from now on, each request goes to the topic that its table serves at this moment. */
+  /**
+   * Updates the routing of requests to tables. Call it after a table was opened or closed, or has switched its topic. Until the call, requests do not see that
+   * change.
+   */
   publish(): void;
 }
 
@@ -48,7 +57,10 @@ export class Slot {
   refusal: BitacoraError | undefined;
   readonly #host: SlotHost;
   readonly #handover: Handover | undefined;
-  /** The tables that must be read before this one, because memory is short. */
+  /**
+   * The tables that must finish loading before this table starts to load. The list is used only if memory ran out at the node's start. The node then reloads
+   * the tables one at a time, so that the higher-ranked ones get memory first.
+   */
   #ahead: readonly Slot[] = [];
   #incoming: Reading | undefined;
   /** Topics that were served before, each with the time at which some node last served it. */
@@ -75,7 +87,10 @@ export class Slot {
     return this.#handover?.choice !== undefined;
   }
 
-  /** Returns whether the register has gained a record for this table, since the last call, that lists only nodes which this node has not met. */
+  /**
+   * Returns whether another cluster seems to have written a record for this table to the register since the last call. A record seems to be another cluster's
+   * if this node knows none of the nodes that the record lists.
+   */
   noteForeignRecords(): boolean {
     return this.#handover?.noteForeignRecords() ?? false;
   }
@@ -85,8 +100,9 @@ export class Slot {
   }
 
   /**
-   * Returns why the node must not yet open or create a topic of this table, or undefined if it may. `reading` stands for that topic, which is either the one to
-   * serve or the target of a swap. Rejects with `log_unavailable`.
+   * Returns why the node must not yet open or create one of this table's topics, or undefined if it may. `reading` is the object that will load the topic into
+   * memory, and `exists` says whether Kafka has the topic. The method handles both the topic to serve now and the new topic of a swap. Rejects with
+   * `log_unavailable`.
    */
   async whyWait(reading: Reading, exists: boolean): Promise<string | undefined> {
     const { topic } = reading.table;
@@ -96,7 +112,8 @@ export class Slot {
     this.#ahead = [];
     if (this.next !== undefined && !this.#handover!.hasServed(topic)) return `it is going to have topic "${this.next}"`;
     const why = this.next === undefined ? await this.#handover?.whyNotOpen(exists) : undefined;
-    // Do not serve a topic that `bitacora load` is still filling. A swap waits for the load, and a node that restarts during the swap must wait too.
+    // Decide whether to check that `bitacora load` has finished filling the topic. A swap waits for such a load, and a node that restarts during the swap must
+    // wait too. A topic may be the target of a swap if the node detected a swap at its start (`isSwap`), or if the topic is not named like the table.
     const mayBeLoaded = topic !== this.name || this.#handover?.isSwap;
     const delay = why ?? (mayBeLoaded ? await reading.whyNotLoaded() : undefined);
     if (delay !== undefined || !exists || this.#handover?.hasServed(topic) !== false) return delay;
@@ -123,7 +140,10 @@ export class Slot {
     return this.#incoming;
   }
 
-  /** Whether the table may switch to its new topic. Just before the switch, the caller must still check that topic with `Reading.isWhole`. */
+  /**
+   * Whether the table may switch to the new topic of its swap. Just before the switch, the caller must also await `Reading.isWhole`. That method reads the
+   * topic's last records, and checks that no `bitacora load` into the topic is unfinished.
+   */
   get canSwitch(): boolean {
     return this.#incoming !== undefined && this.#whyNotSwitch(this.#incoming) === undefined;
   }
@@ -241,7 +261,10 @@ export class Slot {
     this.serving = this.#host.open(this, settings, occasion);
   }
 
-  /** Updates `whyNoWrites` and `refusal` from the state of the swap at this node and at the others, and logs any change. */
+  /**
+   * Decides whether the table must refuse writes because a swap is under way, at this node or another. It stores the reason as text in `whyNoWrites`, and the
+   * error for writers in `refusal`. It logs any change.
+   */
   judge(): void {
     const { name } = this;
     this.#others = this.#host.standings(name);

@@ -5,7 +5,9 @@ import { type Greeting, loginAt, receivedAt, sentAt, type TunnelNews } from './t
 
 export interface ClientOptions extends Pick<Greeting, 'protocol' | 'thread' | 'client'> {
   readonly socket: Socket;
-  /** The path of the socket on which the main thread accepts tunnels. */
+  /**
+   * The path of the socket on which the main thread accepts tunnels. A tunnel is a local connection by which a reader thread forwards one client's requests.
+   */
   readonly path: string;
   readonly idleTimeoutMs: number;
   /**
@@ -27,7 +29,7 @@ export class Client {
   #login = 0;
   #credentials: Credentials | undefined;
   #isDraining = false;
-  /** Whether the main thread has closed the tunnel. */
+  /** Whether the main thread has closed the tunnel, which is the local connection that forwards this client's requests to it. */
   #isOver = false;
 
   constructor(options: ClientOptions) {
@@ -60,13 +62,16 @@ export class Client {
     else [this.#login, this.#credentials] = [news.login, news.credentials];
   }
 
-  /** Passes all further requests to the main thread, which closes the connection as soon as it can. A connection without a tunnel closes now. */
+  /**
+   * Prepares the connection for shutdown. If the connection has ever forwarded a request to the main thread, it forwards all further ones, and the main thread
+   * closes it as soon as it can. Otherwise it closes now.
+   */
   drain(): void {
     this.#isDraining = true;
     if (this.#tunnel === undefined) this.#options.socket.destroySoon();
   }
 
-  /** Whether every request sent through the tunnel has been answered, and all responses have been written to the client. */
+  /** Whether every request that this reader thread has forwarded to the main thread has been answered, and all responses have been written to the client. */
   get #isSettled(): boolean {
     if (this.#options.socket.writableLength > 0) return false;
     if (this.#tunnel === undefined) return true;

@@ -111,7 +111,8 @@ export class ReaderThreads implements Service {
   async stop(): Promise<void> {
     this.#stopping.abort();
     const workers = [...this.#workers.values()];
-    // Give clients time to read their last responses.
+    // Let the threads exit by themselves before terminating them. A thread exits only when its connections have closed, so this gives clients time to read
+    // their last responses.
     const ended = Promise.all(workers.map((worker) => worker.threadId < 0 || once(worker, 'exit')));
     await Promise.race([ended, pause(this.#options.clock, stopWithinMs)]);
     await Promise.all(workers.map((worker) => worker.terminate()));

@@ -10,7 +10,10 @@ import { rememberCertificate } from '../tls.ts';
  * If both numbers match the reader thread's own counts, nothing is in transit, and the reader thread may answer reads again.
  */
 
-/** The first line in a tunnel, as JSON. */
+/**
+ * The first line, as JSON, that a reader thread sends when it opens a tunnel. A tunnel is a local connection that forwards one client's requests to the main
+ * thread.
+ */
 export interface Greeting {
   readonly protocol: 'http' | 'redis';
   readonly thread: number;
@@ -24,17 +27,23 @@ export interface Greeting {
 /** A message about a tunnel, from the main thread to the reader thread. */
 export type TunnelNews =
   | { readonly client: number; readonly state: Int32Array }
-  /** Reports that the client has logged in with these credentials. `login` counts the logins on this connection. */
+  /**
+   * Reports that the client with the number `client` has logged in with these credentials. `login` is the serial number of this login on the connection. The
+   * reader thread uses it to detect that its credentials are from an outdated login.
+   */
   | { readonly client: number; readonly login: number; readonly credentials: Credentials | undefined };
 
-/** Indexes into a tunnel's shared state: the bytes that the main thread has received and sent, and the number of the last login. */
+/**
+ * The next three constants are indexes into an array that the main thread shares with a reader thread, one array for each forwarded client. The array holds the
+ * bytes that the main thread has received from the client, the bytes that it has sent, and the serial number of the client's latest login.
+ */
 export const receivedAt = 0;
 export const sentAt = 1;
 export const loginAt = 2;
 
 const tunnels = new WeakMap<Socket, Tunnel>();
 
-/** The main thread's end of a tunnel. */
+/** The main thread's end of a tunnel, which is a local connection by which a reader thread forwards one client's requests. */
 export class Tunnel {
   readonly #socket: Socket;
   readonly #client: number;
@@ -64,7 +73,7 @@ export class Tunnel {
    * answer reads by itself again. Also passes on the client's current credentials.
    */
   settled(credentials?: Credentials): void {
-    // Unread bytes belong to requests that have not been answered yet. So do not tell the thread that holds the client's connection that all are answered.
+    // If the socket has unread bytes, more requests are waiting. It is then too early to let the reader thread answer this client by itself again.
     if (this.#socket.readableLength > 0) return;
     if (credentials !== this.#credentials) {
       this.#credentials = credentials;

@@ -7,7 +7,7 @@ import { SqlError, unsupported } from '../sql-error.ts';
 import type { Cell, ResultColumn, Statement } from '../statement.ts';
 import type { Answer, Postgres } from './postgres.ts';
 
-/** Matches the names of relations, columns and functions by which a statement asks the catalogue about the columns of tables. */
+/** Matches identifiers such as `pg_attribute` and `columns`. A statement that uses one of them asks PostgreSQL's catalogue which columns a table has. */
 const aboutColumns =
   /^(pg_(attribute|attrdef|constraint|index|indexes)|relnatts|(rel)?hasindex(es)?|has_column_privilege|pg_get_serial_sequence|columns|column_\w+|\w+_column_\w+|\w+_constraints|constraint_\w+)$/;
 /** Matches the functions and types that take a table's name as input, such as `regclass` and `pg_table_size`. */
@@ -128,7 +128,10 @@ export class Catalogue {
   }
 }
 
-/** Returns a statement that points the table to a data file. Pass `oid` for the table's real file, which is named after the table's OID. */
+/**
+ * Returns a statement that sets which data file PostgreSQL uses for an empty stand-in table. A stand-in normally points to a missing file, so that reading it
+ * fails instead of finding no rows. Before altering or dropping the table, pass the string `'oid'`, which restores its real file.
+ */
 function withFile(name: string, file: number | 'oid'): string {
   return `update pg_class set relfilenode = ${file} where oid = 'public.${quoted(name)}'::regclass`;
 }

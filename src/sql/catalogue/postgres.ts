@@ -28,7 +28,7 @@ const rowsMax = 100_000;
 const replyBytesMax = 64 * 1024 * 1024;
 /** PostgreSQL's logging is turned off, because the log would contain the clients' statements. */
 const serverSettings = ['log_min_messages=panic', 'log_min_error_statement=panic', 'temp_file_limit=64MB', 'jit=off'];
-/** Matches the only volatile functions that a reader may call. The others change the session or the database, wait, or run further statements. */
+/** Matches the only volatile functions that a client's statement may call. The others change the session or the database, wait, or run further statements. */
 const harmlessVolatile =
   '^(random(_normal)?|array_(sample|shuffle)|gen_random_uuid|uuidv[47]|clock_timestamp|timeofday|pg_is_in_recovery|pg_lock_status|pg_stat_get_.*|pg_partition_(tree|ancestors)|pg_sequence_last_value|pg_(\\w*collation|database_collation)_actual_version|pg_jit_available|pg_advisory_unlock_all)$';
 /**
@@ -113,13 +113,15 @@ export class Postgres {
     this.#send([], serialize.query(text));
   }
 
-  /** Runs one statement with the rights of a reader, and returns all of its rows. Throws a `SqlError`. */
+  /** Runs one statement under the read-only database role `reader`, and returns all of its rows. Throws a `SqlError`. */
   rows({ text, parameterTypes = [], parameters = [], binary = [], settings }: Statement): Cell[][] {
     this.#use('reader', settings);
     return this.#run(text, parameterTypes, parameters, binary).rows;
   }
 
-  /** Runs a client's statement as a reader, and returns its columns too. The result is limited in size. Throws a `SqlError`. */
+  /**
+   * Runs a client's statement under the read-only database role `reader`, and returns its columns and rows. The result is limited in size. Throws a `SqlError`.
+   */
   answer({ text, parameterTypes = [], parameters = [], binary = [], settings }: Statement): Answer {
     this.#use('reader', settings);
     const rest = [serialize.describe({ type: 'P' }), serialize.execute({ rows: rowsMax + 1 })];

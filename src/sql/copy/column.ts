@@ -14,11 +14,11 @@ import type { ColumnType, WidenedColumn } from './shape.ts';
 const kinds = {
   boolean: 1 << 0,
   number: 1 << 1,
-  /** A number that its schema declares as floating-point, or NaN or an infinity. */
+  /** The bit for a number that its schema declares as floating-point, and for NaN and the infinities. */
   float: 1 << 2,
   hugeNumber: 1 << 3,
   text: 1 << 4,
-  /** The text has a NUL, or half of a surrogate pair. */
+  /** The bit for a string that SQL's type `text` cannot hold, because it has a NUL or half of a surrogate pair. */
   oddText: 1 << 5,
   uuid: 1 << 6,
   bytes: 1 << 7,
@@ -27,9 +27,9 @@ const kinds = {
   local: 1 << 10,
   zoned: 1 << 11,
   clock: 1 << 12,
-  /** The time is more precise than a microsecond. */
+  /** The bit for a time value that is more precise than a microsecond. */
   fineTime: 1 << 13,
-  /** The time is out of range, or is a time of day with a zone. */
+  /** The bit for a time value that SQL's time types cannot hold: its year or hour is out of range, or it is a time of day with a zone. */
   oddTime: 1 << 14,
 } as const;
 
@@ -95,7 +95,10 @@ export class Column {
   /** A bit set of the kinds of value that more than `rareRowsMax` rows have in this column. Rows with any other kind are counted in `#rareCounts`. */
   #commonKinds = 0;
   readonly #rareCounts = new Map<number, number>();
-  /** A second result of `#kindOf`: the current value's text for DuckDB, if that differs from its bytes in the JSON, as for a string with escapes. */
+  /**
+   * The text to send to DuckDB for the value being processed, such as a string with its escapes resolved. It is undefined if the value's bytes can be copied
+   * straight from the JSON. The method `#kindOf` sets it as a side effect.
+   */
   #text: string | undefined;
 
   constructor(field: string, storedName: string, setting: FieldType | undefined, listener: ColumnListener) {
@@ -122,9 +125,11 @@ export class Column {
   }
 
   /**
-   * Explains, for the hint of an error, why the column has fallen back to the SQL type `text` or `json`. `usual` is the kind of value that the column normally
-   * has, such as `number`, and `oddKinds` is the bit set of all other kinds. The result is defined only for a `json` column, or for a `text` column in which
-   * times or numbers are expected.
+   * Explains why the column has fallen back to the SQL type `text` or `json`, for the hint of an error.
+   * - `usual` names what the column normally holds, such as `number`.
+   * - `oddKinds` is a bit mask that matches every other kind of value, whether the column has it or not.
+   *
+   * Returns undefined unless the column is `json`, or is `text` although times or numbers are expected.
    */
   get widening(): (Pick<WidenedColumn, 'why' | 'usual'> & { readonly oddKinds: number }) | undefined {
     const why = this.whyWidened ?? (this.type === 'json' ? 'its values are of several kinds' : undefined);
@@ -209,7 +214,10 @@ export class Column {
     if (this.type !== before && earlierKinds !== 0 && !isCast) this.#listener.lostCells();
   }
 
-  /** Returns the kind that decides the type of a column that is null in all rows. */
+  /**
+   * Returns which kind of value (number, text and so on) the column is expected to hold, as a bit of `kinds`. The answer comes from the schema and the setting
+   * `types`, and defaults to text. It decides the SQL type while the column is null in all rows.
+   */
   #expectedKind(): number {
     const declared = this.#declared ?? 'text';
     const kind = typeof declared === 'object' ? kinds.number : declaredKinds[declared];
@@ -262,7 +270,11 @@ export class Column {
     return fits ? kinds[declared] : kinds.text;
   }
 
-  /** Returns which of `kinds` a time is, such as a date. In the JSON, the time is a string: one byte that indexes `timeForms`, and then a `comparableText`. */
+  /**
+   * Classifies the time value in `bytes[start, end)` as a date, a timestamp and so on, and returns the bit for that kind of value.
+   * The node sends decoded rows in an internal form of JSON. A time there is a string whose first byte says which form of time it is. The rest of the string is
+   * the time as sortable text.
+   */
   #timeKindOf(bytes: Buffer, start: number, end: number): number {
     const form = timeForms[bytes[start + 1]! - 1]!;
     const at = start + 2;

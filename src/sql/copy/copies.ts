@@ -98,7 +98,8 @@ export class Copies {
     const feeds = await Promise.all(sorted.map((name) => openFeed(name, ask)));
     const copies = sorted.map((name) => this.#copy(name));
     const refresh = (copy: Copy, i: number): Promise<boolean> => copy.refresh(feeds[i]!, ask, true);
-    // With several tables, first update them one by one, locking only one at a time. Otherwise, copying one large table would keep the others locked.
+    // Update DuckDB's copies of several tables in two rounds. The first round locks one table at a time, and does the slow work of fetching its rows. The
+    // second locks all tables together and opens the transaction. With a single round, fetching one large table would keep the others locked.
     const hasSeveral = copies.length > 1;
     for (const [i, copy] of copies.entries())
       if (hasSeveral && !(await locking([copy], signal, () => refresh(copy, i)))) return undefined;
@@ -119,8 +120,9 @@ export class Copies {
   }
 
   /**
-   * Brings the column types of a table's copy up to date, and calls `use` while holding the copy's lock.
-   * It tries again if the node has ended its stream of the table's rows, or if `use` returns undefined.
+   * Calls `use` with this process's replica of a table (a `Copy`), while holding the replica's lock. It first updates the replica's column types from the rows
+   * that the node sends. The node may stop sending them, for example in a rebuild. In that case, or if `use` returns undefined, this method requests the rows
+   * anew and tries again.
    */
   async #withCopy<T>(
     name: string,
@@ -143,7 +145,10 @@ export class Copies {
   }
 }
 
-/** Returns up to `noticesMax` notices of the copies. Notices about missing rows and values come first, so the limit drops notices about columns first. */
+/**
+ * Returns the warnings to send to the SQL client about the tables that its statement reads, at most `noticesMax`. Warnings about missing rows and values take
+ * priority over those about columns.
+ */
 function noticesOf(copies: readonly Copy[]): readonly string[] {
   const all = [...copies.flatMap((copy) => copy.gapNotices), ...copies.flatMap((copy) => copy.columnNotices)];
   return firstNotices(all, noticesMax);

@@ -133,8 +133,8 @@ export class Copy {
     }
     this.#opened = opened;
     if (opened.expectedFields !== undefined) this.#reader.declare(opened.expectedFields);
-    // Copy again until no change of a column's type has invalidated the rows. The loop ends, because types may narrow only in its first round, and after that
-    // can only widen.
+    // Fetch the rows into DuckDB. If a column changes its type meanwhile, the rows fetched so far may become invalid, and the loop fetches them all again. The
+    // loop ends, because types can narrow only in its first round, and afterwards can only widen.
     for (let mayNarrow = true; ; mayNarrow = false) {
       if (needsRows && this.#stored === undefined) {
         this.#stored = new StoredRows(this.#snapshots);
@@ -156,8 +156,8 @@ export class Copy {
     if (found === undefined) return undefined;
     const reader = this.#reader;
     const bytes = bufferOf(found.rows);
-    // Parse the fetched rows once without buffering their values, only to update the column types. The rows may be newer than DuckDB's copy of the table, and
-    // so may need a wider type.
+    // Parse the fetched rows a first time, and keep the indexes of those that are valid JSON. Parsing also updates the column types: these rows may be newer
+    // than DuckDB's copy of the table, and so may need wider types. The argument -1 means that their values are not yet collected for DuckDB.
     const rows = [...found.rows.ids.keys()].filter((i) => {
       reader.forget(found.rows.ids[i]!);
       return reader.read(found.rows, bytes, i, -1);
@@ -219,11 +219,11 @@ export class Copy {
   }
 
   /**
-   * Fetches batches of rows from the node and applies them, until DuckDB's copy of the table is up to date. Returns false if the node has ended its stream of
-   * the table's rows, and otherwise true.
-   *
-   * It also returns true if it stops early, so that the caller can start over. That happens if a change of a column's type invalidates the stored rows within
-   * the first `earlyBatches` batches. `this.moment`, the positions that the copy has reached, is set only if the update is complete.
+   * Fetches batches of rows from the node, and applies them to DuckDB's copy of the table. There are three outcomes:
+   * - The copy is up to date. The method sets `this.moment` to the positions reached, and returns true.
+   * - A column's new type has invalidated the stored rows within the first `earlyBatches` batches. The method returns true, but leaves `this.moment` undefined.
+   * The caller must start over.
+   * - The node has stopped sending the table's rows. The method returns false.
    */
   async #pass(ask: Ask, needsRows: boolean): Promise<boolean> {
     const pull = (received: number, beginsPass: boolean): Promise<FeedReply> => {

@@ -15,7 +15,10 @@ export type FeedRequest = { readonly table: string } & (
  * If that member is undefined too, the node has ended the feed, and the SQL process must send `open` again.
  */
 export interface FeedReply {
-  /** The reply to `open`. `feed` is the number for later requests. If the node opens a new feed for the table, that one gets a higher number. */
+  /**
+   * The reply to `open`. The node has opened a feed, which sends a table's rows and then their changes. `feed` is the id by which later requests name that
+   * feed. Each new feed for the table has a higher id.
+   */
   readonly opened?:
     | (FeedFacts & { readonly feed: number; readonly unchanged: ReturnType<RowFeed['unchanged']> })
     | undefined;

@@ -11,7 +11,7 @@ const amountScaleMax = 9;
 
 /** Infers the SQL type that holds all numbers of a column exactly. The type can only widen. */
 export class Numbers {
-  /** Set when a number or a schema may have changed `type`. The caller resets it. */
+  /** Set when a newly seen number or schema may have widened the column's SQL type. The caller resets it. */
   hasGrown = false;
   #integerBits: 32 | 64 | 128 = 32;
   /** The largest number of digits before the point. `#wholeDigits` is for the numbers seen so far, and `#declaredDigits` is what a schema declares. */

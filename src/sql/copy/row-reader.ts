@@ -27,7 +27,10 @@ export interface ReadColumn {
   readonly storedName: string;
   readonly type: ColumnType;
   readonly cells: Cells;
-  /** How the cells are written. The default is `type`. */
+  /**
+   * The text form in which the column's values are buffered for DuckDB, such as `epochMs` for a timestamp. If it is omitted, they have the usual text form of
+   * the column's SQL type.
+   */
   readonly cellType?: CellType;
 }
 
@@ -68,7 +71,10 @@ export class RowReader implements ColumnListener {
   /** The cells of the column `_rest`, which exists only if the table has too many fields. It holds the fields that have no column of their own. */
   #rest: Cells | undefined;
   readonly #rareKinds = new Map<number, [column: Column, kind: number][]>();
-  /** The keys of the rows in `#rareKinds`, by row id, cut if they are long. An error's hint uses them to name a row that has an unusual value. */
+  /**
+   * The key of each row that has a value of an unusual kind for its column, such as a text among numbers. The map is indexed by row id, and long keys are cut.
+   * An error's hint uses it to name such a row.
+   */
   readonly #rareKeys = new Map<number, string>();
   /** Caches the SQL column name of each field. */
   #names: Map<string, string> | undefined;

@@ -1,6 +1,6 @@
 import type { DuckDBConnection, DuckDBInstance } from '@duckdb/node-api';
 
-/** A connection with an open transaction. It sees the copies as they were when the transaction began. */
+/** A DuckDB connection with an open transaction. It sees DuckDB's tables as they were when the transaction began. */
 export interface Snapshot {
   readonly connection: DuckDBConnection;
   /** Releases the connection. Pass `isClean` if its last result was read to the end without an error and is closed; a later statement may then reuse it. */
@@ -42,8 +42,9 @@ export class Snapshots {
   }
 
   /**
-   * Runs a change to a copy, and discards the transaction that is kept for reuse. Every change must use this method. Otherwise the kept transaction
-   * would miss the change, and would hold the old rows in memory.
+   * Runs `change`, which modifies a table in DuckDB. Every such change must go through this method.
+   * This class keeps one read transaction open for reuse by later statements, and this method discards it. That transaction would otherwise miss the change,
+   * and hold the old rows in memory.
    */
   async changing(change: () => Promise<unknown>): Promise<void> {
     await this.#invalidateSpare();

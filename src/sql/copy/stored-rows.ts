@@ -21,7 +21,7 @@ export class StoredRows {
   readonly relation = `copy${++relationCount}`;
   readonly #snapshots: Snapshots;
   readonly #connection: Promise<DuckDBConnection>;
-  /** The type of each column in DuckDB by its stored name, as it will be after the writes that are under way. */
+  /** Maps each column's name in DuckDB to its type there. The map already includes the changes of statements that DuckDB is still running. */
   #types: Map<string, ColumnType> | undefined;
   /** The ids of the rows that wait to be written to DuckDB, in the order of their buffered values. An entry is -1 if that row was changed or removed since. */
   #addedIds: number[] = [];

@@ -95,7 +95,10 @@ export class Dialect {
     };
   }
 
-  /** Translates a statement to DuckDB's SQL. The translation returns a single column, which holds each row as a JSON array of texts. */
+  /**
+   * Translates a statement to DuckDB's SQL. The generated `sql` selects a single column, in which each result row is packed as a JSON array of strings. The
+   * returned `columns` are those of the original statement, and describe the items of that array.
+   */
   translate(statement: Statement, tables: readonly CopiedTable[]): { sql: string; columns: readonly ResultColumn[] } {
     const session = this.#session(statement.settings ?? {});
     const analysed = this.#analyse(statement, tables);

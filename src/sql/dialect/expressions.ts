@@ -40,8 +40,8 @@ export function expression(scope: Scope, node: Node): Value {
     if (!translator)
       throw unsupported(`An expression of the kind ${node.kind}`, 'Write it with functions and operators.');
     const result = translator(scope, node, scope.translation.typeOf(node));
-    // DuckDB evaluates a DECIMAL and the SQL for its text (`spelling`) separately. With a volatile function such as `random()`, the two would disagree.
-    // In that case, keep only the text.
+    // A numeric may be translated to two SQL expressions: a DECIMAL for computing, and a text for printing (`spelling`). DuckDB evaluates them separately, so
+    // they would disagree if they call a volatile function such as `random()`. In that case, keep only the text.
     return result.spelling && hasVolatile(result) ? spelled(result) : result;
   } catch (error) {
     if (!(error instanceof SqlError) || error.fault.position || !(node.number('location') >= 0)) throw error;
@@ -85,8 +85,8 @@ const variable: Translator = (scope, node) => {
     if (!source?.presence) throw unsupported('This whole row in an outer join', 'Name its columns.');
     return { ...whole, sql: `(case when ${source.presence} is not null then ${whole.sql} end)` };
   });
-  // After GROUP BY `_key`, PostgreSQL lets a query use other columns without grouping by them, because `_key` is the primary key.
-  // But here two different keys may have the same text in `_key`, so we add such a column to GROUP BY.
+  // If the query has GROUP BY but does not group by this column, add the column to GROUP BY. PostgreSQL allows such a column after GROUP BY `_key`, because it
+  // takes `_key` for a unique primary key. But two different Kafka keys can have the same text in `_key`, so the column may differ within a group.
   return level.groups && !entry.has('groupexprs') ? at(value, level.groups.addKey(value.sql)) : value;
 };
 

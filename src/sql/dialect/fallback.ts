@@ -30,8 +30,8 @@ interface Task {
   /** The types of the statement's columns. */
   readonly types: readonly string[];
   /**
-   * Whether PostgreSQL calls a set-returning function, which may yield any number of result rows for each row of arguments from DuckDB. One statement handles
-   * many rows of arguments, so an extra last column then says to which of them a result row belongs, counted from 1.
+   * Whether the call that DuckDB delegates to PostgreSQL is a set-returning function. DuckDB passes many input rows at once, and each may yield any number of
+   * result rows. So the result then has an extra last column with the number of the input row, counted from 1.
    */
   readonly isSet?: boolean;
   /** Set if the task only applies this operator to two numerics. `calculate` can then usually compute the result without PostgreSQL. */

@@ -28,7 +28,10 @@ function withoutTrailingZeros(sql: string): string {
   return `regexp_replace(${sql}, '("(?:[^"\\\\]|\\\\.)*")|(\\.\\d*[1-9])0*|\\.0+', '\\1\\2', 'g')`;
 }
 
-/** Returns SQL for a key that is the same exactly for equal values, such as 1.5 and 1.50. Returns undefined if DuckDB cannot compute one. */
+/**
+ * Returns a DuckDB expression by which to group `value` or test it for equality. Two values give the same result if and only if PostgreSQL considers them
+ * equal, as it does 1.5 and 1.50. Returns undefined if there is no such expression.
+ */
 export function equalityKey(value: Value): string | undefined {
   return keyOf(value, ({ type, sql, digits }) => {
     if (type === 'jsonb' || (type === 'numeric' && !digits)) return withoutTrailingZeros(sql);
@@ -81,7 +84,10 @@ export function comparable(values: readonly Value[], operator: string): string[]
   return keys.includes(undefined) ? undefined : (keys as string[]);
 }
 
-/** Converts values of one PostgreSQL type to a common type in DuckDB. Numerics with different scales become texts, so that each keeps its scale. */
+/**
+ * Converts values to a common DuckDB type. The values must have the same PostgreSQL type, but that type can map to several in DuckDB: a numeric may be a
+ * DECIMAL of any size, or a text. Numerics with different scales all become texts, so that each keeps its scale.
+ */
 export function unified(values: readonly Value[]): Value[] {
   const known = values.filter((value) => value.constant !== null);
   const [first = values[0]!] = known;

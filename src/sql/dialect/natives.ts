@@ -13,7 +13,8 @@ function integerOperator(operator: string): Native {
   return (call, a, b) => {
     const type = duckType(call.type);
     const form = (x: string, y: string) => `${x}::${type} ${operator === '/' ? '//' : operator} ${y}::${type}`;
-    // DuckDB overflows when it computes the smallest integer modulo -1, so PostgreSQL handles a divisor that may be -1.
+    // DuckDB overflows when it computes the smallest integer modulo -1. So use DuckDB's `%` unchecked only if the divisor is a constant that is not negative.
+    // Otherwise, hand the rows whose divisor is -1 to the embedded PostgreSQL.
     if (operator !== '%' || /^\d/.test(call.args[1]!.constant ?? '')) return form(a, b);
     return guarded(call, (x, y) => [`${y} <> -1`, form(x, y)]);
   };

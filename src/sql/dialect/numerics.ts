@@ -71,9 +71,12 @@ function reciprocalOf(divisor: Value): Value | undefined {
 }
 
 /**
- * Shortens a numeric of any length to a DECIMAL with `scale` + 1 decimal places. The last digit is 1 if any nonzero digit was cut off, and otherwise 0.
- * So the DECIMAL compares like the original with any number that has `scale` places. It also rounds like the original to fewer than `scale` places.
- * `beyond` builds the fallback SQL for numbers that do not fit the DECIMAL. Its argument is an SQL expression for the number as text.
+ * Converts a numeric of any length to a DECIMAL by cutting off the digits after `scale` decimal places. It appends one more digit: 1 if any nonzero digit was
+ * cut off, and otherwise 0.
+ *
+ * The result can replace the original in two cases: in a comparison with a number of at most `scale` places, and when rounding to fewer than `scale` places.
+ *
+ * `beyond` builds the SQL for numbers that do not fit the DECIMAL. Its argument is an SQL expression for the number as text.
  */
 export function cut(value: Value, scale: number, beyond = (text: string): string => text): Value {
   const type = decimalType({ precision: 38, scale: scale + 1 });

@@ -42,7 +42,10 @@ function check(node: Node): Node {
   return node;
 }
 
-/** A translated query that has no alias yet. Its columns are unqualified names. */
+/**
+ * A query that has been translated to DuckDB's SQL, but cannot be used in a FROM clause yet. The function `aliased` makes it usable: it adds an alias, and
+ * prefixes the column names with that alias.
+ */
 interface Relation extends Source {
   /** Whether the query has exactly one column in DuckDB. */
   readonly isScalar?: boolean;
@@ -324,8 +327,10 @@ function arranged(scope: Scope, rows: Relation): Relation {
   const hasTies = query.number('limitOption') === 1 && limit !== undefined;
   if (hasTies && distinct) throw unsupported('WITH TIES together with DISTINCT', 'Put the DISTINCT into a subquery.');
   const ties = hasTies ? ` qualify ${limit} > 0 and rank() over (${orderBy(order)}) <= ${limit} + ${offset ?? 0}` : '';
-  // Decide whether to add the input order to the sort keys. With ORDER BY, a set-returning function needs it: PostgreSQL sorts before it calls such a
-  // function, so the rows of one call stay together and in order. Without ORDER BY, a correlated query needs it, because DuckDB would lose its order.
+  // Decide whether to also sort by the order in which the rows arrive (`inputOrder`). Two cases need that:
+  // - ORDER BY with a set-returning function. PostgreSQL sorts before it calls the function, so the rows of one call stay together. DuckDB sorts afterwards,
+  // and could mix them.
+  // - A correlated subquery without ORDER BY. DuckDB runs it as a join, which loses the order of its rows.
   const keepsInputOrder = order.length > 0 ? query.has('hasTargetSRFs') : isCorrelated(query);
   const sorts = keepsInputOrder && !distinct ? [...order, ...inputOrder] : order;
   const rest = `${ties}${orderBy(sorts)}${limit && !hasTies ? ` limit ${limit}` : ''}${offset ? ` offset ${offset}` : ''}`;

@@ -37,7 +37,10 @@ export interface Scope {
   readonly commonTables: Map<string, () => Source>;
   /** Translates a subquery. With `isExists`, its columns may be left out. */
   subquery(query: Node, isExists?: boolean): Source;
-  /** The order of the rows of FROM. */
+  /**
+   * The sort keys that the query inherits from its FROM clause, for example from a subquery with ORDER BY. PostgreSQL would deliver the rows in this order, and
+   * aggregates such as `json_agg` depend on it.
+   */
   order: readonly Sort[];
   /** The query's groups. It is set only during the translation of expressions that are computed after GROUP BY, such as HAVING. */
   groups?: Groups | undefined;
@@ -50,9 +53,9 @@ export interface Scope {
 }
 
 export interface Groups {
-  /** Adds an aggregate to the query, and returns its column. */
+  /** Adds the aggregate call `sql` to the GROUP BY query being built. Returns the SQL that refers to the call's result after the grouping. */
   aggregate(sql: string): string;
-  /** Adds the expression `sql` to GROUP BY, in every grouping set. Returns the column that holds its value after the grouping. */
+  /** Adds the expression `sql` to GROUP BY, in every grouping set. Returns the SQL that refers to the expression's value after the grouping. */
   addKey(sql: string): string;
   /** Returns the column name of the GROUP BY key with this reference number (`tleSortGroupRef`). */
   keyName(reference: number): string;

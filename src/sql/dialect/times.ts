@@ -49,7 +49,10 @@ function onClock(
   );
 }
 
-/** Translates a conversion between types of time, such as `timestamptz` to `date`. The argument at `index` is converted by way of its local time. */
+/**
+ * Translates a conversion between types of time, such as `timestamptz` to `date`. The argument at `index` first becomes a wall-clock time without a zone, and
+ * then the result type. Steps from or to `timestamptz` use the time zone `zoneArg`, or else the session's.
+ */
 function converted(call: Call, index: number, zoneArg?: Value): Value | undefined {
   const fast = (time: string, zone: string) =>
     call.type === 'timestamptz' ? instantOf(zone, `${time}::timestamp`) : `${time}::${call.type}`;
@@ -77,7 +80,8 @@ const extract: Native = (call) => {
   const isExact = call.type === 'numeric';
   const seconds = (micros: string) => (isExact ? `${micros}::decimal(18,0) * 0.000001` : `${micros} / 1e6`);
   if (field === 'epoch' && type === 'interval') {
-    // A year has 365.25 days in PostgreSQL, but 360 in DuckDB.
+    // Let DuckDB compute an interval's seconds only if the interval has no years, because a year has 365.25 days in PostgreSQL, but 360 in DuckDB. The interval
+    // must also be below 1e9 seconds, which keeps its microseconds well within the 18 digits of the DECIMAL. PostgreSQL computes all other intervals.
     const isUsual = (span: string) => `year(${span}) = 0 and abs(epoch(${span})) < 1e9`;
     if (!isExact) return undefined;
     return guarded(call, (_, span) => [isUsual(span), seconds(`epoch_us(${span})`)], { precision: 18, scale: 6 });

@@ -15,7 +15,10 @@ export interface Remembered {
   readonly constants: Map<Node, Value>;
 }
 
-/** The fields in which a node may store its type's OID. The first one that the node has counts. A node without any is a boolean. */
+/**
+ * The fields in which an expression in PostgreSQL's parse tree may store the OID of its type. The first field that is present counts. Expressions that have
+ * none of these fields are of the type boolean.
+ */
 const typeFields = `consttype vartype paramtype funcresulttype opresulttype resulttype casetype coalescetype minmaxtype
   array_typeid row_typeid refrestype aggtype wintype typeId type typid`.split(/\s+/);
 const varyingKinds = new Set(['VAR', 'AGGREF', 'WINDOWFUNC', 'GROUPINGFUNC', 'SUBLINK', 'COLLATEEXPR']);
@@ -124,7 +127,10 @@ export class Translation {
     return value;
   }
 
-  /** Returns PostgreSQL's SQL for a node. `replace` may return a substitute for the node itself, or for a node below it. */
+  /**
+   * Converts an expression of the parse tree back to PostgreSQL's SQL. `replace` may return a substitute for the whole expression or for any subexpression. The
+   * result is a list of SQL fragments, with the substitutes in between.
+   */
   deparse(node: Node, replace: (node: Node) => Part | undefined): Part[] {
     const holes: Part[] = [];
     const hole = (child: Node): string | undefined => {

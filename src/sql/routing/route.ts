@@ -16,7 +16,10 @@ export interface Relation {
 
 /** The facts that the parser finds in a read-only statement, without the catalogue. They decide whether PGlite or DuckDB runs the statement. */
 export interface Route {
-  /** The statement, with `shortName` in place of long table names. Padding keeps all positions unchanged. */
+  /**
+   * The statement's text, with table names that are too long for PostgreSQL replaced by their `shortName`. Each replacement is padded with spaces, so that
+   * errors still point at the right character.
+   */
   readonly text: string;
   readonly relations: readonly Relation[];
   /** Holds the names of all relations, columns, functions and types. */
@@ -24,7 +27,10 @@ export interface Route {
   readonly constants: readonly string[];
   /** Whether an alias in the statement contains a line break. PostgreSQL's analysed tree would show it as a space, and so give the wrong name. */
   readonly hasBrokenName: boolean;
-  /** Set if the statement reads only one `_key`. A string is the key itself. A number is that of the parameter with the key, such as 1 for `$1`. */
+  /**
+   * Set if the statement reads only the rows with one key, as with `WHERE _key = 'a'` or `WHERE _key = $1`. It is the key as a string in the first case, and
+   * the parameter's number in the second.
+   */
   readonly key: string | number | undefined;
 }
 
@@ -52,8 +58,9 @@ export function routeOf(text: string): Route {
   const shortened = withShortNames(text, relations);
   if (shortened !== text) return routeOf(shortened);
   const key = 'SelectStmt' in node && relations.length === 1 ? keyIn(node.SelectStmt) : undefined;
-  // With `WHERE _key = $1`, only the row with that key is fetched, by the parameter's text. Allow that only if the statement uses the parameter once. A second
-  // use could give it another type than text. As an integer, for example, `007` would stand for the key `7`.
+  // For `WHERE _key = $1`, the returned `key` lets the caller fetch only the row whose key equals the parameter's text. Omit `key` if the statement uses the
+  // parameter twice, because the other use could give it another type. If it became an integer, the text `007` would fetch the key `007`, while the condition
+  // wants the key `7`.
   return {
     text,
     relations,
@@ -68,8 +75,7 @@ export function routeOf(text: string): Route {
 export function keyOf({ key }: Route, { parameters = [], parameterTypes = [] }: Statement): string | undefined {
   if (typeof key !== 'number') return key;
   if (!textTypes.includes(parameterTypes[key - 1] ?? 0)) return undefined;
-  // Enters a put in the row's queue of writes, so that later writes cannot overtake it. Use it for a put that the caller sends itself instead of calling
-  // `write`. Call the returned function when the put has ended.
+  // For a NULL parameter, look up the empty key. It does not matter which row that finds, because `_key = NULL` matches no row.
   return Buffer.from(parameters[key - 1] ?? '').toString();
 }
 

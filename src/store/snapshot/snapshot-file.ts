@@ -63,7 +63,10 @@ export class SnapshotFile {
   readonly #store: ArenaStore;
   readonly #disk: SnapshotDisk | undefined;
   #seed: HashSeed;
-  /** The names of the sort orders in the last snapshot: those that were restored at the start, or those that were ready when a snapshot was last written. */
+  /**
+   * The names of the indexes in the last snapshot, including the sorted order of the keys. They are those that were restored at the start, or that were ready
+   * when a snapshot was last written.
+   */
   #savedOrders: readonly string[] = [];
 
   constructor({ path, store, seed, disk }: SnapshotFileOptions) {
@@ -78,7 +81,10 @@ export class SnapshotFile {
     return this.#store.keepsOrder;
   }
 
-  /** Whether a new snapshot would have a sort order that the last one lacks. */
+  /**
+   * Whether the node has finished building an index that the last snapshot lacks: the sorted order of the keys, or a secondary index. A new snapshot is then
+   * worth writing even if no row has changed.
+   */
   get hasNewOrders(): boolean {
     return this.#orders.some((name) => !this.#savedOrders.includes(name));
   }
@@ -101,8 +107,8 @@ export class SnapshotFile {
   }
 
   /**
-   * Fills the store, which then uses the hash seed of the snapshot. If it rejects, the store is empty. Returns the errors of saved sort orders that
-   * cannot be read; the store works without these orders.
+   * Fills the store, which then uses the hash seed of the snapshot. If it rejects, the store is empty. Returns an error for each saved index that cannot be
+   * read; the store works without these indexes.
    */
   async restore(snapshot: SnapshotReader, signal: AbortSignal): Promise<readonly unknown[]> {
     const faults: unknown[] = [];

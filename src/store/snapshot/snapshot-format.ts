@@ -55,8 +55,8 @@ export interface SnapshotHeader {
   /** For each partition, its first offset at the time when the node began to read it. */
   readonly logStarts: readonly number[];
   /**
-   * For each partition, the offset from which entries have a valid flag that says whether their record has headers. If this is
-   * absent, no entry has that flag.
+   * For each partition, the first offset from which an entry's has-headers flag can be trusted. Old snapshots lack this field, and none of their flags can be
+   * trusted.
    */
   readonly headersKnownFrom?: readonly number[] | undefined;
   /** The number of records before `positions` that the node has skipped, by reason. It is absent if there were none, or the node did not count them. */

@@ -11,8 +11,8 @@ const slotBytes = 24;
 export class Fences {
   readonly texts: string[] = [];
   /**
-   * A compact copy of the start of each leaf's lower bound, in `slotBytes` bytes per leaf. The first byte is the bound's length, capped at `slotBytes`, and the
-   * bound's first bytes follow. Searching this buffer causes fewer cache misses than reading the strings in `texts`.
+   * Speeds up the search for a leaf (a block of sorted texts). The buffer has one slot of `slotBytes` bytes per leaf. A slot holds a length byte, capped at
+   * `slotBytes`, and then as much of the leaf's lower bound as fits. Searching this buffer causes fewer cache misses than reading the full bounds in `texts`.
    */
   #slots = Buffer.alloc(0);
 

@@ -72,8 +72,8 @@ export class LeafReader {
   }
 
   /**
-   * Decodes the prefix-compressed text at `starts[i]` while iterating backwards. Only the first `known` bytes of `this.text` are valid for it, so the rest of
-   * its prefix is copied from earlier texts.
+   * Decodes the prefix-compressed text at `starts[i]` into `this.text`, when iterating backwards. `this.text` still holds the text that was decoded last, and
+   * `known` is the length of the prefix that the two share. The other bytes are collected from the entry at `starts[i]` and the entries before it.
    */
   readBackwards(leaf: Buffer, starts: readonly number[], i: number, known: number): void {
     this.readHead(leaf, starts[i]!);

@@ -58,8 +58,8 @@ export class RunMerge {
   }
 
   /**
-   * Returns the next merged texts as a leaf (a prefix-compressed block), or undefined if none is left. The leaf is limited to `bytesMax` bytes. After a long
-   * first text, the limit is raised to leave a quarter of `bytesMax` for further texts. The buffer is valid until the next call.
+   * Continues the merge, and returns the next texts in sorted order as one prefix-compressed block (a leaf). Returns undefined if no text is left.
+   * The block's size limit is the larger of `bytesMax` and the first text's size plus a quarter of `bytesMax`. The buffer is valid until the next call.
    */
   nextLeaf(bytesMax: number): Buffer | undefined {
     const losers = this.#losers;
@@ -84,7 +84,9 @@ export class RunMerge {
       for (let node = (losers.length + winner) >> 1; node > 0; node >>= 1) {
         const other = losers[node]!;
         const otherCode = codes[other]!;
-        // `swaps` has all bits set if the other run wins. A mask avoids a branch, which the processor would mispredict half of the time.
+        // Compare the current texts of two sorted inputs of the merge, `winner` and `other`. The text with the higher code sorts first, and only equal codes
+        // need the full comparison in `#beats`. `swaps` is -1 (all bits set) if the text of `other` sorts first, and otherwise 0. Such a mask avoids a branch,
+        // which the processor would mispredict half of the time.
         const swaps = code !== otherCode ? (code - otherCode) >> 31 : this.#beats(winner, other) ? 0 : -1;
         losers[node] = other ^ ((winner ^ other) & swaps);
         winner ^= (winner ^ other) & swaps;
@@ -118,8 +120,11 @@ export class RunMerge {
   }
 
   /**
-   * Returns whether the current text of run `a` sorts before that of run `b`, or equals it. It first compares the runs' `#codes`, which say where each text
-   * first differs from a base text. Both runs must have the same base. After the call, the code of the greater text is valid with the smaller text as its base.
+   * Returns whether the current text of the sorted input `a` sorts before that of `b`, or equals it.
+   *
+   * To avoid reading texts, each input has a number in `#codes`. That number says where its text first differs from some smaller reference text, and by which
+   * byte. Both inputs must have the same reference text, so that different numbers settle the order. Afterwards, the smaller of the two texts is the reference
+   * text of the greater.
    */
   #beats(a: number, b: number): boolean {
     const codes = this.#codes;

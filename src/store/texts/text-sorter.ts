@@ -69,8 +69,8 @@ export class TextSorter {
   }
 
   /**
-   * Returns the next sorted texts as a leaf (a prefix-compressed block), or undefined if none is left. The leaf is limited to `bytesMax` bytes. After a long
-   * first text, the limit is raised to leave a quarter of `bytesMax` for further texts. The buffer is valid until the next call.
+   * Returns the next texts in sorted order as one prefix-compressed block (a leaf), or undefined if no text is left.
+   * The block's size limit is the larger of `bytesMax` and the first text's size plus a quarter of `bytesMax`. The buffer is valid until the next call.
    */
   nextLeaf(bytesMax: number): Buffer | undefined {
     return this.#merge!.nextLeaf(bytesMax);

@@ -24,7 +24,10 @@ export interface Write extends Pick<OwnedWrite, 'onlyIf' | 'headers' | 'keepsHea
   readonly ttlMs?: number | undefined;
   /** The time at which the value expires, as an alternative to `ttlMs`. */
   readonly expiresAtMs?: number | undefined;
-  /** The content type of the value. It is not stored if the format has converted the text. */
+  /**
+   * The content type that the client sent with the value. The record does not get this content type if the node converts the value, for example from JSON to
+   * Avro.
+   */
   readonly contentType?: string | undefined;
 }
 

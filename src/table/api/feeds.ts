@@ -37,23 +37,23 @@ export interface FeedFacts {
 
 export interface Moment {
   readonly positions: readonly number[];
-  /** The reader has to drop the rows that have expired by this time. */
+  /** The node's time when it took `positions`. The SQL process, which receives the rows, has to drop those that have expired by this time. */
   readonly nowMs: number;
 }
 
 export interface FeedBatch {
-  /** The number of the batch. The reader passes it to its next `pull`. */
+  /** The number of the batch. The SQL process passes it to its next `pull`. */
   readonly serial: number;
-  /** Each of these rows replaces the reader's row with the same id. */
+  /** Each of these rows replaces the row with the same id in the SQL process. */
   readonly rows: RowBatch;
   readonly removedIds: readonly number[];
-  /** Set only in the last batch of a pass (see `RowFeed`). After that batch, the reader's copy equals the table as it was at this point in time. */
+  /** Set only in the last batch of a round of sending rows. After that batch, the SQL process has the table as it was at this point in time. */
   readonly moment: Moment | undefined;
 }
 
 /**
- * The old state of a row that changed while a feed was sending the table, before the row's turn came. The feed sends this state, so that its reader gets one
- * point in time. `row` is undefined if the id had no row at that time.
+ * The old state of a row that changed before a feed could send it to the SQL process. The feed sends this state, so that all rows are from one point in time.
+ * `row` is undefined if the id had no row at that time.
  */
 type Saved = readonly [id: number, row?: StoredRow, contentType?: string | undefined];
 
@@ -63,8 +63,8 @@ const batchBytesMax = 1024 * 1024;
 const batchIdsMax = 8_192;
 const batchSlicesMax = 64;
 /**
- * Limits the memory for the old values of rows that change before they are sent. Beyond the limit, the feed drops these values. The reader's copy then shows
- * no single point in time, so the feed goes on to send the changed rows again.
+ * Limits the memory for saved old values. A feed sends a table to the SQL process as of one point in time, so it saves the old value of each row that changes
+ * before it is sent. Beyond this limit, the feed drops the saved values. It then makes up for that by sending the changed rows again.
  */
 const savedBytesMax = 16 * 1024 * 1024;
 const savedRowBytes = 256;
@@ -144,7 +144,7 @@ export class RowFeed {
   /** The ids of the rows that the current pass (round of sending rows) has yet to process. None is below `#next`. */
   readonly #due = new IdSet();
   #next = 0;
-  /** The ids that the reader may have received. Removals of other ids are not sent. */
+  /** The ids of the rows that the SQL process may have received from this feed. The removal of any other row need not be sent. */
   #sent = new IdSet();
   #saved: Saved[] = [];
   #savedBytes = 0;
@@ -153,7 +153,7 @@ export class RowFeed {
    * rows that change. If those values take too much memory, they are dropped, this field becomes undefined, and another pass follows.
    */
   #moment: Moment | undefined;
-  /** The last batch that was sent. Its ids are kept in case the reader did not receive it. `after` is the serial of the batch before it. */
+  /** The last batch that was sent. Its row ids are kept in case the SQL process did not receive it. `after` is the serial of the batch before it. */
   #last = { serial: 0, after: 0, ids: [] as number[] };
 
   constructor(table: Table, view: View) {
@@ -167,8 +167,9 @@ export class RowFeed {
       rowChanged: (id) => {
         this.#changed.add(id);
         this.#hasChanged = true;
-        // `#due` holds the ids that are still to be sent. If the row existed before, `rowChanging` has already removed its id. So an id that is still there
-        // belongs to a new key. Record that it had no row at the point in time that is being sent.
+        // A row has just changed. The feed sends the table as it was when the current round of sending began, and `#due` has the row ids that are still to be
+        // sent. For an existing row, the `rowChanging` handler has already saved the old value and removed the id. So an id that is still due was free, and now
+        // belongs to a new key. Record that it had no row when the round began.
         if (this.#due.delete(id)) this.#save(id, undefined);
       },
       // End the feed if the key index is being rebuilt, which happens when the schemas of the keys change.
@@ -182,8 +183,8 @@ export class RowFeed {
   }
 
   /**
-   * Checks whether the reader's copy is up to date. If so, returns the serial number of the last batch of rows sent to the reader, with the table's current
-   * positions and time. Otherwise returns undefined.
+   * Checks whether the SQL process already has the table's current rows from this feed. If so, returns the serial number of the last batch sent, with the
+   * table's current positions and time. Otherwise returns undefined.
    */
   unchanged(): { readonly serial: number; readonly moment: Moment } | undefined {
     const isCurrent = this.#moment !== undefined && !this.#hasChanged && this.#isDone() && !this.#lacksKeys;
@@ -223,7 +224,8 @@ export class RowFeed {
       for (let goesOn = true; goesOn && lacking === undefined && hasRoom(); ) {
         const before = writer.byteLength;
         lacking = this.#step(writer, removedIds);
-        // Ids without a row check the time budget only now and then, because reading the clock takes longer than skipping such an id.
+        // Check the time budget if this step has written a row, or may have decoded one to apply a named view's filter. Otherwise check it only at every 256th
+        // id, because reading the clock takes longer than skipping an id that has no row.
         if (writer.byteLength > before || this.#next % 256 === 0 || this.#view.named !== undefined)
           goesOn = budget.spend(256 + writer.byteLength - before);
       }
@@ -264,8 +266,8 @@ export class RowFeed {
     const { finder } = keys;
     const bytes = Buffer.from(text);
     const asShown = [bytes, Buffer.from(text, 'base64')];
-    // If `text` is longer than any key may be, try only its own bytes and its base64 decoding. Parsing it in the table's key format would take long, and reads
-    // refuse such a text too.
+    // `asShown` has two stored keys that `text` may mean: its own bytes, and its base64 decoding. Return only these if `text` is longer than any key may be.
+    // Parsing it in the table's key format would take long, and reads refuse such a text too.
     if (bytes.length > keyBytesMax) return asShown;
     if (finder === undefined || finder.values.areUnique)
       return [...asShown, attempt(() => keys.bytesOf({ text: bytes })) ?? bytes];
@@ -320,8 +322,8 @@ export class RowFeed {
   }
 
   /**
-   * Gives up sending the reader the table as of one point in time, and frees the old row values that were saved for that purpose. No change is lost: the
-   * affected rows are marked as changed, so the feed sends their current values later.
+   * Frees the old values that were saved for rows that changed before they were sent. The rows being sent then no longer show the table at a single point in
+   * time. No change is lost: the affected rows are marked as changed, so the feed sends their current values later.
    */
   #giveUpMoment(): void {
     [this.#moment, this.#saved, this.#savedBytes] = [undefined, [], 0];
@@ -354,8 +356,8 @@ export class RowFeed {
   }
 
   /**
-   * Adds one row, or the removal of one, to the batch. If a row changed before its turn, the feed has saved its old value, so that the reader gets one point in
-   * time. Such saved values are sent first, so that they do not pile up in memory.
+   * Adds one row, or the removal of one, to the batch for the SQL process. The feed sends the table as of one point in time, so it saves the old value of each
+   * row that changes before it is sent. Those saved values go first, so that they do not pile up in memory.
    */
   #step(writer: BatchWriter, removedIds: number[]): Lacking | undefined {
     const saved = this.#saved.at(-1);

@@ -34,7 +34,10 @@ export class QueryApi extends ApiGroup {
     return this.running(() => this.table.queryLog.measure(within, false, () => this.table.query(within, consistency)));
   }
 
-  /** Returns the matches with their stored bytes, and the hints that a page would have. */
+  /**
+   * Runs the query like `result`, and returns the matches with their stored bytes. It adds hints that explain why the result may be empty, incomplete, or not
+   * what was meant.
+   */
   async explained(query: Query, asked: Consistency): Promise<QueryResult & Pick<QueryPage, 'hints'>> {
     const consistency = timed(asked, this.table);
     const result = await this.result(query, consistency);
@@ -72,8 +75,10 @@ export class QueryApi extends ApiGroup {
       schemas.add(format.value.fieldsOf?.(Buffer.from(stored.latin1, 'latin1'), stored.contentType));
       await pace();
     }
-    // Add the latest schema where the rows supply none: always for a named view, and for an empty table. A client that is limited to key prefixes does not get
-    // it for an empty table, because that would tell the client whether other clients' rows exist.
+    // Add the table's latest schema to `schemas` in two cases where the rows name none:
+    // - The client reads a named view.
+    // - The table is empty, and the client is not limited to key prefixes. A limited client could otherwise learn from the schema that no other client has
+    // rows.
     if (named !== undefined || (!isPrivate && rowCount === 0)) schemas.add(await format.value.latestFields?.());
     return [...schemas].flatMap((fields) =>
       fields === undefined ? [] : [named?.definition.declared(fields) ?? fields],
@@ -81,8 +86,8 @@ export class QueryApi extends ApiGroup {
   }
 
   /**
-   * Answers a query at the consistency level `local` synchronously, if it needs little work and no waiting. Otherwise returns undefined; call `page` then. If
-   * the client lacks a right, this method writes nothing to the audit log.
+   * Answers a query at the consistency level `local` synchronously, if it needs little work and no waiting. Otherwise returns undefined; call `page` then. It
+   * also returns undefined if the client may not read the table. `page` then refuses the query, and writes the refusal to the audit log.
    */
   pageAtOnce(query: Query, options: PageOptions): QueryPage | undefined {
     const { table } = this;
@@ -134,8 +139,8 @@ export class QueryApi extends ApiGroup {
   }
 
   /**
-   * Returns the fields of a named view that queries compare as times, judged by its first rows. It counts as a running query. If the rows
-   * cannot be read in time, it uses no sample.
+   * Returns the fields of a named view that queries compare as times, judged by the view's first rows. Reading those rows counts against the user's limit of
+   * concurrent queries. If they cannot be read in time, the result has at most the record's timestamp, in a table of records.
    */
   async timeFieldsOfView(): Promise<TimeFields> {
     const [{ table }, view] = [this, this.rights.readable];
@@ -145,8 +150,8 @@ export class QueryApi extends ApiGroup {
   }
 
   /**
-   * Returns the table's relations as JSON, or undefined if there is none to show. A relation is left out if the client may read nothing in the related table.
-   * That is not written to the audit log as denied access.
+   * Returns the table's relations, which are its configured joins to other tables, as JSON. Returns undefined if there is none to show. A relation is left out
+   * if the client may read nothing in the other table. Leaving it out writes no denied access to the audit log.
    */
   get relations(): string | undefined {
     const listed = this.rights.named?.settings.relations;
@@ -162,8 +167,8 @@ export class QueryApi extends ApiGroup {
     if (this.rights.view('read').isEmpty) return undefined;
     const usable = [...membersOf(json)].filter(([name]) => {
       const includes = orError(() => this.#includes(name, true));
-      // Still list a relation whose error is `parameter_invalid`, as when it misnames the fields of the related table's key. The client should be able to
-      // discover that mistake. Listing it reveals nothing, because this error comes only after all checks of rights have passed.
+      // Show the client each configured join (relation) that it can use. Also show a join that fails with `parameter_invalid`, for example because it misnames
+      // a key field, so that the client can discover the mistake. That reveals nothing, because this error comes only after all checks of rights have passed.
       return !(includes instanceof BitacoraError) || includes.code === 'parameter_invalid';
     });
     return usable.length === 0 ? undefined : `{${usable.map(([name, each]) => `${JSON.stringify(name)}:${each}`)}}`;

@@ -166,7 +166,10 @@ export class ReadApi extends ApiGroup {
     return { key, reading: counting ? reading : withoutValue(reading) };
   }
 
-  /** Reads only the records that the client may see. Hidden records must not count against the size limit of the response. */
+  /**
+   * Reads keys from a table of records, for a client that may see only some of the records. A hidden record is returned as missing. This method applies
+   * `bytesMax` only after that, because counting hidden values against the limit would reveal their size.
+   */
   async #ownRecords(keys: readonly Buffer[], consistency: Consistency, bytesMax: number): Promise<Readings> {
     const room = new ValueRoom(bytesMax);
     return inSlices([...(await this.table.readMany(keys, consistency, 0)).entries()], async ([i, reading]) => {

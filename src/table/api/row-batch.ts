@@ -78,7 +78,10 @@ export class BatchWriter {
     return { ...this.#lists, bytes: this.#bytes.subarray(0, this.#end) };
   }
 
-  /** Adds the row and returns true. Returns false if a named view hides the row. If a schema must be fetched first, returns the bytes that need it. */
+  /**
+   * Adds the row to the batch and returns true. Returns false if a named view hides the row. If the schema of the row's key or value has not been fetched, it
+   * returns that key or value with its format. The caller must then fetch the schema, and call again.
+   */
   add(id: number, row: StoredRow, contentType: string | undefined): Lacking | boolean {
     const { key: keys, value: values, names } = this.#format;
     const { keyText, valueStart: start, valueEnd: end } = row;

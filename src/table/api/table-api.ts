@@ -31,7 +31,7 @@ export type { NextChanges } from './watches.ts';
 export type { Failed } from './writes.ts';
 export type { Client };
 
-/** Facts about a table that tell nothing of its keys. */
+/** The members of a `Table` that doors may use directly, without a check of the client's rights. They reveal none of the stored keys or values. */
 export type TableFacts = Pick<
   Table,
   'shard' | 'staleMs' | 'completeSince' | 'areHomesKept' | 'hasOwners' | 'homeOf' | 'hasKeysByValue'

@@ -14,12 +14,16 @@ import { errorAsAnswer, inSlices } from '../slices.ts';
 import { atOnce, inSteps, type Steps } from '../steps.ts';
 import { type EachFound, type FoundIncluding, including, ReadApi } from './reads.ts';
 
-/** A batch copies up to this many stored bytes at a time. Rows that are copied together show the same moment. */
+/**
+ * A read of many keys copies their values out of the store in portions of about this many bytes. Each portion is copied synchronously, so its rows are all from
+ * the same point in time.
+ */
 const copiedBytesMax = 4 * 1024 * 1024;
 
 /**
- * Reads keys through a named view. A plain table asks peers, or responds with 503 while loading, only if a key is missing. From that difference a client
- * could tell a missing row from a hidden one. A view therefore never asks peers, and serves no reads until the node has read the whole topic.
+ * Reads keys through a named view. The client must not be able to tell a row that the view hides from a missing one.
+ * An ordinary read would show the difference. It finds a hidden row at once, whereas a missing key makes it ask peers, or respond with 503 while the topic is
+ * loading. So a view never asks peers, and serves no reads until the node has read the whole topic.
  */
 export class ViewReadApi extends ReadApi {
   override get(text: Buffer, consistency: Consistency): FoundIncluding | Promise<FoundIncluding> {
@@ -92,8 +96,9 @@ export class ViewReadApi extends ReadApi {
     return inSlices(keys, async (key) => {
       checkKey(bytesOf(key));
       const found = await errorAsAnswer(() => rowsOf(key));
-      // If keys have several spellings, report a key text that cannot be encoded as a missing row. Such a text causes an error only if it matches no stored
-      // row, and a hidden row may match. So the error, or its absence, would tell the client whether a hidden row exists.
+      // If keys have several spellings, report a key that the client sent and that cannot be encoded as a missing row, not as an error. A look-up first
+      // searches the stored keys, which may use older schemas, and encodes the client's key only if none matches. So the error would tell the client that no
+      // hidden row has this key.
       const { haveSpellings, isWhole } = table.keys.finder ?? {};
       const isUnspelled = hasCode(found, 'parameter_invalid') || (isWhole && hasCode(found, 'schema_unavailable'));
       if (haveSpellings && isUnspelled) return undefined;

@@ -28,7 +28,7 @@ export class WatchApi extends ApiGroup {
     return this.rights.client?.hold?.('live');
   }
 
-  /** Watches one key or a prefix by stored bytes. Each spelling of a row counts as a separate key. */
+  /** Watches one key or a prefix. Keys are matched by their raw bytes, not by their decoded values, so each spelling of a row counts as a separate key. */
   bytes(watched: { readonly key: Buffer } | Prefix): NextChanges {
     return this.#watch(watched, undefined);
   }
@@ -42,7 +42,7 @@ export class WatchApi extends ApiGroup {
     return this.#watch({ key: row!.key }, { text: watched.text, showsBytes });
   }
 
-  /** Calls the listener for each change of a key with the prefix, until the returned function is called or the client loses the right. */
+  /** Calls the listener for each change of a key with the prefix, until the returned function is called or the client loses its right to read these keys. */
   listen(prefix: Buffer, listener: KeyListener): () => void {
     const rights = this.rights;
     if (rights.client === undefined) return this.table.listen(prefix, listener);

@@ -38,7 +38,10 @@ export type OnWritten = (record: Pick<WrittenRecord, 'key' | 'partition' | 'offs
 type Request<T> = Omit<RowRequest<T>, 'view' | 'author' | 'check'> & Partial<Pick<RowRequest<T>, 'check'>>;
 
 const noKeys: readonly Buffer[] = [];
-/** How many writes may start at once if each needs a write plan, or has to ask other nodes about its key. */
+/**
+ * The most writes that may start in one turn of the event loop if each needs extra work. That is so if keys are identified by decoded value, because a write
+ * must then look up its key's spellings. It is also so with SHARD, because a write must ask other nodes about its key.
+ */
 const costlyWritesMax = 32;
 
 /** Writes rows. The public methods report errors only through rejected promises, and never throw synchronously. The private methods may do either. */
@@ -279,7 +282,7 @@ export class WriteApi extends ApiGroup {
     );
   }
 
-  /** Adds the client's view, its name and the check of its rights to the request. */
+  /** Completes a write request with what depends on the client: the rows that it may write (`view`), its user name (`author`), and a check of its rights. */
   #withRights<T>({ changes, wait, make, recordsOf, check: checkMore }: Request<T>): RowRequest<T> {
     const rights = this.rights;
     const check = (rows: readonly Row[]): void => {
@@ -290,8 +293,10 @@ export class WriteApi extends ApiGroup {
   }
 
   /**
-   * Returns how long the writes must wait. If keys have several spellings, a deletion always waits until this node has applied it. The node then writes
-   * tombstones for the row's other spellings, and it may learn of some of them only by reading the topic up to the deletion.
+   * Returns when the writes count as done: once Kafka has them (`logged`), or once this node has applied them (`applied`). The result is normally the caller's
+   * `wait`.
+   * A deletion needs `applied` if keys have several spellings. The node must write a tombstone for every spelling of the row, and knows them all only after it
+   * has read the topic up to the deletion.
    */
   #waitFor(writes: readonly EncodedWrite[], wait: Wait): Wait {
     const { finder } = this.table.keys;

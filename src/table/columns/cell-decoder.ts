@@ -48,7 +48,10 @@ export class CellDecoder {
     this.#reader = new DocumentReader(format);
   }
 
-  /** Call this before decoding a series of rows from one page of row ids. It resets `work`. */
+  /**
+   * Starts decoding a series of rows, whose ids must all be in one page (a range of `pageRows` ids). It resets `work`, the estimate of decoding time by which
+   * the caller decides when to pause.
+   */
   begin(): void {
     this.work = 0;
     this.#pageBits = undefined;
@@ -112,7 +115,10 @@ export class CellDecoder {
     return this.#plan;
   }
 
-  /** Returns the row's content type. It reuses the last string, because neighboring rows mostly have the same type. */
+  /**
+   * Returns the row's content type. If its bytes equal those of the previous row's content type, as they mostly do, it returns the cached string instead of
+   * allocating a new one.
+   */
   #contentTypeOf({ chunk: { bytes }, contentTypeStart: start, contentTypeEnd: end }: EntryCursor): string | undefined {
     if (start < 0 || !this.#reader.decodes) return undefined;
     const last = this.#contentType;

@@ -56,7 +56,10 @@ export class ColumnScan {
   readonly #columns: ColumnCache;
   readonly #rowPages: RowPages;
   readonly #selector: Selector;
-  /** Whether rows that pass the selector must still be examined, because the filter has a `$search`, which columns cannot evaluate. */
+  /**
+   * Whether the columns can evaluate only a part of the query's filter, because the filter has a `$search`. Each row that passes that part must then still be
+   * read and tested in full.
+   */
   readonly #isPartial: boolean;
   readonly #tests: ColumnTest[] = [];
   /** The columns that the scan reads for each row, to estimate the bytes per row. A column appears once for each test or result field that uses it. */
@@ -178,8 +181,9 @@ export class ColumnScan {
   }
 
   /**
-   * Applies the filter to the rows that `#fill` has put into `block`, and gives the matches to `taker`. Returns the ids of the rows that have to be read one by
-   * one, as a stack for the caller to pop.
+   * Filters the current batch of rows (`block`) by their values in the columns, and gives the matches to `taker`. Returns the ids of the rows that the query
+   * still has to read one by one, as a stack to pop. These are rows that the columns lack, rows that still need a `$search`, and matches that `taker` could not
+   * handle.
    */
   #take(taker: Taker): number[] {
     const { page, offsets, count, others } = block;

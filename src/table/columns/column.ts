@@ -34,7 +34,10 @@ export class Cells {
   moments: Float64Array | undefined;
   /** Whether every value that was ever written to this part of the column was a time, and was stored as a number in the array `moments`. */
   hasOnlyMoments = true;
-  /** The length in bytes of the longest value that was written to the page. */
+  /**
+   * The size in bytes of the largest value that was ever stored in this part of the column. It starts at 8, the size of a double, because storing a double does
+   * not update it.
+   */
   longest = 8;
 }
 
@@ -47,8 +50,9 @@ export class Column {
   readonly dictionary = new Dictionary();
   readonly texts = new FoldedTexts(this.dictionary);
   /**
-   * Whether the column's doubles were decoded with a schema, rather than read from plain JSON. Responses may show such numbers as text, so the two kinds are
-   * not mixed. The first double decides the kind, and until then this is undefined.
+   * Whether the doubles in this column were decoded with a schema (true) or read from plain JSON (false). Filters treat the two differently, because responses
+   * may show a schema's numbers as strings. A bare double cannot record its origin, so all doubles of a column must have the same one. The first double decides
+   * it, and until then this is undefined.
    */
   areNumbersTyped: boolean | undefined;
   /** Whether any time in `Cells.moments` was parsed from a plain string. Most filters compare such strings as text, and then cannot use `moments`. */

@@ -18,7 +18,10 @@ export interface ColumnsOptions extends RowPagesOptions, Pick<Basics, 'memory' |
   isOrdered(): boolean;
 }
 
-/** If a column is evicted for lack of memory within this time after its last use, it may not be rebuilt for the same time. This prevents thrashing. */
+/**
+ * Prevents thrashing of columns when memory is short. A column that is evicted less than a minute after its last use must not be rebuilt during the next
+ * minute. This constant is both of those times.
+ */
 const restMs = 60_000;
 /** No scan of columns begins if fewer bytes than this are free. */
 const roomBytesMin = 256 * 1024;
@@ -76,7 +79,11 @@ export class Columns implements Cache {
     if (!this.#isBuilding) void this.#buildWanted();
   }
 
-  /** Opens the columns of the `tested` and `read` fields. Returns undefined if there would be too many, or memory is short. The keys must be sorted. */
+  /**
+   * Starts a query's scan of columns, and creates the columns that are missing. `tested` lists the fields of the filter `where`, and `read` lists the fields
+   * that the query needs from each match. Returns undefined if there would be too many columns, or memory is short. Call this only after the store has sorted
+   * the table's keys.
+   */
   scan(where: Expr, tested: readonly Path[], read: readonly Path[]): ColumnScan | undefined {
     const { rows, memory, clock } = this.#options;
     const fields = [...new Set([...tested, ...read].map(({ name }) => name))];
@@ -85,8 +92,8 @@ export class Columns implements Cache {
     if (new Set([...fields, ...this.named]).size > columnsMax || fields.some((field) => this.#rests.has(field)))
       return undefined;
     if (memory?.hasRoom(roomBytesMin) === false) return undefined;
-    // A column's dictionary never removes values, so overwritten ones pile up. `misses` counts the values added to it. Drop a column once that count is far
-    // above the number of rows. It is rebuilt at its next use.
+    // Drop each column whose dictionary of distinct values has grown far larger than the table. A dictionary never removes values, so overwritten ones pile up,
+    // and `misses` counts all that were ever added. The next query that needs a dropped column rebuilds it.
     for (const column of this.all) if (column.dictionary.misses > 2 * rows.idEnd + 4_096) this.#remove(column);
     const rowPages = this.#rowPages ?? this.#open();
     const used = fields.map((field) => this.all.find(({ path }) => path.name === field) ?? this.#add(field, fields));
@@ -113,7 +120,10 @@ export class Columns implements Cache {
     this.#fittedBytes = this.bytes;
   }
 
-  /** The last use of the least recently used column. Columns that the settings name do not count, so they are dropped last. */
+  /**
+   * The time at which the least recently used column was last used. When memory is short, the node evicts from the cache with the oldest such time. Columns
+   * listed in the table's setting `columns` are ignored here, so that they are evicted last.
+   */
   get oldestUseMs(): number {
     return this.#byAge([])[0]?.usedMs ?? Number.POSITIVE_INFINITY;
   }
@@ -170,7 +180,10 @@ export class Columns implements Cache {
     this.all = this.all.filter((each) => each !== column);
   }
 
-  /** Returns the columns that neither the settings nor `kept` name, least recently used first. Among those last used together, the largest comes first. */
+  /**
+   * Returns the columns that may be evicted, least recently used first. Columns with the same time of last use are ordered largest first. A column is left out
+   * if its field is listed in `kept` or in the table's setting `columns`.
+   */
   #byAge(kept: readonly string[]): Column[] {
     const others = this.all.filter(({ path: { name } }) => !this.named.includes(name) && !kept.includes(name));
     return others.sort((a, b) => a.usedMs - b.usedMs || b.bytes - a.bytes);
@@ -192,7 +205,10 @@ export class Columns implements Cache {
     this.#isBuilding = false;
   }
 
-  /** Builds the columns in slices. It stops at a schema that the registry does not return, and queries then decode the remaining rows. */
+  /**
+   * Builds the columns of these fields in short steps, and yields to the event loop in between. It stops at a row whose schema the registry does not return.
+   * Queries then decode the remaining rows as they need them.
+   */
   async #buildAll(paths: readonly Path[]): Promise<void> {
     const { rows, format, indexes, clock } = this.#options;
     const scan = this.scan(everything, [], paths);

@@ -6,7 +6,7 @@ import { PagedUint32 } from '../../store/paged-uint32.ts';
 
 /** The reserved codes, which do not stand for entries of the dictionary. */
 export const codes = {
-  /** The cell is a double. */
+  /** The code of a row whose value is a number. The number itself is stored as a double in the column's array `Cells.numbers`. */
   number: 0,
   missing: 1,
   /** The value could not be stored in the dictionary, so a query has to read the row itself. */
@@ -19,8 +19,9 @@ const chunkBytes = 1 << chunkBits;
 const chunksMax = 4_096;
 const valueBytesMax = 4_096;
 /**
- * The size of the header before each value in the dictionary. Two bytes hold the value's length. The third holds how many parts of the field's path were
- * followed to reach the value, and a flag (`typedBit`) for values that were decoded with a schema.
+ * The size of the header before each value in the dictionary. Two bytes hold the value's length. The third holds a flag for values that were decoded with a
+ * schema (`typedBit`), and the value's depth in the field's path. The depth is needed because a path such as `items.sku` stops at the first array, and the
+ * whole array is stored.
  */
 const headBytes = 3;
 const typedBit = 0x80;
@@ -71,8 +72,8 @@ export class Dictionary {
       at === document.start ? document.end : skipValue(bytes, at, Math.min(document.end, at + valueBytesMax + 1));
     this.lastLength = end - at;
     if (end - at > valueBytesMax) return codes.unfit;
-    // Copy the table's setting `types` to the document that `read` returns. An array is stored unconverted, so the setting is needed when its items are read
-    // later.
+    // Remember the table's setting `types` for reading values back from the dictionary. That setting converts a field, for example to a time. A single value is
+    // converted before it is stored here, but the items of an array are converted only when they are read.
     this.#reached.document.types ??= document.types;
     const head = document.isTyped ? depth | typedBit : depth;
     let hash = this.#seed ^ head;

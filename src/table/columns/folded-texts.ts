@@ -12,8 +12,9 @@ interface Part {
   /** For each value of the chunk, the position in `bytes` at which the next value begins. */
   readonly ends: Uint32Array;
   /**
-   * For each value of the chunk, its test result unless the text search finds a match in it. A string gets `fails`. Other values get `unknown` and are tested
-   * one by one later, because the search skips them and an array may contain a matching string.
+   * The default result of `$contains` for each value in this chunk of a column's dictionary. It applies if the text search finds nothing in the value. A string
+   * defaults to `fails`. Any other value defaults to `unknown` and is tested by itself later, because the search skips it and an array may contain a matching
+   * string.
    */
   readonly unfound: Uint8Array;
 }
@@ -45,7 +46,7 @@ export class FoldedTexts {
     const { bytes, ends, unfound } = this.#parts[chunk];
     const { firstCode } = this.#dictionary.chunks[chunk]!;
     byCode.set(unfound, firstCode);
-    // A search in a string costs less for each match than one in a buffer.
+    // Convert the bytes to a string once. `indexOf` is called for each match, and has less overhead per call on a string than on a Buffer.
     const [texts, needle] = [bytes.toString('latin1'), utf8Of(sought)];
     let entry = 0;
     for (let at = texts.indexOf(needle); at >= 0 && at < texts.length; ) {
@@ -76,8 +77,8 @@ export class FoldedTexts {
     const { firstCode } = dictionary.chunks[chunk]!;
     const count = dictionary.chunks[chunk + 1]!.firstCode - firstCode;
     const [ends, unfound] = [new Uint32Array(count), new Uint8Array(count)];
-    // ASCII texts fit into the size of their dictionary chunk. Lowercasing keeps their length, and the separator byte after each text is smaller than the
-    // header that the text has in the chunk.
+    // Size the buffer for the lowercased copies of the texts in this chunk of the dictionary. The chunk's own size is enough for all ASCII texts: lowercasing
+    // keeps their length, and each copy needs one separator byte, whereas the original has a header of three.
     const roomBytes = dictionary.chunks[chunk]!.bytes.length;
     let texts = Buffer.allocUnsafe(2 * roomBytes);
     let end = 0;

@@ -17,8 +17,8 @@ import type { Block } from './row-pages.ts';
  */
 const pairsMax = 2 * pageRows;
 /**
- * Limits the values that are aggregated for one block of rows: its (row, group) pairs times the query's aggregates that read a field. An exact sum may take a
- * microsecond for each value.
+ * Limits the values that are fed into aggregates in one step of a grouping query. Each aggregate that reads a field takes one value for each row and each group
+ * that the row is in. An exact sum may take a microsecond per value, so a larger step would block the event loop for too long.
  */
 const operandsMax = 8 * pageRows;
 /** Limits the calls to `Intl` for time zones while one block of rows is grouped. The block ends early at this limit. */
@@ -29,14 +29,17 @@ const singleIds = new Int32Array(groupLimits.fields);
 /** `FieldCells.idOf` returns this if a row has zero or several values to group by, as with an array. The ids of those values are then in `FieldCells.ids`. */
 const several = -1;
 /**
- * Limits the size of a cache in `FieldCells`. Grouping gives each distinct value of a field an id, so an array maps to a list of ids. The cached lists of one
- * field may hold about this many ids in total.
+ * The most ids that a grouping query caches for the arrays in one field. Grouping gives each distinct value an id. If a row's field holds an array, each item
+ * has an id, and the list of those ids is cached for other rows with the same array.
  */
 const listedMax = 1 << 19;
 
 /** Reads the column of one field that the query groups by, and maps each row's value to the id that `Groups` has for that value. */
 class FieldCells {
-  /** When `idOf` returns `several`, a row has zero or several values to group by. This list then holds the id that `Groups` has for each of those values. */
+  /**
+   * The extra result of `idOf` for a row that does not have exactly one value to group by, as with an array. Grouping gives each distinct value of the field an
+   * id, and this list has the ids of the row's values. It may be empty, and is valid only after `idOf` has returned `several`.
+   */
   ids: readonly number[] = [];
   #cells!: Cells;
   /**
@@ -76,8 +79,11 @@ class FieldCells {
   }
 
   /**
-   * The fast path for a grouping by one field. It looks up the group of each row from the index `first` on, and returns the index at which it stopped. It
-   * stops at or shortly before a row whose group is not cached, or that is not in exactly one group.
+   * The fast path for a grouping by one field. For each row in `offsets` from the index `first` on, it appends the row and its cached group to the module's
+   * arrays `pairOffsets` and `pairGroups`. Returns the index at which it stopped.
+   *
+   * It stops at a row that needs the slow path, because its group is not cached or it is not in exactly one group. Rows are handled four at a time, so it may
+   * stop up to three rows earlier. It also stops when the count of slow time zone look-ups reaches `asksEnd`.
    */
   pairKnown(offsets: Uint16Array, first: number, count: number, asksEnd: number): number {
     const end =

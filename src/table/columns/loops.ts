@@ -103,9 +103,13 @@ export function lookUp(
 }
 
 /**
- * The fast path for a grouping by ranges. For each row, it reads from the cache `slots` the id of the range that contains the row's number or time (`points`),
- * and writes that id into `found`. The loop handles four rows at a time. It stops early if one of the four is NaN or not in the cache, or if fewer than four
- * are left. Returns the index at which it stopped.
+ * The fast path for a grouping by ranges. It finds the range of each row, and writes the range's id into `found`. `points` has each row's number or time.
+ *
+ * `slots` is a look-up table that divides the numbers from `base` on into equal intervals. Each element is the id of its interval's range plus 1, if that is
+ * known.
+ *
+ * The loop handles four rows at a time. It stops early if the table has no id for one of the four, or if fewer than four are left. Returns the index at which
+ * it stopped.
  */
 export function lookUpSlots(
   points: Float64Array,
@@ -135,7 +139,7 @@ export function lookUpSlots(
   return i;
 }
 
-/** Adds 1 to `counts` at each of the first `count` groups. */
+/** Counts rows by group: increments `counts[groups[i]]` for each `i` below `count`. */
 export function countAll(counts: number[], groups: Int32Array, count: number): void {
   let i = 0;
   for (; i + 3 < count; i += 4) {

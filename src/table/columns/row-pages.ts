@@ -29,11 +29,14 @@ class RowPage {
    */
   readonly known = new Int32Array(pageRows);
   /**
-   * A bit mask of the columns that are up to date for all rows in this page of row ids, so that a scan need not check each row. It is undefined if any row may
-   * have changed, or cannot be cached in columns.
+   * A bit mask of the columns that have the current value of every row in this range of row ids. A scan that needs only these columns can skip checking each
+   * row. A write to any of the rows resets it to undefined. A scan sets it again once it has found all of the rows in its columns.
    */
   knownToAll: number | undefined;
-  /** The indexes within this page at which a row exists. The list is valid only while `knownToAll` is set, which a write to any of the page's rows undoes. */
+  /**
+   * Lists the rows that exist in this range of row ids, each as its id minus the range's first id. A scan computes the list together with `knownToAll`. A write
+   * to any of the rows sets `knownToAll` to undefined, and the list is then outdated.
+   */
   offsets = everyOffset;
   /** A lower bound for the expiry times of this page's rows. Only rows that are cached in columns count. */
   expiresAtMs = Number.POSITIVE_INFINITY;
@@ -88,8 +91,11 @@ export class RowPages {
   }
 
   /**
-   * Fills the block with the rows from the id `from` up to `to`, which must be in one page. It may stop early; `block.end` says where. If a row is missing
-   * from one of the query's columns (`used`, a subset of `all`), it decodes the row. It skips rows that `flags`, from `HiddenRows`, marks as hidden.
+   * Lists the rows with ids from `from` up to `to` in `block`, for one step of a scan. The ids must be in one page (a range of `pageRows` ids). It may stop
+   * early; `block.end` says where.
+   *
+   * If one of the query's columns (`used`) lacks a row's value, it decodes the row. It then also fills the table's other columns (`all`), to save decoding the
+   * row again. `flags` has a byte for each row of the page, and marks the rows to skip because the client may not see them.
    */
   fill(
     block: Block,
@@ -153,8 +159,8 @@ export class RowPages {
       if (number < pages.length && pages[number] !== undefined) continue;
       place(pages, number, new Cells());
       if (isNew) continue;
-      // The column has no values for this page yet, but a dropped column may have used the same bit in the masks of up-to-date columns. So reset the page's
-      // mask here, and clear the bit in each row's mask below.
+      // Each row has a mask with one bit for every column that holds its current value, and `knownToAll` summarizes those masks. This column has no values for
+      // these rows yet, but it may have inherited its bit from a dropped column. So reset the summary, and clear the bit in each row's mask.
       page.knownToAll = undefined;
       for (let offset = 0; offset < pageRows; offset += 1) page.known[offset]! &= ~bit;
     }
@@ -172,10 +178,7 @@ export class RowPages {
     }
   }
 
-  /**
-   * Decodes the row, and stores its values in the columns. Columns allocate storage on demand, in pages of row ids, and only those that already have the page
-   * for this id get a value.
-   */
+  /** Decodes the row, and stores its values in the columns `all`. It skips each column that has not yet allocated storage for this row's range of ids. */
   #decode(page: RowPage, id: number, all: readonly Column[], nowMs: number): void {
     const offset = id & (pageRows - 1);
     const entry = this.#options.rows.currentOf(id);

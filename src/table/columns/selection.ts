@@ -14,7 +14,10 @@ export interface Selector {
   select(page: number, offsets: Uint16Array, count: number): number;
 }
 
-/** The fast loop stops at a value that has not been tested yet. This many rows then take the slow path, because more untested values are likely to follow. */
+/**
+ * A filter caches its result for each distinct value of a column, and a fast loop looks those results up. When that loop meets a value without a cached result,
+ * this many rows are tested one by one, because more such values are likely to follow.
+ */
 const rowsOneByOne = 32;
 
 /** Returns the selector for an expression. `selectorOf` makes the selector of each test. No column can judge a `$search`, so every row passes it. */
@@ -44,8 +47,8 @@ function allOf(parts: readonly Selector[]): Selector {
 
 function oppositeOf(inner: Selector): Selector {
   /**
-   * Scratch space for the indexes of the rows that pass the filter being negated. It is allocated at its first use, because an `$or` may list thousands of
-   * empty filters.
+   * Scratch space for the rows that pass `inner`. It is allocated only at its first use. An `$or` is evaluated by negating each of its branches with this
+   * function, and may have thousands of branches that never run.
    */
   let buffer: Uint16Array | undefined;
   const select: Selector['select'] = (page, offsets, count) => {
@@ -65,7 +68,10 @@ function oppositeOf(inner: Selector): Selector {
   return { select };
 }
 
-/** The most dictionary chunks that are prepared for a text search and searched while one block of rows is filtered. Each takes about a millisecond. */
+/**
+ * Limits the work of `$contains` in one step of a scan. A column stores its distinct values in chunks of 64 KiB, and one step searches at most this many new
+ * chunks. Normalizing and searching a chunk takes about a millisecond.
+ */
 const chunksAtOnce = 8;
 
 /** Applies one test of a filter to a column. It tests each distinct value once, and caches the result under the value's dictionary code for later rows. */
@@ -80,8 +86,8 @@ export class ColumnTest implements Selector {
   /** The range of the doubles that pass. It is computed when first needed. */
   #range: { readonly low: number; readonly high: number } | undefined;
   /**
-   * Caches the results for numbers if the test has several constants, in place of `#range`. It maps each constant to 1 (passes), 0
-   * (fails) or -1 (not tested yet).
+   * Set if the condition is an `$in` with several numbers. A row's number is looked up in this map, and fails if it is not there. For each listed number, the
+   * map caches whether a row with that number passes: 1 if it does, 0 if not, and -1 if that has not been tested yet.
    */
   readonly #points: Map<number, number> | undefined;
   #searchedChunks = 0;
@@ -96,8 +102,8 @@ export class ColumnTest implements Selector {
   }
 
   /**
-   * Whether the column cannot answer this test, so that the rows must be read. That is so if the test compares values in the
-   * form in which responses show them.
+   * Whether this filter condition cannot be evaluated on the column, so that the rows must be read. That is so for `$prefix` and `$contains` on times, or on
+   * fields that the setting `types` converts. These operators match the text that responses show, but the column holds only the converted form.
    */
   get needsRows(): boolean {
     return this.#test.isOfShownRow ?? (this.#test.onTimes !== undefined && this.column.dictionary.hasTimes);
@@ -128,8 +134,9 @@ export class ColumnTest implements Selector {
   }
 
   /**
-   * Searches a few more full chunks of the column's distinct values for the text that `$contains` seeks. A scan adds such chunks as it decodes rows into the
-   * column. Searching a chunk also caches its normalized texts, which speeds up later queries.
+   * Searches for the text that `$contains` seeks among the values that the column has gained during this scan. The column stores its distinct values in chunks.
+   * This method searches up to `chunksAtOnce` chunks that have filled up since the last search, and leaves out the last chunk, which is still growing. It also
+   * caches the chunks' normalized texts for later queries.
    */
   #searchNew(): void {
     const end = Math.min(this.column.dictionary.chunks.length - 1, this.#searchedChunks + chunksAtOnce);
@@ -175,8 +182,8 @@ export class ColumnTest implements Selector {
   }
 
   /**
-   * Returns the numeric times of a part of the column, if this filter condition is a time range that can be tested on them. Returns undefined otherwise, for
-   * example if the column has strings that look like times but must be compared as text.
+   * Returns the times of one page of the column, in milliseconds since 1970, so that a condition on a time range can simply compare numbers. Returns undefined
+   * if this filter condition cannot use them. For example, the column may have strings that look like times but must be compared as text.
    */
   #momentsOf({ moments }: Cells): Float64Array | undefined {
     const { times } = this.#test;
@@ -213,9 +220,11 @@ export class ColumnTest implements Selector {
   }
 
   /**
-   * Computes the range of numbers that satisfy this filter condition, which has at most one numeric constant. For `$gt: 5`, the range is everything above 5. It
-   * tries the constant (0 if there is none), a number below it and a number above it. One range is enough, because no single condition excludes only its
-   * constant: `$ne` is evaluated as a negated `$eq`.
+   * Computes the range of numbers that satisfy this filter condition, which has at most one numeric constant. For `$gt: 5`, the range is everything above 5.
+   *
+   * All numbers below the constant give the same result, and so do all above it. So it is enough to evaluate the condition on three numbers: a lower one, the
+   * constant (0 if there is none), and a higher one. The results are never pass, fail, pass, which would need two ranges, because `$ne` is evaluated as a
+   * negated `$eq`.
    */
   #findRange(): { readonly low: number; readonly high: number } {
     const [point = 0] = this.#test.numbers;

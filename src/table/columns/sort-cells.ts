@@ -25,8 +25,8 @@ export class SortCells {
   #low = 0;
   #high = 0;
   /**
-   * `#isOutside[code]` is 1 if the value with that dictionary code is known to sort outside the range that can still reach the page. The range only narrows, so
-   * this cache never becomes stale.
+   * Caches which of the column's distinct values are too low or too high for the page of results. `#isOutside[code]` is 1 if the value with that dictionary
+   * code sorts before the request's cursor, or after the last row of an already full page. These bounds only tighten, so the cache never becomes stale.
    */
   #isOutside = new Uint8Array(0);
 
@@ -59,8 +59,8 @@ export class SortCells {
   }
 
   /**
-   * Returns the sort key of one row, built from the cached values of its sort fields and from `key`. `Block` is a batch of rows, and must hold only this row.
-   * Returns undefined if a sort field holds an array; the caller then has to read the row.
+   * Returns one row's position in the query's sort order, built from the cached values of its sort fields. The row is the first in the given `Block`. `key` is
+   * the row's key, which breaks ties. Returns undefined if a sort field holds an array; the caller then has to read the row.
    */
   placeOf({ page, offsets }: Block, key: string): Place | undefined {
     const texts: string[] = [];

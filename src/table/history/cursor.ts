@@ -32,7 +32,10 @@ export function formatCursor(name: string, { places, hasHoles }: Cursor): string
   return [formatVersion, name, Number(hasHoles), ...texts].join('.');
 }
 
-/** Parses the result of `formatCursor`. Throws `parameter_invalid` if the text is malformed or belongs to another search. */
+/**
+ * Parses a cursor that `formatCursor` has made. `name` is the hash of the topic and key whose history is being read. Throws `parameter_invalid` if the text is
+ * malformed, or was made for another topic or key.
+ */
 export function parseCursor(name: string, text: string, partitions: number): Cursor {
   const [version, given, holes, ...texts] = text.split('.', partitions + 4);
   if (version !== formatVersion || given !== name || texts.length === 0 || texts.length > partitions) throw badCursor();

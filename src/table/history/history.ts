@@ -25,9 +25,12 @@ export interface HistoryRequest {
   /** The key as the client has named it. */
   readonly text: Buffer;
   readonly limit: number;
-  /** The `after` of the previous page. */
+  /** The cursor that the previous page of the history returned, or undefined for the first page. */
   readonly after: string | undefined;
-  /** Always linearizable, so that memory knows which record is current. */
+  /**
+   * The request's deadline and consistency level. The level must be `linearizable`: the history marks which record is the key's current one, and takes that
+   * from the node's memory, which must therefore be up to date.
+   */
   readonly consistency: Consistency;
 }
 
@@ -53,7 +56,10 @@ export interface HistoryPage {
 const searchesMax = 4;
 const searchBytesMax = 64 * 1024 * 1024;
 const searchMsMax = 2_000;
-/** Once a page has at least one version, the search stops after this time. */
+/**
+ * The time limit for reading one page of a key's history, counted from the start of the search in Kafka. It applies only once a record of the key has been
+ * found. Until then, the longer `searchMsMax` applies.
+ */
 const patienceMs = 500;
 const pageBytesMax = 2 * 1024 * 1024;
 /** The bytes that the JSON of a header takes besides its name and value. */
@@ -171,8 +177,8 @@ export class History {
   }
 
   /**
-   * Returns the cursor for the first page. The partitions in which memory has the key come first.
-   * The others are searched too, because a node may forget a tombstone before Kafka does.
+   * Returns the cursor for the first page of a key's history. It ranks first the partitions in which this node's memory has the key. The cursor covers all
+   * other partitions too. Kafka may still have records of the key there, because a node may forget a deleted key before Kafka removes its records.
    */
   #start(row: Row, { lasts, winner }: Contest, ends: readonly PartitionEnds[]): Cursor {
     const { replica, homes, holders, finder } = this.#parts;

@@ -27,7 +27,10 @@ export function verdictOn(record: KeyRecord, { lasts, winner }: Contest): Verdic
     : { isCurrent: false, lost: whyLost(record, lasts, winner) };
 }
 
-/** Explains to users which rule made the winner count instead of this record. The rules are those of `beats` and `ranked`. */
+/**
+ * Returns a sentence for users that says why `record` is not the row's current record. `winner` is the current record, and `lasts` has the last record of each
+ * spelling in each partition. The explanations must match the rules by which the functions `beats` and `ranked` choose the winner.
+ */
 function whyLost(record: KeyRecord, lasts: readonly Spelled[], winner: Spelled): string {
   const named = ({ copy }: Spelled): string => `offset ${copy.offset} of partition ${copy.partition}`;
   const later = lasts.find(({ copy }) => copy.partition === record.partition && copy.offset > record.offset);

@@ -19,8 +19,8 @@ export function foreignValues(
   if (parent === undefined) return undefined;
   const values: string[] = [];
   for (const [i, path] of parentFields.entries()) {
-    // The setting `types` may convert this foreign-key field, for example to a time. But the other table's keys and untyped fields are compared as they are
-    // stored. To match one of those, use the field's stored value too.
+    // Decide whether to read this foreign-key field as it is stored, without the conversion that the setting `types` prescribes, for example to a time. The
+    // stored value is needed if the join compares it with a key of the joined table, or with a field that has no such conversion there.
     const isStored = path.typeIn(parent.types) !== undefined && childFields[i]?.typeIn(childTypes) === undefined;
     const value = jsonIn(path, isStored ? { ...parent, types: undefined } : parent);
     if (value === undefined) return undefined;
@@ -41,7 +41,10 @@ function jsonIn(path: Path, parent: Document): string | undefined {
   return json.startsWith('{') ? withoutTimeMarks(json) : json;
 }
 
-/** Returns the text that `?key=` would need for these values, or undefined if they make no valid key. `quotesStrings` says that the table's keys are JSON. */
+/**
+ * Builds the key of a joined row from `values`, the JSON of the foreign-key fields that refer to it. The result is the key as a client would write it in a
+ * request. Returns undefined if the values make no valid key. Set `quotesStrings` if the joined table's keys are JSON.
+ */
 export function keyTextOf({ names }: Link, values: readonly string[], quotesStrings: boolean): Buffer | undefined {
   let text = values[0]!;
   if (names.length > 0) text = `{${names.map((name, i) => `${JSON.stringify(name)}:${values[i]}`).join()}}`;

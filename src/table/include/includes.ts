@@ -39,7 +39,8 @@ export class Includes {
     this.plan = planIncludes(asked, this.own, (name) => {
       const known = sources.find((source) => source.name === name);
       if (known !== undefined) return known;
-      // With a named view, the client needs no right to the included table. The view's list of relations grants the access.
+      // Open the table that the request's `include` parameter joins. If the request is on a named view, open it without the client's rights. The view's
+      // definition lists the joins that it allows, and that list grants the access.
       const source =
         name === this.own.name && named === undefined
           ? this.own
@@ -88,7 +89,10 @@ export class Includes {
       rights.some((changed) => changed());
   }
 
-  /** Waits until the included tables are current, for a linearizable read. A session's positions belong to the request's own table, so they cause no wait. */
+  /**
+   * For a linearizable read, waits until each table that the request joins has applied all acknowledged writes. At the other levels it does not wait, because a
+   * session's positions say nothing about the joined tables.
+   */
   async reach(consistency: Consistency): Promise<void> {
     if (consistency.level === 'linearizable') await Promise.all(this.sources.map((each) => each.reach(consistency)));
   }

@@ -35,7 +35,10 @@ export interface IncludedTables {
     readonly tableName: string;
     readonly positions: readonly number[];
   })[];
-  /** The highest `Table.staleMs` among the tables. */
+  /**
+   * The age of the oldest data in the response, if any of its tables is being served from a snapshot because Kafka has not answered since the start. Otherwise
+   * it is undefined.
+   */
   readonly staleMs: number | undefined;
 }
 
@@ -44,8 +47,8 @@ export interface ReadListener {
   /** Is called before a related row is looked up by its key, so that a live query can watch that key. `text` is the key as a client would write it. */
   key(source: Source, text: Buffer): void;
   /**
-   * Is called before an include queries `source` for a list of related rows, so that a live query can watch for such rows. `equal` is the join condition alone,
-   * without the include's `where` filter.
+   * Is called before a join queries the table `source` for a list of related rows. It tells a live query which rows its result depends on: those that match
+   * `equal`. That filter is the join condition alone, without the join's own `where` filter.
    */
   children(source: Source, equal: Filter): void;
   /** Is called after a read, for each value that goes into the response. */
@@ -87,7 +90,10 @@ export class Inclusion {
     this.#positions = includes.sources.map((source) => [...source.table.replica.positions]);
   }
 
-  /** Whether the includes have used half of the request's timeout, or its deadline has passed. */
+  /**
+   * Whether the page should take no more rows, because joining their related rows is taking too long. The joins may use half of the request's timeout. If less
+   * than that was left when they began, they may run until the request's deadline.
+   */
   get isLate(): boolean {
     return this.#deadline.leftMs < this.#reserveMs;
   }
@@ -102,7 +108,10 @@ export class Inclusion {
     return { json, cut: this.#cut };
   }
 
-  /** Returns hints about includes that cannot match. Call it after the last entry. */
+  /**
+   * Returns hints about the request's joins that can never find a row, for example because of a misspelled field. Call it after all rows of the response have
+   * been joined.
+   */
   *hints(): Steps<Hint[]> {
     const hints: Hint[] = [];
     // A request on a named view gets no hints. Hints are made from samples of the tables, and so could reveal rows and fields that the view hides.
@@ -112,12 +121,12 @@ export class Inclusion {
   }
 
   /**
-   * Returns how far this node had read the request's own table and each joined table. Call it after the last row of the response. `ownPositions` is for the own
-   * table, and the response's rows must reflect every write before those positions.
+   * Returns the positions that the response reports for the queried table and for each joined table. Call it after the last row of the response. The caller
+   * supplies those of the queried table as `ownPositions`, and must ensure that its rows include every write before them.
    */
   end(ownPositions: readonly number[]): IncludedTables {
     const { own, sources } = this.#includes;
-    // A table that was closed meanwhile may have lost rows.
+    // Throw if a joined table was closed or cleared while the response was being built. Some of its rows may then have been reported as missing.
     for (const source of sources) source.checkWhole();
     let staleMs: number | undefined;
     const tables = [own, ...sources.filter((source) => source !== own)].map((source) => {

@@ -21,18 +21,21 @@ const limits = { keys: 100, ids: 1_000, keyBytes: 4_096 } as const;
 const allRows = parseQuery({});
 
 /**
- * Explains why an include finds no related rows. It observes the foreign keys of one response's parent rows, to which the include joins, and then gives hints.
+ * Explains why one join of the `include` parameter finds no related rows. It observes the foreign key of each row in a response, and afterwards gives hints.
  */
 export class Mismatch {
-  /** Whether the include has found at least one related row for this response. */
+  /** Whether this join (one item of the `include` parameter) has found at least one related row for the response. */
   hasFound = false;
   readonly #include: PlannedInclude<Source>;
   readonly #parent: Source;
-  /** The first complete foreign key that the include has tried to join on, as JSON for each field. It serves as the example from which hints are made. */
+  /**
+   * An example foreign key, from which the hints about an empty join are made. It is the first one in the response that has a usable value in every field, and
+   * holds the JSON of each field.
+   */
   #values: readonly string[] | undefined;
   /**
-   * The include's foreign-key fields that occur, even as null, in some row whose foreign key is unusable. If no row has a usable one, the other fields may be
-   * misspelled.
+   * The join's foreign-key fields that were found in some row, even with the value null. Only rows that could not be joined are checked. If no row could be
+   * joined, a field that is absent from this set may be misspelled.
    */
   readonly #present = new Set<Path>();
   #arrayField: string | undefined;
@@ -56,7 +59,10 @@ export class Mismatch {
     }
   }
 
-  /** Returns hints on why the include cannot match. A row that is merely absent causes none. The samples have only rows that the client may read. */
+  /**
+   * Returns hints on why the join can never match, such as a misspelled field. It gives no hint if the related rows simply do not exist. The hints are based on
+   * samples of the two tables, which have only rows that the client may read.
+   */
   *hints(deadline: Deadline): Steps<Hint[]> {
     const { name, link, source, where } = this.#include;
     const hint = (field: string, reason: string): Hint => ({
@@ -99,11 +105,14 @@ export class Mismatch {
   }
 }
 
-/** Returns a message if the include's `key` fits no key in a sample of the table, or else undefined. For a correct include, the first key usually fits. */
+/**
+ * Returns a hint if the joined table has composite keys, but the join does not name their parts correctly. Otherwise returns undefined. It checks a sample of
+ * the table's keys, and stops at the first that fits, so it is cheap for a correct join. `value` is the JSON of an example foreign key's first field.
+ */
 function keyMismatch({ link: { names }, source }: PlannedInclude<Source>, value: string): string | undefined {
   const { table, view } = source;
-  // Give no hint if the store cannot list its rows. Also give none if the include takes the whole key from one field (`names` is empty), and that field holds
-  // an object or its JSON text. Such a field may well have all parts of the key.
+  // This function reports a join that lacks parts of a composite key. Skip the check if the store cannot list its keys. Also skip it if the join takes the
+  // whole key from one field (`names` is empty) that holds an object or its JSON text, because that object may well have all parts.
   if (!table.store.isOrdered || (names.length === 0 && /^"?\s*\{/.test(value))) return undefined;
   const fits = (parts: readonly string[]): boolean =>
     names.length === 0

@@ -96,8 +96,9 @@ export class Source implements Includable {
   async #keyOf(text: Buffer, deadline: Deadline): Promise<Buffer | undefined> {
     const { table, view } = this;
     const found = await errorAsAnswer(() => table.keys.rowsToRead([{ text }], view, { level: 'local', deadline }));
-    // The row is missing if the wanted key does not fit the table's key format. It is also missing if the key needs a schema that is unavailable, provided that
-    // all stored keys have been decoded: none of them can use that schema then.
+    // Two errors only mean that no row has the wanted key:
+    // - `parameter_invalid`: the key does not fit the table's key format.
+    // - `schema_unavailable`, if all stored keys have been decoded. No stored key can then use the unavailable schema.
     if (hasCode(found, 'parameter_invalid')) return undefined;
     if (hasCode(found, 'schema_unavailable') && table.keys.finder!.isWhole) return undefined;
     const [row] = orThrow(found).rows;

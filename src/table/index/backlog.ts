@@ -7,14 +7,14 @@ import type { Rows } from '../../store/rows.ts';
 /** In each turn of the event loop, changes are indexed immediately for this long. Further changes go to the backlog. Only a large batch takes that long. */
 const turnMsMax = 15;
 /**
- * Limit the backlog, which holds the changed rows that wait to be indexed. It has room for little more than the largest write request, because every query must
- * wait for these rows or read them one by one. `bytesMax` counts both old and new values.
+ * The next two constants limit the backlog of changed rows that wait to be indexed: by count, and by the bytes of their old and new values. The limits are low,
+ * because every query must wait for these rows or read them one by one. They are just above the size of the largest write request.
  */
 const keysMax = 2_000;
 const bytesMax = 16 * 1024 * 1024;
 /**
- * Once the backlog of rows that wait to be indexed has been full, it takes no more rows until the load has eased. The load counts as eased after this long
- * without a turn of the event loop that used up its time for indexing.
+ * After the backlog of rows that wait to be indexed has been full, it refuses rows until none has been offered to it for this long. A row is offered only when
+ * indexing has used up its time in a turn of the event loop. A refused row is indexed at once.
  */
 const restMs = 1_000;
 
@@ -25,8 +25,8 @@ interface Waiting {
 }
 
 /**
- * Holds the changed keys whose indexing was put off, so that their index entries still belong to an earlier value. A query waits for a while for these keys
- * to be indexed, and then reads the rows of the remaining ones itself.
+ * Holds the changed rows that wait to be indexed. Their index entries still belong to an earlier value. A query therefore waits briefly for these rows to be
+ * indexed, and then reads the remaining ones itself.
  */
 export class Backlog {
   /** Whether the last call of `offer` was refused because of overload. The backlog refuses rows while it is full, and for a while afterwards. */

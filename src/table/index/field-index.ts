@@ -38,11 +38,11 @@ let valuesMax = 0;
 
 /** The saved form of an index, as read from a snapshot. */
 export interface SavedIndex {
-  /** The pieces of `SortedTexts` that are not loaded yet. */
+  /** The serialized chunks of the index that were read from the snapshot, and have not been loaded into the index yet. */
   readonly pieces: Buffer[];
   /**
-   * Lists the schemas with which the rows were decoded when the index was saved. The saved index is loaded only after the registry has confirmed that they are
-   * unchanged; this field then becomes undefined.
+   * The serialized schemas with which the saved index was built. The registry must confirm that they are unchanged before the index is loaded. The field is set
+   * only until that confirmation.
    */
   schemas: string | undefined;
 }
@@ -69,7 +69,10 @@ export class FieldIndex {
    * skipped when the index is loaded in bulk. The rows are inserted one by one afterwards.
    */
   changed = new IdSet();
-  /** Sorts the entries of a new build. It is undefined once they are loaded, or if the entries come from a snapshot (`saved`). */
+  /**
+   * Collects and sorts the index's entries while the index is built from scratch. It is undefined once the sorted entries have been moved into the index, or if
+   * the index comes from a snapshot.
+   */
   sorter: TextSorter | undefined = new TextSorter();
   saved: SavedIndex | undefined;
   /** Tells users why the index was given up. */
@@ -130,7 +133,10 @@ export class FieldIndex {
     return Array.from({ length: list.count }, (_, i) => list.stringAt(i).slice(0, -idBytes));
   }
 
-  /** Takes the entries from a snapshot. `changed` has the ids that have changed since the snapshot's dump began. */
+  /**
+   * Prepares to load the index from a snapshot, instead of building it from the rows. `changed` has the ids of the rows that have changed since the snapshot
+   * began to be written. Their saved index entries are skipped, and these rows are indexed again.
+   */
   restore(saved: SavedIndex, changed: IdSet): void {
     this.clear();
     this.saved = saved;
@@ -140,16 +146,17 @@ export class FieldIndex {
   }
 
   /**
-   * Call this when a row changes during the build, and its id is `builtTo` or more. The build then inserts the row's new
-   * entries in place of any collected ones.
+   * Notes that a row has changed while the index is being built. The build may already have collected index entries for the row's old value. It then discards
+   * them, and indexes the row again at the end. Call this only for a row that the build has not finished, which is one with an id of `builtTo` or more.
    */
   outdate(id: number): void {
     if (id < this.sortedTo) this.changed.add(id);
   }
 
   /**
-   * Returns the id of the next row that must be inserted into the index singly, and advances `builtTo` to it. It skips the rows whose entries were loaded in
-   * bulk and have not changed since. Call this only after all sorted entries have been loaded.
+   * Returns the id of the next row to index in the second phase of a build. The first phase loads sorted entries in bulk, and must have finished. The second
+   * inserts the rows that the first has missed, or that have changed since.
+   * This method skips all other rows, by advancing `builtTo`, the id below which the index is complete.
    */
   passSorted(): number {
     if (this.builtTo < this.sortedTo) this.builtTo = Math.min(this.changed.firstFrom(this.builtTo), this.sortedTo);
@@ -180,8 +187,9 @@ function addValue(document: Document, at: number, isSpread: boolean): boolean {
 }
 
 /**
- * Appends one index entry to `list`, made from the row's field values in the module's scratch list `values`. If fields hold arrays, the row has an entry for
- * each way to pick one value per field. `combination` is the number of the pick, from 0.
+ * Appends one index entry to `list`: the prefix byte `section`, one value for each of the `fields` indexed fields, and the row's `id`. The values come from the
+ * module's scratch list `values`. If fields hold arrays, the row has an entry for each element of their cross product, and `combination` is the index of that
+ * element.
  */
 function writeEntry(list: TextList, section: number, fields: number, combination: number, id: number): TextList {
   const { bytes, starts } = values;

@@ -36,8 +36,10 @@ const retryFactor = 1.1;
 const retryBytesMin = 64 * 1024;
 
 /**
- * Keeps a table's secondary indexes in step with its store. They also cover values that a later record under another spelling of the key hides. The reason is
- * that a snapshot saves the indexes, but not which values are hidden. See docs/adr/0027-queries.md.
+ * Keeps a table's secondary indexes in step with its store. See docs/adr/0027-queries.md.
+ *
+ * If a key has several spellings, the values of all of them are indexed, although only the latest counts. Snapshots do not record which spelling is the latest,
+ * so an index that is saved in a snapshot must not depend on that.
  */
 export class FieldIndexes implements Listener, Indexes {
   all: readonly FieldIndex[] = [];
@@ -45,7 +47,10 @@ export class FieldIndexes implements Listener, Indexes {
   isComplete = false;
   /** Counts how often all indexes were rebuilt, because the store was cleared or a schema change altered how values decode. */
   clearings = 0;
-  /** The changed keys that are not indexed yet. The backlog grows only while no index is being built, and builds wait until it is empty. */
+  /**
+   * The changed rows that wait to be indexed, because a large batch of writes used up the time for indexing. No row is added while an index is being built;
+   * changes are then handled at once. A build starts only when the backlog is empty.
+   */
   readonly backlog: Backlog;
   readonly #options: FieldIndexesOptions;
   readonly #reader: DocumentReader;
@@ -120,7 +125,10 @@ export class FieldIndexes implements Listener, Indexes {
     void this.#build();
   }
 
-  /** Adds the ids of rows with outdated index entries to `changes`. It then adds the id of each row that changes, until the returned function is called. */
+  /**
+   * Collects in `changes` the id of every row whose index entries cannot be trusted from now on. These are the rows whose entries are already outdated, for
+   * example because they wait to be indexed, and all rows that change later. Call the returned function to stop collecting.
+   */
   track(changes: Set<number> | IdSet): () => void {
     for (const id of this.backlog.ids) changes.add(id);
     const left = this.#withLeftovers;
@@ -172,17 +180,18 @@ export class FieldIndexes implements Listener, Indexes {
       }
       const entries = index.writeEntries(document, id, this.#before[i]!.clear());
       if (id < builtTo) continue;
-      // This index is still being built, but may already hold the row's old entries. Remove them; the build inserts the new ones later. The call with
-      // `'lacking'` adds one more entry to remove: the placeholder that the row got if its schema was missing at the time.
+      // This index is still being built, but may already hold entries for the row's old value. Remove them; the build inserts the new ones later. `entries`
+      // lists the ordinary ones. If the old value's schema was missing when the build read the row, the row got a placeholder entry instead. So
+      // `writeEntries('lacking', …)` appends that placeholder to the list.
       texts.deleteAll(index.writeEntries('lacking', id, entries));
       entries.clear();
     }
   }
 
   /**
-   * Removes a row from an index when its old value cannot be decoded. Normally such a row has just one placeholder entry. But if the value was decodable when
-   * it was indexed, the row has ordinary entries, and these can be computed only from the decoded value. They stay in the index, and the row is noted in
-   * `#withLeftovers`.
+   * Tries to remove a row from an index although its old value cannot be decoded. Normally the index has only a placeholder entry for such a row, and that
+   * entry is deleted. But the value may have been decodable when it was indexed. Its entries then cannot be found without decoding it, so they stay, and the
+   * row is marked as having stale entries.
    */
   #removeUnread({ texts }: FieldIndex, id: number): void {
     if (!texts.delete(sections.unindexed + uint32Text(id))) this.#withLeftovers.add(id);
@@ -224,7 +233,9 @@ export class FieldIndexes implements Listener, Indexes {
     }
   }
 
-  /** Indexes keys of the backlog for at most one turn. */
+  /**
+   * Indexes the changed rows that wait in the backlog. It stops after `keysMax` rows, or when it has used up the time budget for one turn of the event loop.
+   */
   #catchUp(keysMax = Number.POSITIVE_INFINITY): void {
     const budget = new WorkBudget(this.#options.clock);
     let keys = 0;
@@ -288,13 +299,14 @@ export class FieldIndexes implements Listener, Indexes {
       const open = this.all.filter(needsBuild);
       if (open.length === 0) break;
       try {
-        // Work first on the unfinished indexes that are nearest to completion, so that an index from a snapshot does not wait for one that is built from
-        // scratch. An index with neither `sorter` nor `saved` has finished its bulk load, and comes first. Next comes one that still has `saved` data to load.
+        // Work first on the indexes that are nearest to completion, so that an index from a snapshot does not wait for one that is built from scratch. A build
+        // first loads entries in bulk, from `sorter` or from a snapshot (`saved`), and then inserts the rows that changed meanwhile. Indexes in that second
+        // phase come first, then one that is loading from a snapshot, and then the rest.
         const loaded = open.filter(({ sorter, saved }) => sorter === undefined && saved === undefined);
         const first = loaded.length > 0 ? undefined : open.find(({ saved }) => saved !== undefined);
         const next = loaded.length > 0 ? loaded : open;
-        // If memory runs short, the build stops further growth by dropping the unfinished indexes that are built from scratch. An index from a snapshot is
-        // spared here, because its data is in memory already.
+        // `fresh` has the unfinished indexes that are built from scratch. The lines below give them up if memory runs short. Indexes from a snapshot are not
+        // included, because their data is in memory already, so loading them takes little more.
         const fresh = open.filter(({ isRestored }) => !isRestored);
         if (fresh.length < open.length || memory?.hasRoomForIndex(0) !== false)
           await (first === undefined ? this.#builder.buildSome(next) : this.#loadSome(first, first.saved!));

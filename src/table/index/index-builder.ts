@@ -34,13 +34,17 @@ export class IndexBuilder {
     this.#options = options;
   }
 
-  /** Continues the build for one turn. If a value's schema is missing, it stops early and returns a promise that resolves when the fetch has ended. */
+  /**
+   * Continues building the unfinished indexes `open`, for one turn of the event loop. If a row's schema has to be fetched from the registry, it stops early and
+   * returns a promise that resolves when that fetch has ended.
+   */
   buildSome(open: readonly FieldIndex[]): Promise<unknown> | undefined {
     this.#budget = new WorkBudget(this.#options.clock);
     this.#bytes = 0;
     this.#schema = undefined;
     const collecting = open.filter(({ sorter }) => sorter?.isMerging === false);
-    // `#collect` and `#fill` return true when they have finished and there is time left. Only then does the next phase begin.
+    // A build has three phases: collect and sort the index entries, fill the index with them, and insert the rows that changed meanwhile. Each of the first two
+    // returns false if it had to pause, for example because this turn's time is used up. The next call then resumes it.
     if (this.#collect(collecting) && open.every((index) => this.#fill(index))) this.#insert(open);
     return this.#schema;
   }
@@ -54,7 +58,8 @@ export class IndexBuilder {
         sorter!.endRun();
         if (!this.#hasTime()) return false;
       }
-      // Sorting the entries in bulk may take more memory than the index will. If memory is short, the remaining rows are inserted one by one instead.
+      // Stop collecting index entries for the bulk sort if memory is short, because the sort may take more memory than the finished index. The remaining rows
+      // are then inserted one by one. `ownBytes` is the memory that these indexes have taken so far.
       const ownBytes = indexes.reduce((sum, { bytes }) => sum + bytes, 0);
       if (memory?.hasRoom(3 * Math.max(ownBytes, memory.runBytes)) === false) break;
       for (let isFull = false; id < rows.idEnd && !isFull; id += 1) {

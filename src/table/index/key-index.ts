@@ -23,10 +23,13 @@ const hashChars = 4;
 const keysPerTurn = 1_024;
 /** The most spellings that `fewSpellings` returns. Listing more for every applied record would be too slow. */
 const fewSpellingsMax = 8;
-/** One entry of `#lasts` takes about this many bytes. */
+/** The estimated memory for each row in `KeyIndex.#lasts`, the cache of the latest spellings of rows that have many. */
 const lastsBytes = 400;
 const retryMs = 1_000;
-/** If more keys than this wait for their schema, the index is rebuilt from scratch, which is cheaper. */
+/**
+ * The most new keys that are queued for indexing because their schema has not been fetched yet. Beyond this, it is cheaper to drop the queue and rebuild the
+ * whole index from the store.
+ */
 const waitingMax = 100_000;
 
 /**
@@ -64,8 +67,9 @@ export class KeyIndex implements Listener {
    */
   readonly #unsettled = new Map<string, number[]>();
   /**
-   * For each row with many spellings, caches the spelling that had the last record in each partition after the previous batch. Only these and the changed
-   * spellings can be current, so a change need not compare thousands of spellings.
+   * A cache for rows with many spellings. It maps a row's decoded key to a list with one spelling per partition: the one with the last record there. After a
+   * batch of records, the row's latest record must belong to a listed spelling or to one that the batch changed. So the index need not compare thousands of
+   * spellings.
    */
   readonly #lasts = new Map<string, HashedKey[]>();
   /** The hashes of the keys that have yet to be added. */
@@ -115,9 +119,9 @@ export class KeyIndex implements Listener {
   }
 
   /**
-   * Starts to index keys while the topic is read into an empty store, which is cheaper than scanning the store later. This attempt is abandoned if a key's
-   * schema has to be fetched, or if the entries so far become invalid, for example because the order of key fields changes. The index counts as built only
-   * after `build` is called.
+   * Starts to index decoded keys while the topic is read into an empty store, which is cheaper than scanning the store later. The caller must still call
+   * `build` once the topic is read, and `build` then reuses this work. The early work is discarded if a key's schema has to be fetched, or if a new key changes
+   * how all keys sort.
    */
   buildEarly(): void {
     const { store, values } = this.#options;
@@ -165,8 +169,8 @@ export class KeyIndex implements Listener {
     for (const [value, changed] of this.#unsettled) {
       const contenders = this.#contenders(value, changed);
       const spellings = contenders ?? this.spellings(value);
-      // Decoding the keys above may have revealed a schema change. That restarts the index and clears `#unsettled`, so the spellings just found are outdated.
-      // Stop in that case.
+      // Remove the row from `#unsettled`, the map that this loop iterates over. If the row is no longer there, looking up its spellings has revealed a schema
+      // change, which restarted the index and cleared the map. `spellings` is then outdated, so stop.
       if (!this.#unsettled.delete(value)) return;
       const lasts = lastsOf(spellings);
       if (contenders !== undefined || spellings.length > fewSpellingsMax * lasts.length) this.#lasts.set(value, lasts);
@@ -177,9 +181,10 @@ export class KeyIndex implements Listener {
   }
 
   /**
-   * Returns the few spellings that can have a row's latest record, so that a row with thousands need not compare them all. These are the spellings that the
-   * present batch has `changed`, and the previous latest spelling of each partition. The winner among them comes first. Returns undefined if this shortcut does
-   * not apply, and all spellings must be compared.
+   * Returns the few spellings that can have a row's latest record, the latest first. This spares a row with thousands of spellings from comparing them all.
+   *
+   * The candidates are the spellings that this batch of records has changed (`changed` has their hashes), and the cached last spelling of each partition.
+   * Returns undefined if the row has no such cache, or a cached record has been dropped. The caller must then compare all spellings.
    */
   #contenders(value: string, changed: readonly number[]): HashedKey[] | undefined {
     const lasts = this.#lasts.get(value);
@@ -291,8 +296,9 @@ export class KeyIndex implements Listener {
     const value = values.valueOf(key);
     if (value === null) return false;
     if (rankMs(timestampMs) >= this.#exampleMs && (value !== undefined || !values.mayHaveValue(key))) {
-      // `example` is the newest key, whose encoding new keys copy. During the build, keys come in any order, so timestamps decide which is newest. Afterwards
-      // `#exampleMs` stays 0, so every added key replaces the example. Otherwise a key from a producer with a fast clock would remain the example.
+      // Make this key the `example` whose encoding new keys copy. A key replaces the example if its timestamp is at least `#exampleMs`. During the build, keys
+      // come in any order, so their timestamps decide. After the build, the threshold is 0, so that the last key to arrive wins. Timestamps would let a key
+      // from a producer with a fast clock remain the example.
       this.#exampleMs = this.isBuilt ? 0 : rankMs(timestampMs);
       this.example = values.mayHaveValue(key) ? Buffer.from(key) : undefined;
     }
@@ -305,8 +311,8 @@ export class KeyIndex implements Listener {
       else store.listeners.tell('keysChanged');
       this.#lessons = values.lessons;
     } else {
-      // An index entry is a decoded key plus a hash of the key's bytes, so two spellings whose hashes collide share one entry. This key may be the second of
-      // such a pair, so decide again which spelling has the row's latest record.
+      // The index may have had this key's entry already. An entry is a decoded key plus a hash of the key's bytes, so two spellings whose hashes collide share
+      // one entry. This key may thus be a new spelling, and have the row's latest record. `keyRewritten` makes the index check that at the end of the batch.
       this.keyRewritten(hash);
     }
     return true;

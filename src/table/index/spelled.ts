@@ -19,8 +19,8 @@ export function spelledOf(key: Buffer, copies: readonly KeyCopy[]): Spelled {
 }
 
 /**
- * Whether some partition still has a value under these key bytes. A value that a tombstone hides counts, because it comes back when Kafka removes the
- * tombstone.
+ * Whether any partition still has a value under these key bytes. That includes a value that is hidden by a later tombstone in another partition. Compaction
+ * never removes such a value, so it comes back when Kafka removes the tombstone.
  */
 export function holdsValue({ copy, hidesValue }: Spelled): boolean {
   return !copy.isTombstone || hidesValue === true;

@@ -3,10 +3,14 @@ import type { Rows } from '../../store/rows.ts';
 import { hasPrefix, type View } from '../view.ts';
 
 /**
- * A resumable iteration over row ids. It calls `examine` for each id, and pauses when that returns false. The next call continues after that id. It
- * returns true once no id is left. Ids may come in any order, twice, or without a row. A walk may miss rows that change or are added after it was
- * opened; the query's `Moment` covers those rows. If an index knows that the row matches, and the sort needs only the first sort field, it passes
- * that field's sort text as `first`.
+ * A resumable iteration over the row ids that a query has to examine. The function calls `examine` for each id, and pauses when `examine` returns false. Call
+ * it again to continue. It returns true once no id is left.
+ *
+ * Ids may come in any order, may repeat, and may have no row. Rows that change or are added during the iteration may be missed, so the query tracks such rows
+ * separately.
+ *
+ * An index may pass `first`, the row's first sort field as an order-preserving string, so that the query need not decode the row. It does so only if it knows
+ * that the row matches, and the sort needs no other field.
  */
 export type Walk = (examine: (id: number, first?: string) => boolean) => boolean;
 

@@ -27,14 +27,20 @@ export interface Search {
 }
 
 export interface KeyFinderOptions extends ReadParts {
-  /** If this is false, the process writes like any other producer, without conditions. */
+  /**
+   * Whether this process can become the owner of a partition, as conditional writes require. The default is true. If it is false, as in `bitacora load`, the
+   * process writes like any other Kafka producer, and puts no conditions on its writes.
+   */
   readonly isOwner?: boolean;
   readonly values: KeyValues;
   readonly writes: Writes;
   read(key: Buffer, consistency: Consistency): Reading | Promise<Reading>;
 }
 
-/** Asks the table's holders for all stored keys that the given key texts may refer to, and for all spellings of the given keys. */
+/**
+ * With SHARD, asks the table's holders for stored keys. `texts` are keys as a client wrote them, such as `42`, and `keys` are encoded bytes. The result has
+ * every stored key that one of the texts may mean, and every spelling of each of `keys`.
+ */
 export type Gather = (texts: readonly Buffer[], keys: readonly Buffer[], consistency: Consistency) => Promise<Lookup>;
 
 const sampledKeys = 16;
@@ -48,8 +54,9 @@ export class KeyFinder implements Lookup {
   readonly #options: KeyFinderOptions;
   readonly #newKeys: NewKeys;
   /**
-   * Speeds up look-ups of a key such as `{"id":42}` by the text `42`. The index's string for such a key is the encoded number followed by a fixed `ending`,
-   * which is cached here. `lessons` and `version` are counters that change when the node learns more about the table's keys, which invalidates the cache.
+   * A cache for looking up a key such as `{"id":42}` by the text `42`. The key index stores that key as the encoded number, followed by an `ending` that stands
+   * for the field name. The ending is the same for all such keys. The cache is valid while two counters are unchanged: `lessons` counts newly seen forms of
+   * keys, and `version` counts changes to the order of key fields.
    */
   #short: { readonly lessons: number; readonly version: number; readonly ending: string | undefined } | undefined;
 
@@ -82,8 +89,8 @@ export class KeyFinder implements Lookup {
   }
 
   /**
-   * A number that changes whenever the strings by which keys are compared and sorted may have changed. Strings that were computed under another number must not
-   * be used.
+   * The version of the keys' sort order. Each decoded key is turned into an order-preserving string, called its *place*. This number changes whenever keys may
+   * get different strings, and the caller must then discard the strings that it has computed.
    */
   get placesVersion(): number {
     return 2 * this.values.version + Number(this.values.hasAny);
@@ -109,8 +116,8 @@ export class KeyFinder implements Lookup {
   }
 
   /**
-   * Tells users why the key index keeps the node from being ready, if it does. Reindexing does not count, because one record can make all
-   * nodes reindex at the same moment.
+   * Tells users why the index of decoded keys keeps the node from being ready, or returns undefined if it does not. The first build of the index counts, but a
+   * later rebuild counts only if it is stalled. One record can make all nodes rebuild the index, and they would then all be unready at once.
    */
   get whyNotReady(): string | undefined {
     return this.index.wasBuilt && this.index.problem === undefined ? undefined : this.delay;
@@ -204,8 +211,8 @@ export class KeyFinder implements Lookup {
       if (Buffer.isBuffer(key)) rows.push(this.#rowOfKey(key, await this.valueOf(key), lookup, view));
       else rows.push(await this.#rowOfText(key.text, search, lookup));
     }
-    // With SHARD, the holders' spellings are grouped by a string made from each decoded key. These strings change if the node learns another order of key
-    // fields meanwhile. A row may then have been missed, so the search is repeated.
+    // With SHARD (`gather` is set), repeat the search if `placesVersion` has changed during the awaits above. The keys from the holders were filed under
+    // strings made from their decoded values. A new version means that keys now get different strings, so the look-ups may have missed a row.
     return this.gather !== undefined && version !== this.placesVersion ? this.find(keys, search) : rows;
   }
 
@@ -222,9 +229,11 @@ export class KeyFinder implements Lookup {
   }
 
   /**
-   * Waits until the key index is built. Keys that arrive after the build may still wait for their schema; set `isWhole` to wait for these too. Set
-   * `givesUp` to stop waiting if the registry is down. Returns false if the wait timed out and only such later keys are missing. Rejects if the index is
-   * not built in time, or has a `problem`.
+   * Waits until the index of decoded keys is built. Keys that arrive after the build are indexed only once their schema has been fetched.
+   * - With `isWhole`, it waits for these later keys too, and returns false if that wait times out. Otherwise it returns true.
+   * - With `givesUp`, it rejects as soon as fetching a schema fails, instead of waiting for retries until the timeout.
+   *
+   * Rejects with `schema_unavailable` if a schema still cannot be fetched, and with `not_caught_up` if the index is not built in time.
    */
   async ready(isWhole: boolean, givesUp = false, deadline?: Deadline): Promise<boolean> {
     const { replica, readTimeoutMs, clock } = this.#options;
@@ -251,11 +260,15 @@ export class KeyFinder implements Lookup {
     return keys.map((key) => lookup.spellings(this.index.placeOf(key)));
   }
 
-  /** Returns this node's stored keys that any of the key texts may refer to, and all spellings of `keys`. `wait` must resolve when the key index is built. */
+  /**
+   * Finds stored keys for a node that asks this holder. `texts` are keys as a client wrote them, such as `42`, and `keys` are encoded bytes. Returns every
+   * stored key that one of the texts may mean, and every spelling of each of `keys`. The caller supplies `wait`, a function that waits until the index of
+   * decoded keys is built.
+   */
   async meant(texts: readonly Buffer[], keys: readonly Buffer[], wait: () => Promise<unknown>): Promise<Buffer[]> {
     for (const key of keys) await this.values.prepare(key);
-    // `isPlain` says that no key has a schema, so that the index is not needed. Read it once, before the waits below. If a rebuild of the index begins during a
-    // wait, the getter can wrongly return true for a while.
+    // `isPlain` says that no key has a schema, so that there is no need to wait for the index of decoded keys. Read the getter only once, before the loop. A
+    // rebuild of that index may begin during a wait and make the node forget which key schemas it has seen. The getter could then wrongly return true.
     const { isPlain } = this;
     let stored: Buffer[];
     do {
@@ -270,9 +283,10 @@ export class KeyFinder implements Lookup {
       // above, if they find that a key schema which was missing has turned up.
     } while (!isPlain && !this.index.isBuilt);
     const hasSchema = (key: Buffer): boolean => this.values.mayHaveValue(key);
-    // The node that asks learns how the table's keys are encoded from the keys that it gets back. So an unrelated key is added as a sample in two cases:
-    // - A requested key has a schema, but no found key does. Until the asker has seen a key with a schema, it does not take plain-text keys for spellings.
-    // - Some texts found no key. The asker may have to create these keys, and may have no key of its own whose encoding it could copy.
+    // The asking node learns how the table's keys are encoded from the keys in this reply. So add an unrelated key as a sample in two cases:
+    // - A requested key is encoded with a schema, but no found key is. The asker treats a plain-text key as a spelling of an encoded key only after it has seen
+    // a stored key with a schema.
+    // - Fewer keys were found than the client named in `texts`. The asker may have to create the others, and may store no key whose encoding it could copy.
     const needsSchema = keys.some(hasSchema) && !stored.some(hasSchema);
     const example = this.index.example ?? (needsSchema ? this.values.example : undefined);
     return example !== undefined && (needsSchema || stored.length < texts.length) ? [...stored, example] : stored;
@@ -281,8 +295,8 @@ export class KeyFinder implements Lookup {
   /** Returns the strings by which this node's index would order the given keys, which are stored at other nodes. */
   async placesOf(keys: readonly Buffer[]): Promise<string[]> {
     for (const key of keys) await this.values.prepare(key);
-    // Learn from all keys first. If a key has its fields in an order not seen before, the strings by which all keys are sorted may change. `index.learn` below
-    // then restarts the index, so that no request uses outdated strings.
+    // First let the node learn the order of fields in each of these keys. Keys are sorted field by field, so an order not seen before can change the sort
+    // strings of all keys. `index.learn` below then restarts the key index, so that no request uses outdated strings.
     for (const key of keys) this.values.valueOf(key, true);
     this.index.learn([]);
     return keys.map((key) => this.index.placeOf(key));
@@ -298,9 +312,11 @@ export class KeyFinder implements Lookup {
   }
 
   /**
-   * A fast path for tables whose keys are Connect records with one integer field, such as `{"id":42}`. For a client's text such as `42`, it returns the string
-   * under which the index would have that key, without trying any schema. Returns undefined for other tables and texts. The part of the string after the number
-   * is the same for all such keys, so it is computed once, from the text `1`.
+   * A fast path for tables whose keys are Connect records with one integer field. It converts a client's key text such as `42` to the string under which the
+   * key index stores `{"id":42}`. Returns undefined for other tables and texts.
+   *
+   * That string is the encoded number, followed by a suffix that stands for the field name. The suffix is found by running the slow, general conversion on the
+   * text `1`, and is then cached.
    */
   #shortMeaning(text: Buffer): string | undefined {
     if (text.length > 9 || this.#options.format.names.key !== 'connect') return undefined;
@@ -334,8 +350,9 @@ export class KeyFinder implements Lookup {
       const [first] = spellings;
       if (first === undefined || !view.has(first.key)) continue;
       if (first.copy.isLive) return { key: first.key, value, spellings };
-      // The exact match is deleted, which normally ends the search. But if the text also fits as a short form (`42` for `{"id":42}`) and keys have schemas, the
-      // bare key `42` was written by mistake. Its tombstone is then ignored, so that the text still finds the real row. Plain JSON keys have no schemas.
+      // The key that exactly matches the client's text is deleted, which normally ends the search. But a text such as `42` may also be short for a record key
+      // such as `{"id":42}`. If the table's keys have schemas (any format but `json`), they should all be records, so we assume that the bare key `42` was
+      // written by mistake. Its tombstone must not hide the real row, so the search goes on.
       const isMistake = short.length > 0 && this.#options.format.names.key !== 'json';
       if (!isMistake) return { key: first.key, value, spellings, isAbsent: true };
     }
@@ -373,8 +390,9 @@ export class KeyFinder implements Lookup {
       const isAstray = this.isAgreed && !home?.equals(found.key);
       return { key: found.key, value: found.value, spellings: withCopies(found.spellings, lookup), isAstray };
     }
-    // If the row's value has expired, write under the same key bytes. A value under new bytes could be lost: a tombstone for the expired value is about to be
-    // written, and would hide it. A write to the same bytes cancels that tombstone, which is conditional on their version.
+    // At this point the row has no live value. So if it is stored and is not a tombstone, its value has expired, and the write should reuse its key bytes. A
+    // node is about to write a tombstone for the expired value, unless those bytes get a newer record first. A value under other bytes would not stop that
+    // tombstone, and would be hidden by it.
     const isExpired = stored !== undefined && !stored.spellings[0]!.copy.isTombstone;
     let key = home ?? (isExpired ? stored.key : await this.#newKey(text, view, stored));
     if (key === undefined) return { ...rowOfBytes(text), isRefused: true };
@@ -382,8 +400,8 @@ export class KeyFinder implements Lookup {
     if (stored !== undefined && value !== stored.value) ({ key, value } = stored);
     const spellings = value === undefined ? [] : withCopies(lookup.spellings(value), lookup);
     const [first] = spellings;
-    // The key that was just encoded may turn out to belong to an existing row, which the search by the client's text has missed. In that case, use the bytes of
-    // that row's latest spelling, `first`.
+    // Encoding the client's key can reveal an existing row that the earlier look-up missed, because that look-up tried only the schemas of known keys. If that
+    // row has a value, use the bytes of its current spelling, which comes first in `spellings`.
     if (first?.copy.isLive && view.has(first.key)) return { key: first.key, value, spellings };
     return { key, value, spellings, isAbsent: value !== undefined };
   }
@@ -401,7 +419,8 @@ export class KeyFinder implements Lookup {
     const { agreement, admission } = this.#options.writes;
     if (agreement.spelling !== undefined) return;
     const own = found?.key ?? (await this.#newKeys.spell(text, view));
-    // The first conditional write fixes how all nodes encode new keys from then on. A write that will be refused for lack of rights must not decide that.
+    // Stop if the client may not write `own`, the bytes of the key in its request. The lines below make all nodes agree for good on how to encode new keys,
+    // which conditional writes need. A write that will be refused for lack of rights must not decide that.
     if (own === undefined || !view.grants(own)) return;
     const example = this.#newKeys.example(view) ?? own;
     if (!this.values.mayHaveValue(example) || (await this.valueOf(example)) === undefined) return;

@@ -24,7 +24,9 @@ export class KeysByValue extends RowWrites {
     const search = { purpose: 'read', consistency, view } as const;
     const found = (await inSlicesOfBytes(texts, lengthOf, (slice) => this.finder.find(slice, search))).values();
     const rows = keys.map((key) => (Buffer.isBuffer(key) ? rowOfBytes(key) : found.next().value!));
-    // A linearizable `find` has already asked Kafka where the partitions end. If it found every row, the read only has to wait for those rows' records.
+    // Avoid asking Kafka twice where the partitions end. A linearizable `find` has just done that, and has returned the latest record of each row that it
+    // found. If it found all rows, it is enough for the read to wait for those records. A row that was not found has no record to wait for, so the read then
+    // stays linearizable.
     const hasAsked = consistency.level === 'linearizable' && rows.every(({ spellings }) => spellings.length > 0);
     if (!hasAsked) return { rows, consistency };
     const session = sessionAfter(rows.map(({ spellings }) => spellings[0]!.copy));

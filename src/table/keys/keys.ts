@@ -29,9 +29,9 @@ export interface RowRequest<T> {
   /** The client's name, for the author header. It also goes on the tombstones that are written for other spellings. */
   readonly author: string | undefined;
   readonly wait: Wait;
-  /** Throws if the client may not write these rows. There is one row for each change. */
+  /** Throws if the client may not write these rows. `rows` has the row that each write of the request goes to, in the order of the writes. */
   check(rows: readonly Row[]): void;
-  /** Performs the request's writes. There is one plan for each item of `changes`, which gives the key bytes and the condition to write it with. */
+  /** Performs the request's writes. `plans` has one item for each write, in order. A plan gives the key bytes to write to, and the write's condition. */
   make(plans: readonly WritePlan[]): Promise<T>;
   /** Lists the records that the request has written, in their order. `made` is the result of the request's write function, `make`. */
   recordsOf(made: T): readonly Pick<WrittenRecord, 'key' | 'isDeletion'>[];
@@ -41,8 +41,8 @@ export interface RowRequest<T> {
 export interface FoundRows {
   readonly rows: readonly Row[];
   /**
-   * Set if an earlier write may have changed `rows` since they were looked up. They then only decide which earlier writes the request must wait for, and are
-   * looked up again before it runs.
+   * Set if an earlier write may have changed the rows since the caller looked them up. The rows are then used only to queue the new write behind earlier writes
+   * to the same rows. They are looked up again before the new write runs.
    */
   readonly mayBeOld: boolean;
 }
@@ -56,7 +56,10 @@ export interface DirectPut {
   readonly plan: WritePlan;
 }
 
-/** The rows to read, and the consistency that the read still has to wait for. */
+/**
+ * The rows that a request's keys name, and the consistency with which to read them. That consistency may be weaker than the client's, if finding the rows has
+ * already done a part of the waiting.
+ */
 export interface RowsToRead {
   readonly rows: readonly Row[];
   readonly consistency: Consistency;
@@ -64,7 +67,7 @@ export interface RowsToRead {
 
 /** Finds, lists, watches and writes the rows that keys name. This class identifies a key by its bytes; `KeysByValue` and `RecordKeys` override that. */
 export class Keys {
-  /** Set if keys are identified by their decoded values. It serves the features of such tables, such as scans in the order of these values. */
+  /** Finds stored keys by their decoded values, and lists them in that order for scans. It is undefined if the table identifies keys by their bytes. */
   readonly finder: KeyFinder | undefined;
   protected readonly options: KeysOptions;
 
@@ -73,12 +76,18 @@ export class Keys {
     this.finder = finder;
   }
 
-  /** Whether keys are identified by their bytes. A write then needs no plan, and is just one record. */
+  /**
+   * Whether keys are identified by their bytes. A write is then just one record. Otherwise, a write must first work out which spellings of its key to overwrite
+   * or delete.
+   */
   get areBytes(): boolean {
     return this.finder === undefined;
   }
 
-  /** Returns the key bytes to read for the text. Returns undefined if finding them needs a wait; call `rowsToRead` then. */
+  /**
+   * Converts a key as the client wrote it (`text`) to the stored bytes of that key, synchronously. Returns undefined if that is not possible, for example
+   * because the keys are still being indexed. Call `rowsToRead` then.
+   */
   recall(text: Buffer, _view: View, _consistency?: Consistency): Buffer | undefined {
     return this.bytesOf({ text });
   }
@@ -134,7 +143,10 @@ export class Keys {
     return changes.map(({ key }) => rowOfBytes(this.bytesOf(key)));
   }
 
-  /** Plans the writes of the request, and calls its `make` with the plans. Throws or rejects. */
+  /**
+   * Performs a write request. It finds the row of each write, lets the request's `check` verify the client's rights, and chooses the key bytes and condition
+   * for each write. It then passes these to the request's `make`, which writes the records. An error may be thrown synchronously, or come as a rejection.
+   */
   write<T>({ changes, check, make }: RowRequest<T>, _found?: FoundRows): Promise<T> {
     const rows = changes.map(({ key }) => rowOfBytes(this.bytesOf(key)));
     check(rows);
@@ -142,8 +154,9 @@ export class Keys {
   }
 
   /**
-   * Plans an unconditional put that the caller sends itself, as a single record. Returns undefined if the put has to go through `write` instead. The plan is
-   * valid only until the next `await`, so the caller must first call `takeTurn`, which enters the put in the row's queue of writes.
+   * Chooses the key bytes for an unconditional put that the caller sends itself, as a single record. Returns undefined if the put has to go through `write`
+   * instead. After this call, and before any `await`, the caller must call `takeTurn` to enter the put in the row's queue of writes. Otherwise another write
+   * could make the result outdated.
    */
   planDirectPut(_key: Key, _view: View, _found?: Row): DirectPut | undefined {
     return undefined;
@@ -172,7 +185,10 @@ export class Keys {
     await this.options.writes.write(tombstone, 'logged');
   }
 
-  /** Encodes a key synchronously. Do not use it if keys are identified by value, because those formats may have to ask the registry. */
+  /**
+   * Encodes a key synchronously. Use it only if the table identifies keys by their bytes (`areBytes`). Other tables have key formats, such as Avro, that may
+   * have to ask the schema registry.
+   */
   bytesOf(key: Key): Buffer {
     return Buffer.isBuffer(key) ? key : (this.options.format.key.bytesOf(key.text, 'text') as Buffer);
   }

@@ -29,8 +29,8 @@ export class NewKeys {
    */
   example(view: View): Buffer | undefined {
     const { index, values, store, clock } = this.#options;
-    // A client with access to all rows can use any key as the model. With SHARD, this node may store no keys, and then uses one that it has seen from another
-    // node.
+    // New keys are encoded like an existing example key. For a client with access to all rows, any key can be that example. With SHARD, this node may store no
+    // keys, and then uses one that it has seen from another node.
     if (!view.isPrivate) return index.example ?? (store.size.values === 0 ? values.example : undefined);
     for (const prefix of store.isOrdered ? (view.granted ?? []) : []) {
       const [key] = store.scan({ prefix, limit: 1, keysOnly: true }, clock.nowMs()).entries[0] ?? [];
@@ -40,11 +40,11 @@ export class NewKeys {
   }
 
   /**
-   * Encodes a client's key `text` as the bytes of a new key. It tries these encodings in turn:
+   * Encodes a client's key `text` as the bytes of a new key. It tries these ways in turn:
    *
-   * 1. The encoding of a model key, normally the newest stored key.
-   * 2. The key format's own encoding.
-   * 3. The encoding of any stored key. For a client that is limited to key prefixes, an encoding that begins with one of them.
+   * 1. Use the schema and layout of an example key, normally the newest stored key.
+   * 2. Encode the text by the table's key format alone.
+   * 3. Use the schema and layout of any stored key. For a client that is limited to key prefixes, the resulting bytes must begin with one of them.
    *
    * Returns undefined if the client has no right to any result. Rejects with `parameter_invalid` or `schema_unavailable`.
    */
@@ -66,8 +66,9 @@ export class NewKeys {
       const key = values.spellWith(text, prefix);
       if (key !== undefined) return key;
     }
-    // With the format `connect`, whether encoding fails depends on whether any stored keys have schemas, including other clients' keys. The error could reveal
-    // that, so undefined is returned instead, and the client is refused access.
+    // No encoding gave a key that the client may use. If the text could not be encoded at all, not even like an existing key (`like`), throw that error.
+    // Otherwise return undefined, which makes the caller refuse access.
+    // Never throw with the format `connect`. Its errors depend on whether any stored key has a schema, and so could reveal something about other clients' keys.
     if (like === undefined && encoded instanceof BitacoraError && format.names.key !== 'connect') throw encoded;
     return undefined;
   }

@@ -54,8 +54,9 @@ function hasValue({ spellings }: Row): boolean {
 }
 
 /**
- * Repairs a race with an expiry. If a new value was written under any spelling meanwhile, and one of the expiry's tombstones hides it, the value is written
- * again.
+ * Writes a value again if an expiry has hidden it by mistake. The expiry writes `tombstones` for one or more spellings of the row's key. A new value may arrive
+ * under one spelling just before the tombstone for another. That tombstone is then the row's latest record, and hides the new value. `before` is the row before
+ * the tombstones were written, and `now` is the row after them.
  */
 async function restore(parts: RowParts, before: Row, now: Row, tombstones: readonly Written[]): Promise<void> {
   const { writes, latest } = parts;

@@ -39,9 +39,10 @@ export class RowScan extends Scan {
   }
 
   /**
-   * Returns a page in the order of the decoded keys. A prefix selects by bytes, so keys without it are scattered through this order, and must be skipped.
-   * Without a prefix, a page ends early after many skipped rows. With one it never does, because its cursor or length would reveal keys that the client may
-   * have no right to see.
+   * Returns a page of rows in the order of their decoded keys. It skips rows that are deleted or expired, and keys whose bytes lack the range's prefix.
+   *
+   * If the range has no prefix, the page ends early after many skipped rows. If it has a prefix, the page never ends early, because its cursor or length would
+   * then reveal keys outside the prefix, which the client may have no right to see.
    */
   async #pageByValue(range: KeyRange): Promise<ScanPage> {
     const { store, clock } = this.options;
@@ -104,8 +105,9 @@ export class RowScan extends Scan {
   }
 
   /**
-   * Goes through all keys whose bytes begin with `prefix`, and returns the lowest of their index strings (the decoded keys) that is at least `start`. The
-   * generator yields no values: it only pauses after each page of keys, so that the caller can do other work.
+   * Finds the next key whose bytes begin with `prefix`, in the order of decoded keys. That order differs from the order of bytes, so all keys with the prefix
+   * must be examined. `start` and the result are strings by which the key index sorts. Returns the lowest such string from `start` on, or undefined if there is
+   * none. The generator yields only to pause after each page of keys.
    */
   async *#firstFrom(start: string, prefix: Buffer): AsyncGenerator<void, string | undefined> {
     let first: string | undefined;

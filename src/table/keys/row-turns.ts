@@ -2,25 +2,32 @@ import type { Row } from './row.ts';
 
 interface Turn {
   /**
-   * The key bytes of the write that was last queued for the row. A further write to the same bytes need not wait for it to finish. It is undefined if that
-   * write needs the row to itself, or goes to several spellings.
+   * The key bytes of the last write in this row's queue. A further write to the same bytes need not wait for that write to finish. The field is undefined if
+   * that write needs the row to itself, or goes to several spellings.
    */
   readonly key: Buffer | undefined;
-  /** Resolves when the write that was last queued has finished waiting, and may look up its rows. It is undefined if that write did not have to wait. */
+  /**
+   * Resolves when the last write in this row's queue is no longer blocked by earlier writes, and may look up the row's current spellings. It is undefined if
+   * that write started at once.
+   */
   readonly opens: Promise<unknown> | undefined;
   /**
-   * Resolves when the next write may begin. It resolves with true if the rows may have changed, so that the next write has to look them up again. It is
-   * undefined if the next write may begin now.
+   * Resolves when the last write in this row's queue has begun or, if that write needs the row to itself, when it has ended. The next write to the row waits
+   * for this promise. The result is true if the row may have changed, so that the next write must look it up again. The field is undefined if there is nothing
+   * to wait for.
    */
   begun: Promise<boolean> | undefined;
-  /** Resolves when the latest write and all before it have ended. */
+  /** Resolves when all writes in this row's queue have ended. */
   readonly ended: Promise<unknown>;
 }
 
 export interface Work<T> {
   /** The rows that this write goes to, as they were looked up before it was queued. They may be outdated by the time that the write runs. */
   readonly rows: readonly Row[];
-  /** Whether this write needs exclusive access to the rows, because it involves more than one plain record for each row. */
+  /**
+   * Whether no other write to these rows may run at the same time as this one. That is so if this write depends on the rows' present state, for example because
+   * it also writes tombstones for other spellings of a key.
+   */
   needsRowsAlone(rows: readonly Row[]): boolean;
   /**
    * Set if another write may have changed `rows` between their look-up and the queueing of this write. They are then looked up again before this write runs.
@@ -88,8 +95,8 @@ export class RowTurns {
       .then(begin, () => begin(true));
     const ended = (ends.length === 0 ? result : Promise.allSettled([result, ...ends])).then(end, end);
     for (const { value, key } of named) {
-      // An atomic batch may name one row twice, under two spellings. `known` is then the queue entry that this loop has just made for the same batch. The new
-      // entry gets no `key` in that case, so that any later write to the row waits for the batch to end.
+      // Make this write the last one in the row's queue. A later write to the bytes in the queue entry's `key` may start without waiting for this write to end.
+      // If an atomic batch names one row under two spellings (`isMixed`), leave `key` undefined, so that every later write to the row waits for the batch.
       const known = this.#turns.get(value!);
       const isMixed = known?.ended === ended && !known.key?.equals(key);
       turns.push({ key: isAlone || isMixed ? undefined : key, opens, begun, ended });

@@ -7,11 +7,11 @@ import type { WatchRequest } from '../watch/watch-filter.ts';
 import type { WatchPosition } from '../watch/watch-position.ts';
 import type { KeyFinder } from './key-finder.ts';
 
-/** The options that make a watch follow rows instead of stored keys. */
+/** The options for a watch that treats all spellings of a key as one row, instead of as separate keys. */
 export interface WatchedRows {
-  /** The key text that the client asked to watch, before it was resolved to bytes. It is undefined for a watch of a prefix. */
+  /** The key that the client asked to watch, in text form, before it was resolved to stored bytes. It is undefined for a watch of a prefix. */
   readonly text: Buffer | undefined;
-  /** Whether the watcher gets the bytes of keys. Two spellings then differ even if their texts are the same. */
+  /** Whether the watcher gets keys as bytes instead of as text. To such a watcher, two spellings are different keys even if they decode to the same text. */
   readonly showsBytes: boolean;
   readonly view: View;
 }
@@ -22,7 +22,10 @@ export interface RowWatchOptions extends WatchedRows, Pick<Basics, 'store' | 'cl
   watch(request: WatchRequest): Promise<ChangePage>;
 }
 
-/** Returns the next changes of rows. A watcher that keeps the last event for each key text has the same rows as a scan lists. */
+/**
+ * Returns the next page of changes, and treats all spellings of a key as one row. A client that applies these changes in order ends up with the same rows that
+ * a scan would return.
+ */
 export async function watchRows(options: RowWatchOptions, request: WatchRequest): Promise<ChangePage> {
   const { finder, view, clock } = options;
   const { keys } = request;
@@ -31,8 +34,9 @@ export async function watchRows(options: RowWatchOptions, request: WatchRequest)
   for (let { after } = request; ; ) {
     const page = await nextPage(options, { ...request, after, waitMs: Math.max(0, untilMs - clock.monotonicMs()) });
     if (page === undefined) continue;
-    // The page needs no conversion if no row has several spellings (`respelled` is 0) and all its keys are watched. An `expired` change is an exception,
-    // because it also reports a key whose record Kafka has deleted. `respelled` no longer counts that key, but its row may live on under another spelling.
+    // The page has changes of single spellings. They can be sent as they are if all their keys are watched, and no row has several spellings (`respelled` is
+    // 0). But `respelled` does not count a spelling that Kafka's retention has deleted, although the row may live on under another one. Such a deletion is
+    // reported as `expired`, so a page with an `expired` change always goes through `rowChanges`.
     const isAsItIs =
       finder.index.respelled === 0 && page.changes.every(({ key, gone }) => gone !== 'expired' && isWatched(key));
     if (page.changes.length === 0 || finder.isPlain || isAsItIs) return page;
@@ -40,20 +44,23 @@ export async function watchRows(options: RowWatchOptions, request: WatchRequest)
     const changes = page.changes.flatMap((change, i) =>
       rowChanges(options, change, page.changes[i - 1]?.position ?? start, isWatched),
     );
-    // Return only if the conversion to row changes has left something to send; otherwise wait for the next page. An empty page would wrongly tell the client
-    // that nothing has changed for the whole wait.
+    // `rowChanges` may have found that nothing in the page concerns the watcher. Wait for the next page then, because an empty response would tell the client
+    // that nothing had changed for the whole wait.
     if (changes.length > 0) return { ...page, changes };
     after = page.position;
   }
 }
 
-/** Returns the changes of all keys that may spell the watched rows. Returns undefined if that set of keys has changed; repeat the request then. */
+/**
+ * Returns the next changes of the watched keys, including those of their other spellings. Returns undefined if the known spellings changed during the call; the
+ * caller must then repeat the request.
+ */
 async function nextPage(options: RowWatchOptions, request: WatchRequest): Promise<ChangePage | undefined> {
   const { finder, text, view, watch } = options;
   const { index } = finder;
   const given = request.keys;
   const { after } = request;
-  // A watch that is still walking through the stored keys has covered only a part of them.
+  // While the node is still listing the stored keys to the watcher (a *walk*), the watch covers only a part of the table.
   const isWalking = after === 'start' || (after !== 'now' && after.walk !== undefined);
   const isPart = isWalking || ('prefix' in given ? given.prefix.length > 0 : view.isPrivate);
   const needsIndex = text !== undefined || isPart || request.query !== undefined;
@@ -107,32 +114,36 @@ function rowChanges(
   const { key, record, gone, position } = change;
   const others = index.spellings(index.placeOf(key)).filter((each) => !each.key.equals(key));
   if (others.length === 0) return isWatched(key) ? [change] : [];
-  // Tells whether the change comes from listing the stored keys, and not from a recent write. Only then is `key` the very same
-  // buffer as the listing's cursor.
+  // Whether this change comes from a *walk*, in which the node lists the stored keys to the watcher, and not from a recent write. A walk uses the key's own
+  // buffer as its cursor (`walk.after`), so comparing identities is enough.
   const isWalked = position.walk?.after === key;
   const isFirstWalk = isWalked && position.walk!.since === undefined;
   const seen = others.filter(({ copy }) => isWalked || copy.offset < (position.seen[copy.partition] ?? 0));
   const own: Spelled = { key, copy: { ...record, isTombstone: gone === 'deleted', isLive: gone === undefined } };
-  // When Kafka deletes a key's last record for retention, the store drops the key too. If that has happened to the changed key, it cannot be the row's latest
-  // spelling. The choice is then among the other spellings that the watcher has reached (`seen`), if there are any.
+  // Pick the spelling whose value is reported for the row: the one with the latest record. The candidates are the changed key (`own`), and the other spellings
+  // whose records the watcher has already passed (`seen`). If there are such others, leave the changed key out if Kafka's retention has removed it from the
+  // store.
   const isDropped = seen.length > 0 && store.state(key, clock.nowMs()) === undefined;
   const first = ranked(isDropped ? seen : [own, ...seen])[0]!;
-  // `change.transition` tells a live query which value the watcher had before, but knows only this spelling. It is right if the watcher is getting the row for
-  // the first time (`firstSight`), or if no other spelling is watched. Otherwise the change is sent without it.
+  // A live query needs the value that the watcher had for the row before this change. `change.transition` has the previous value of the changed spelling only.
+  // That is the watcher's value if the watcher gets the row for the first time (`firstSight`), or if none of the row's other spellings is watched. In all other
+  // cases, leave `transition` out.
   const isFormerKnown = change.transition === firstSight || !others.some((each) => isWatched(each.key));
   const ownChange = isFormerKnown ? change : { key, record, gone, position };
   const counting = first === own ? ownChange : { ...store.state(first.key, clock.nowMs())!, position };
   const isShown = isWatched(first.key);
   if (isFirstWalk || (isWalked && isShown && first !== own)) return first === own ? [counting] : [];
-  // The watcher may know the row under the key text of another spelling. Send a deletion for each such text, so that it does not keep the row twice.
+  // The watcher may have got this row earlier under another spelling, whose key is shown differently. Send a deletion for each such key, so that the watcher
+  // does not keep the row twice.
   const text = isShown && !showsBytes ? values.textOf(first.key) : undefined;
   const mayHaveHad = (each: Spelled): boolean => isWatched(each.key) && (!each.copy.isTombstone || each === own);
   const deletions = [own, ...seen]
     .filter((each) => each !== first && mayHaveHad(each) && values.textOf(each.key) !== text)
     .map((each, i, all): Change => {
       const isLast = !isShown && i === all.length - 1;
-      // For a deletion, a live query needs the row's previous value as the watcher knows it. The store's value for this spelling serves if the watcher has seen
-      // all earlier changes. That is not certain if the change comes from a listing of the stored keys (a walk), or while a walk is catching the watcher up.
+      // `isInStep` says that the watcher has seen all earlier changes, so that its value for this spelling equals the store's. Only then can the deletion tell
+      // a live query which value is being removed. The flag is false if the change comes from listing the stored keys (`isWalked`), or while such a listing is
+      // bringing a lagging watcher up to date (`walk.since`).
       const isInStep = !isWalked && position.walk?.since === undefined;
       const isKnown = each !== own && isInStep && change.transition !== undefined;
       const former = isKnown ? new Decoded(store.state(each.key, Number.NEGATIVE_INFINITY)!.record) : undefined;

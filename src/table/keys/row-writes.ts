@@ -87,8 +87,8 @@ export abstract class RowWrites extends Keys {
     const { finder } = this;
     const keys = changes.map(({ key }) => key);
     const areBytes = keys.every((key) => Buffer.isBuffer(key));
-    // While the registry is down, writes with keys given as bytes use the spellings that are known so far. These writes are queued, so one that waited
-    // would block all others.
+    // If the schema registry is down, do not wait for it to find all spellings of keys that were given as bytes. Use the spellings that are known so far. The
+    // table starts all such writes in their order of arrival, so one write that waited for the registry would hold up all later ones.
     const soFar = (): Row[] => keys.map((key) => finder.rowSoFar(key as Buffer, view));
     if (areBytes && finder.gather === undefined && consistency === local) {
       const known = keys.map((key) => finder.rowAtOnce(key, view));
@@ -140,8 +140,8 @@ export abstract class RowWrites extends Keys {
   }
 
   /**
-   * Plans and writes the request's records. `isAlone` means that later writes to these rows wait until this request has ended. The tombstones in
-   * `WritePlan.after` are written only in that case, because otherwise they could hide a later write.
+   * Plans and writes the request's records. `isAlone` means that later writes to these rows wait until this request has ended. Only then is a deletion followed
+   * by tombstones for the key's other spellings. Without that wait, these tombstones could land after a later write to the row, and hide it.
    */
   async #make<T>(request: RowRequest<T>, found: readonly Row[], isAlone: boolean): Promise<Made<T>> {
     const { changes, view } = request;
@@ -172,8 +172,9 @@ export abstract class RowWrites extends Keys {
         if (!isDoubtful || !rows.some(({ spellings }, i) => isByText(i) && spellings.length > 0)) throw error;
         const before = rows;
         rows = await findAgain();
-        // A failed condition is normally retried only if the new look-up shows that the row has changed. But if the owner found no value, the row may have been
-        // deleted by a record that this node has not read yet. Such a write gets one retry even if the row looks unchanged.
+        // The write's condition has failed, and `rows` was just looked up again. Normally the write is planned and tried again only if `hasMoved` finds a row
+        // changed. But the owner may have found no value because of a deletion that this node had not read when it planned the write. The planned condition was
+        // then outdated, so allow one retry even if `hasMoved` finds no change.
         const isGone =
           (error as BitacoraError).current === undefined && before.some((row) => row.isAstray || row.isAbsent);
         if ((isGone && attempt === 1) || rows.some((row, i) => hasMoved(before[i]!, row))) continue;
@@ -205,8 +206,9 @@ export abstract class RowWrites extends Keys {
   ): Promise<{ plans: readonly WritePlan[]; hasChanged: boolean }> {
     this.#options.writes.admission.begin();
     for (const { refusal } of planned) if (refusal !== undefined) throw refusal;
-    // The tombstones that clear a deleted row's old values usually go to other spellings, but one may go to the very bytes that are about to be written. The
-    // tombstones must then be conditional, so that they cannot delete a newer value that this node has not read yet.
+    // Before a deleted row is written again, its spellings that still hold an old value get tombstones. `buriesOwn` says that one of them is the spelling under
+    // which the new value will be written. In that case, make the tombstones conditional, so that they cannot delete a newer value that this node has not read
+    // yet.
     const buriesOwn = planned.some(({ key, before }) => before.some((each) => each.key.equals(key)));
     const spellings = planned.flatMap(({ before }) => before);
     const tombstones = await this.#buryAll(spellings, manner, buriesOwn).catch((error: unknown) => {
@@ -241,15 +243,16 @@ export abstract class RowWrites extends Keys {
       if (leftIn(rows).length > 0)
         await this.#turns.take({ rows, needsRowsAlone: () => true, mayBeOld: true, find, run });
     } catch (error) {
-      // A node that has not caught up cannot tell which spellings are left, which is not an error.
+      // The row is deleted, but its other spellings may not all have got tombstones. Report that to the client, unless the only problem is that this node has
+      // not caught up, and so cannot know all spellings yet.
       if (!hasCode(error, 'not_caught_up')) notAllDeleted(error);
     }
     return result;
   }
 
   /**
-   * Writes a tombstone for each distinct spelling, and returns the result of each write. The writes may be conditional, and always are with `ifUnchanged`.
-   * A conditional write skips a spelling that has changed since it was looked up. The result for a skipped spelling is undefined.
+   * Writes a tombstone for each distinct spelling, and returns the result of each write. If `ifUnchanged` is set, or if the table already uses conditional
+   * writes, a tombstone is written only if its spelling has had no new record since it was looked up. The result for a skipped spelling is undefined.
    */
   #buryAll(
     spellings: readonly Spelled[],
@@ -273,8 +276,8 @@ export abstract class RowWrites extends Keys {
 
 /** Returns whether the plan differs from the single record that the client asked for: it has further tombstones, another condition, or a refusal. */
 function needsMore({ before, after, onlyIf, refusal }: WritePlan, intent: Intent): boolean {
-  // If the plan refuses the write or changes the client's condition, it does so because of the row's present state. Earlier writes may still change that state,
-  // so the write must wait for them and be planned again.
+  // `planWrite` may refuse the write, or replace the client's condition (`onlyIf`), depending on which of the row's spellings have a value now. Earlier writes
+  // may still change that. So such a write must wait for them, and be planned again.
   const dependsOnRow = refusal !== undefined || onlyIf !== intent.onlyIf;
   return dependsOnRow || before.length > 0 || (after.length > 0 && intent.effect === 'delete');
 }
@@ -285,8 +288,9 @@ function hasMoved(before: Row, now: Row): boolean {
 
 function purposeOf(changes: readonly RowChange[]): Purpose {
   if (changes.some(({ key, onlyIf }) => onlyIf !== undefined && !Buffer.isBuffer(key))) return 'condition';
-  // The look-up for a put needs only the bytes to write to, not the row's state, so it works even before the node has caught up. That is enough for an
-  // operation (effect `unknown`) too, because the key's owner checks its conditions.
+  // Choose the kind of look-up that finds these rows. For a put, it only has to find the spelling to write under, which works even before the node has caught
+  // up. That is enough for an operation (effect `unknown`) too, because the partition's owner checks the operation's conditions. Other writes need the row's
+  // present state.
   return changes.every(({ effect }) => effect === 'put' || effect === 'unknown') ? 'put' : 'change';
 }
 

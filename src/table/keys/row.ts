@@ -15,11 +15,14 @@ export interface Row {
   /** Set if the key was given as text, and the row does not exist for this client. The store may still have a record under `key`, which must be ignored. */
   readonly isAbsent?: boolean;
   /**
-   * Set if the row is stored under other bytes than those that all nodes have agreed to use for creating this key. A write must then be conditional on the row
-   * still existing. Otherwise, after a deletion, this node and another could both create the row, under different bytes.
+   * Set if the row is not stored under the spelling that all nodes have agreed to use for new keys. A write must then be conditional on the row still existing.
+   * Otherwise, after a deletion, this node could recreate the row under its old spelling while another node creates it under the agreed one.
    */
   readonly isAstray?: boolean;
-  /** Set if the key was given as text, and no encoding of it is within the client's prefixes. `key` then holds the text itself. */
+  /**
+   * Set if the client's rights are limited to key prefixes, it gave the key as text, and no spelling of that key begins with one of the prefixes. `key` then
+   * holds the text itself.
+   */
   readonly isRefused?: boolean;
   /** Set if the key was given as bytes, but the row's current value is stored under another spelling that the client may see. */
   readonly isElsewhere?: boolean;

@@ -14,8 +14,9 @@ export interface Intent {
 /** The records of one write to a row, in their order. */
 export interface WritePlan {
   /**
-   * If the write may recreate a deleted or expired row: the spellings that still hold an old value. They get tombstones before the write, because a tombstone
-   * that came after it would hide the new value.
+   * The spellings that get a tombstone before the write. The list is empty unless the write may recreate a row that is deleted or expired. Such a row may still
+   * have old values under other spellings, which must not come back. Their tombstones go first, because a tombstone that came after the new value would hide
+   * it.
    */
   readonly before: readonly Spelled[];
   /** The spelling under which the client's value or deletion is written. */
@@ -25,7 +26,10 @@ export interface WritePlan {
    * spellings.
    */
   readonly onlyIf: Condition | undefined;
-  /** The record must be dated later than this time to win over other spellings, because the time decides between partitions. */
+  /**
+   * The new record must get a later timestamp than this. If a key's spellings lie in different partitions, the one with the latest timestamp gives the row its
+   * value. The field is undefined if the key has no other spellings.
+   */
   readonly beatsMs: number | undefined;
   /**
    * The row's other spellings that still hold a value. If the write turns out to delete the row, they get tombstones afterwards. Otherwise they are left alone.
@@ -35,14 +39,19 @@ export interface WritePlan {
   readonly refusal: BitacoraError | undefined;
 }
 
-/** A condition that always fails, because no key has this version. The owner then only reports the key's present version. */
+/**
+ * A condition that always fails, because no key has this version. It is used for a write that must be refused, so that the owner refuses it with an error that
+ * names the key's present version.
+ */
 const impossible: Condition = { partition: 0, offset: Number.MAX_SAFE_INTEGER };
 const none: readonly Spelled[] = [];
 
 /**
- * Plans a write so that, once it is acknowledged, every text that names the row reads this write or a later one, even after compaction.
- * Kafka treats each spelling as a key of its own, and removes tombstones in the end. So a deleted row must not leave a value under any spelling.
- * See docs/adr/0029-one-layer-under-every-door.md.
+ * Plans the records for one write to a row. Once the write is acknowledged, a read by any spelling of the key returns this write or a later one, even after
+ * compaction.
+ *
+ * Kafka compacts each spelling as a separate key, and eventually removes tombstones. An old value under another spelling would then come back. So a deletion
+ * must leave no value under any spelling. See docs/adr/0029-one-layer-under-every-door.md.
  */
 export function planWrite(row: Row, intent: Intent): WritePlan {
   const { key, spellings, isAbsent, isAstray, isElsewhere, wouldHide } = row;
@@ -59,8 +68,10 @@ export function planWrite(row: Row, intent: Intent): WritePlan {
   let { onlyIf } = intent;
   let refusal: BitacoraError | undefined;
   if (isElsewhere && effect === 'delete' && onlyIf === 'present') onlyIf = undefined;
-  // Refuse a write whose key would shadow another row, as `42` shadows `{"id":42}`. Also refuse a write that needs the row's present value, if that value is
-  // stored under other bytes than `key`. A condition, a new expiry (`change`) and an operation (`unknown`) all need the value.
+  // Refuse the write in two cases:
+  // - The new key would make another row unreachable (`wouldHide`). For example, the text `42` finds the row `{"id":42}` only while no key `42` is stored.
+  // - The write depends on the row's present value, but that value is under another spelling (`isElsewhere`), and the owner looks only at `key`. This concerns
+  // conditional writes, changes of the expiry time (effect `change`) and operations (effect `unknown`).
   else if (wouldHide || (isElsewhere && (onlyIf !== undefined || effect === 'change' || effect === 'unknown')))
     refusal = ambiguous();
   else if (isAstray) onlyIf = onlyIf === 'absent' ? impossible : (onlyIf ?? 'present');
@@ -106,10 +117,11 @@ export function leftoversOf({ spellings }: Row): readonly Spelled[] {
  * spelling. Without the condition, the slower node's tombstone could arrive after the row's next value, and hide it.
  */
 export function tombstoneIfUnchanged({ key, copy }: Spelled, nowMs: number, author?: string): OwnedWrite {
-  // An ordinary condition on a version fails if that record is deleted or expired. Only the tombstone of an expired value may name such a version. So if the
-  // spelling has no live value, set `expiresAtMs`, which marks the tombstone as one of those.
+  // The owner normally rejects a condition that names the version of a deleted or expired record. It accepts one only on the tombstone of an expiry, which it
+  // recognizes by `expiresAtMs`. So if `copy` is deleted or expired, set `expiresAtMs`.
   const expiresAtMs = copy.isLive ? undefined : nowMs;
-  // The owner normally backdates the tombstone of an expired value to just after that value. `beatsMs` prevents this. A backdated tombstone could replace a
-  // tombstone with a later date, and so uncover an old value under another spelling.
+  // Among a key's spellings in different partitions, the latest timestamp wins. The owner normally backdates the tombstone of an expiry to just after the
+  // record that it replaces. Such a tombstone could lose to an old value under another spelling, which would then come back. `beatsMs` prevents the backdating,
+  // because the tombstone must be dated later than `beatsMs`.
   return { key, value: null, author, onlyIf: copy, expiresAtMs, beatsMs: expiresAtMs };
 }

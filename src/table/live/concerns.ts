@@ -24,8 +24,8 @@ const searchedBytesMax = 256 * 1024;
  */
 const passBytesMin = 256;
 /**
- * Testing a changed value against a live query is counted in passes over the value's bytes. A filter condition costs one pass, and a sort field costs this
- * many.
+ * The work of testing a changed value against a live query is estimated, so that it can be limited. The unit is one pass over the value's bytes. Each filter
+ * condition counts as one pass, and each sort field as this many.
  */
 const sortPasses = 2;
 
@@ -33,13 +33,15 @@ const sortPasses = 2;
 export interface Kept {
   readonly query: ViewedQuery;
   /**
-   * The sort position of the first matching row that did not fit within the query's limit. Changes to rows that sort after it cannot affect the cached result.
-   * It is undefined if any matching row can, and while the query runs.
+   * The place in the sort order of a matching row that did not fit within the query's limit. A change to a row that sorts after this place cannot affect the
+   * cached result. The field is undefined if there is no such row, and while the query runs.
    */
   readonly horizon: Place | undefined;
-  /** Whether the result already says that some records cannot be decoded. */
+  /** Whether the live query's cached result already has the hint that some records cannot be decoded. If so, a further undecodable record needs no new run. */
   readonly tellsOfUndecoded: boolean;
-  /** Notes that the result may have changed. This is called inside a write, so it must not read the store. */
+  /**
+   * Marks the live query for a new run, because its result may have changed. This is called while the store applies a record, so it must not read the store.
+   */
   outdate(): void;
 }
 
@@ -64,8 +66,8 @@ export class Concerns {
     (queries) => this.#found.add(queries),
   );
   /**
-   * The keys that have changed, and have yet to be compared with the keys of related rows that live queries have joined from this table. It is a set, because
-   * the store reports most rows twice: before and after the change.
+   * The changed keys that still have to be checked. A live query must run again if its `include` has looked up one of them in this table. This is a set,
+   * because the store reports most rows twice: before and after the change.
    */
   readonly #changedKeys = new Set<string>();
   #bytesLeft = 0;
@@ -85,7 +87,8 @@ export class Concerns {
     };
     const hear = (id: number): void => this.#onRowChange(id);
     const invalidated = (): void => this.#outdateAll();
-    // With SHARD, row changes are not listened for, because most happen at other nodes. The table's queries run at an interval instead.
+    // Listen for changes of rows only if this node keeps the whole table (`isWhole`). With SHARD, most changes happen at other nodes, so live queries run at an
+    // interval instead.
     const ofRows = isWhole && { rowChanging: hear, rowChanged: hear, invalidated, keysChanged: invalidated };
     this.stop = table.store.listeners.add({ expired, ...onEnd, ...ofRows });
   }
@@ -127,7 +130,10 @@ export class Concerns {
     if (this.#armed.size > 0 || this.included.hasChildren) this.#sift(() => this.#siftRow(id));
   }
 
-  /** Calls `look` to find the queries that a change affects. If such checks have used up their time, it marks all queries as outdated instead. */
+  /**
+   * Calls `look`, which finds the live queries that a change affects. The scheduler allows such checks only a share of the thread's time. While they are over
+   * that share, all live queries of the table are marked for a new run without a check.
+   */
   #sift(look: () => void): void {
     if (!this.#scheduler.maySift) this.#outdateAll();
     if (this.#armed.size > 0 || this.included.armed.size > 0) this.#scheduler.sift(look);
@@ -205,9 +211,11 @@ export class Concerns {
 }
 
 /**
- * Returns the named view's filter if changed rows cannot be tested with the query's own filter, and otherwise undefined. Changed rows are tested as they are
- * stored, including the fields that the view hides. Those fields could alter the outcome of `$search`, or of a path into a field that the view shows (`inner`).
- * Such a query runs again whenever any row of the view changes.
+ * Returns a broader filter to test changed rows with, in place of the query's own. Returns undefined if the query's own filter will do.
+ *
+ * Changed rows are tested as they are stored, with the fields that a named view hides. That can give a wrong outcome for `$search`, which would search hidden
+ * fields. It can also do so for a path such as `a.b` (`inner`), which would match a hidden field named "a.b". For such a query, the view's filter is returned,
+ * so the query runs again whenever any row of the view changes.
  */
 function coarseFilterOf({ view, inner, filter }: ViewedQuery): Filter | undefined {
   return inner.length > 0 || filter.hasSearch ? view.named?.filter : undefined;

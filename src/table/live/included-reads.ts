@@ -9,20 +9,21 @@ import type { View } from '../view.ts';
 /** Remembering a key or a join value that a live query has looked up takes about this many bytes, in addition to the length of its string. */
 const nameBytes = 120;
 /**
- * When a live query includes child rows, it remembers the join values that it has looked up. One value may have several encodings, and this limits their
- * combinations. Above the limit, the query remembers `anyChild` instead, and runs again after a change to any row of the included table.
+ * Limits how many combinations of join values are remembered for one look-up of a live query's one-to-many join (`include`). Each join value may have several
+ * encodings, and a join on several fields multiplies their numbers. Above the limit, the query remembers `anyChild` instead, and runs again after a change to
+ * any row of the joined table.
  */
 const meaningsMax = 64;
 const anyChild = '';
 
 /**
- * Remembers what one run of a live query has looked up in one included table. Each look-up is stored as a string, its *name*. The name is the key of a row or,
- * for a one-to-many include, the encoded values of the join fields.
+ * Remembers what one run of a live query has looked up in one table that it joins with `include`. Each look-up is stored as a string, its *name*. The name is
+ * the key of a row or, for a one-to-many join, the encoded values of the join fields.
  */
 export class Reader {
   /** Estimates the memory that it takes to remember the live query's look-ups. */
   bytes = 0;
-  /** Marks the live query as outdated, so that it runs again. This function is called inside a write, so it must not read the store. */
+  /** Marks the live query for a new run. This function is called while the store applies a record, so it must not read the store. */
   readonly outdate: () => void;
   readonly #names = new Map<Readers, string[]>();
 
@@ -81,7 +82,7 @@ class Readers {
   }
 }
 
-/** The live queries that include child rows of this table through the same join fields. */
+/** Tracks the live queries that join this table one-to-many (with `include`) on the same fields. */
 interface Children {
   /**
    * An index on the join fields that always stays empty. It serves only to encode the join values of a changed row, so that they can be compared with the
@@ -91,11 +92,14 @@ interface Children {
   readonly readers: Readers;
 }
 
-/** Finds the live queries that a change in an included table affects: those whose includes have read the row, or have looked it up and not found it. */
+/**
+ * Finds the live queries that must run again after a change in a table that they join with `include`. These are the queries that have looked up the changed
+ * row, whether or not they found it.
+ */
 export class IncludedReads {
   /**
-   * Has a `Reader` for each live query that includes this table and listens for its changes. A query leaves the set when it becomes outdated, and returns with
-   * its next run.
+   * The live queries that join this table with `include` and are listening for its changes, each represented by a `Reader`. A query leaves the set when it is
+   * marked for a new run, and returns when that run begins.
    */
   readonly armed = new Set<Reader>();
   readonly #table: Table;
@@ -134,16 +138,19 @@ export class IncludedReads {
       for (const value of [...exact, ...short]) reader.enter(this.#byValue, value);
       if (keys.recall(text, view) !== undefined) return;
     }
-    // Also make the live query depend on the key as the table's format encodes it. If the text cannot be encoded, there is no such key.
+    // So far, the live query is registered under the key's text, as it was looked up. A change may arrive under the bytes to which the table's format encodes
+    // that text, so register the query for that key too. If the text cannot be encoded, there is no such key.
     const key = attempt(() => format.key.bytesOf(text, 'text'));
     if (Buffer.isBuffer(key) && !keys?.haveSpellings) reader.enter(this.#byBytes, key.toString('latin1'));
     else if (key !== undefined) this.#noteEncoded(reader, key).catch(() => {});
   }
 
   /**
-   * Makes a live query (`reader`) run again when the row with the key `encoded` changes. The latest schema may have added defaults to that key, so it can
-   * differ from the text that the query has looked up. Encoding may wait for the schema registry. If the table has changed during that wait, the query runs
-   * again to be safe.
+   * Makes a live query (`reader`) run again when the row with the key `encoded` changes. This key can differ from the one that the query looked up, because the
+   * schema may have filled in default fields.
+   *
+   * `encoded` is a promise if the key's schema had to be fetched. A change during that wait would be missed, so the query runs again if the table has changed
+   * at all meanwhile.
    */
   async #noteEncoded(reader: Reader, encoded: Buffer | Promise<Buffer>): Promise<void> {
     const [changes, key] = [this.#changes(), await encoded];
@@ -156,7 +163,7 @@ export class IncludedReads {
   }
 
   /**
-   * Records that a live query (`reader`) has looked up the rows of a one-to-many include, so that the query runs again when a row that meets `conditions`
+   * Records that a live query (`reader`) has looked up rows for a one-to-many join (`include`), so that the query runs again when a row that meets `conditions`
    * changes. Each condition must come from an `$eq`.
    */
   noteChildren(reader: Reader, conditions: readonly Condition[]): void {
@@ -171,8 +178,9 @@ export class IncludedReads {
   }
 
   /**
-   * Marks the live queries whose includes have looked up this key as outdated. Call it after the key's row has changed or expired. Do not call it inside the
-   * write, because the table's index of keys may learn of the key only afterwards.
+   * Finds the live queries that have looked up this key for a join (`include`), and marks them for a new run. Call it after the key's row has changed or
+   * expired, but not while the store is still applying the record. This method decodes the key, and the table may learn how to decode a new key only
+   * afterwards.
    */
   siftKey(latin1: string): void {
     this.#byBytes.outdate(latin1);
@@ -183,8 +191,8 @@ export class IncludedReads {
   }
 
   /**
-   * Marks a live query as outdated if one of its one-to-many includes has looked up the join values that `document` has. `document` is the former or the new
-   * value of a changed row.
+   * Finds the live queries whose one-to-many joins (`include`) match a changed row, and marks them for a new run. `document` is the row's value before or after
+   * the change.
    */
   siftChild(document: Document): void {
     for (const [name, { index, readers }] of this.#children) {
@@ -206,9 +214,9 @@ export class IncludedReads {
 }
 
 /**
- * Encodes the join values that a one-to-many include has looked up, so that changed rows can be compared with them. The strings have the form of index entries,
- * without the first character, which names the index's section. Every row that meets the conditions has one of these entries. Returns `[anyChild]`, which
- * matches every row, if the values cannot be listed or are too many.
+ * Encodes the field values that a one-to-many join (`include`) has looked up, so that changed rows can be compared with them. `conditions` has one equality for
+ * each join field. Each returned string is an entry that a `FieldIndex` on these fields would have for a matching row, without the entry's first character.
+ * Returns `[anyChild]`, which matches every row, if the values cannot be listed or are too many.
  */
 function entriesOf(conditions: readonly Condition[]): string[] {
   let entries = [''];

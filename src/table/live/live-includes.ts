@@ -37,7 +37,10 @@ export class LiveIncludes {
     }
   }
 
-  /** Stops listening for changes. Unlike `forget`, this takes little time, so it may be called inside a write. */
+  /**
+   * Stops listening for changes to the joined tables. It leaves freeing the remembered look-ups to the method `forget`, and so is quick enough to be called
+   * while the store applies a record.
+   */
   disarm(): void {
     for (const [table, reader] of this.#readers) this.#readsOf(table).armed.delete(reader);
   }
@@ -49,8 +52,8 @@ export class LiveIncludes {
   }
 
   /**
-   * Returns the object that finds the included rows for one run. It records every read, so that a later change to those rows makes the query run again.
-   * Rejects with `not_caught_up` or `schema_unavailable`.
+   * Returns the object that fetches the joined rows (`include`) for one execution of the live query. That object records each look-up, so that a later change
+   * to a joined row makes the query run again. Rejects with `not_caught_up` or `schema_unavailable`.
    */
   async begin(deadline: Deadline): Promise<Inclusion> {
     for (const source of this.#includes.sources) {

@@ -178,15 +178,16 @@ export class LiveResults {
 }
 
 /**
- * Returns the cache key under which clients share a live query. The key omits a client's rights, because they affect a result only through the view
- * and `includes`, which it contains.
+ * Returns the cache key under which clients share a live query. The client's rights are not part of the key. Rights affect a result only through the query's
+ * view and through `includes`, and the key identifies both.
  */
 function nameOf(lives: readonly LiveTable[], request: LiveRequest, includes: Includes | undefined): string {
   const { query, consistency, options } = request;
   const positions = consistency.level === 'session' ? [...consistency.positions] : [];
   const keys = [query.texts.prefix?.toString('latin1'), query.view.name];
   const facts = [consistency.level, positions, Object.values(options)];
-  // `includes.name` is hashed to keep it short. It lists all relations of the included tables, and these must not count toward the limit on query texts.
+  // `includes.name` describes the query's joins, and also lists all relations that are configured for the joined tables, so it can be long. Put only its hash
+  // into the cache key, because the key's length counts against the node's memory limit for live queries.
   const included = includes && createHash('sha256').update(includes.name).digest('base64');
   return JSON.stringify([lives.map(({ id }) => id), { ...query.texts, prefix: undefined }, keys, facts, included]);
 }

@@ -7,31 +7,31 @@ import { nextTurn, stepUnits, WorkBudget } from '../../runtime/turns.ts';
  */
 const share = 0.25;
 /**
- * Jobs wait in separate queues, by their expected duration. Once a job in the queue of quick jobs has waited this long, that queue may exceed the live queries'
- * time budget by using the thread's idle time.
+ * Runs of live queries wait in separate queues, by their expected duration. Once a run has waited this long in the queue for the quickest queries, that queue
+ * may exceed its time budget by using the thread's idle time.
  */
 const lateMs = 25;
 /**
- * The scheduler subtracts this fraction of the elapsed time from the thread's idle time, and gives only the rest to live queries. Even a fully loaded node is
- * idle for about this fraction, in the gaps between sending a response and getting the client's next request.
+ * Live queries may use the thread's idle time only as far as the thread is idle for more than this fraction of the time. Even a fully loaded node is idle for
+ * about this fraction, in the gaps between sending a response and getting the client's next request.
  */
 const idleReserve = 0.2;
 /**
- * A queue of jobs must rest after it has used up its time budget, and idle time can shorten the rest for the queue of quick jobs. Each millisecond for which
- * the thread is idle gives that queue this many milliseconds of run time.
+ * Each millisecond for which the thread is idle earns the quickest live queries this many milliseconds of extra run time. These queries have a queue of their
+ * own, which otherwise has to pause once it has used up its time budget.
  */
 const idleWorth = 3;
-/** A queue of jobs may overdraw its time budget by this much before it must pause. A burst of changes or a garbage collection then causes no delay. */
+/** A queue of live queries may exceed its time budget by this much before it must pause. A burst of changes or a garbage collection then causes no delay. */
 const debtMsMax = 25;
-/** Quick jobs follow each other within one turn of the event loop for this long. */
+/** The scheduler starts one run of a live query after another for this long, and then yields to the event loop. */
 const turnMs = 2;
 /** The scheduler has several queues, called *lanes*, for jobs that take about equally long. Each number is the longest expected run time in one lane. */
 const laneBoundsMs = [5, 50, 500, 5_000];
 /** New live queries get their first run one after another. If such a run takes longer than this, the next new query starts without waiting for it to end. */
 const firstBoundMs = 20;
 /**
- * If a live query waits for other nodes, its whole duration counts against the time budget of live queries. This constant caps the time that is counted for one
- * run. The cap rises to twice the query's expected duration if that is more.
+ * Caps the time that one run is charged against the live queries' time budget if the run waits for other nodes. Without the cap, one slow node could use up the
+ * budget for minutes. For a query that usually takes long, the cap is twice its expected duration, if that is more.
  */
 const usualWaitMsMax = 100;
 /** The weight of the latest run in the moving average that gives a job's expected time. */
@@ -59,8 +59,9 @@ export class Job {
 
 interface Account {
   /**
-   * The run time that is still to be paid back by resting. Each piece of work adds its duration. The debts of all accounts together shrink by `share` ms for
-   * each ms that passes. An account gets no further work done while its debt exceeds `debtMsMax`.
+   * The run time that this account has used and that the time budget has not covered yet. Each queue of live queries has an account, and so has the work of
+   * finding the queries that a change affects. Work adds its duration. As time passes, all accounts together are reduced by `share` ms for each ms. An
+   * account's work pauses while this number exceeds `debtMsMax`.
    */
   debtMs: number;
 }
@@ -80,7 +81,10 @@ interface Lane extends Account {
  * ones. Quick queries that are overdue also use idle time. See docs/adr/0032-live-results.md.
  */
 export class Scheduler {
-  /** The total time that has counted against the live queries' time budget: their runs except the first, and the checks of which queries a change affects. */
+  /**
+   * The total time that has counted against the live queries' time budget. It covers each query's runs from the second on, and the time spent on finding the
+   * queries that a change affects.
+   */
   usedMs = 0;
   runs = 0;
   readonly #clock: Clock;
@@ -98,8 +102,8 @@ export class Scheduler {
   /** How long the event loop had been busy in total when `#repay` last ran. */
   #repaidBusyMs: number;
   /**
-   * Whether the queue of quick jobs may exceed its time budget when this thread is idle. It is false if other nodes did the work of that queue's latest job.
-   * More runs would then load those nodes, which may be busy although this one is idle.
+   * Whether the queue for the quickest live queries may exceed its time budget when this thread is idle. It is false if the latest query in that queue was
+   * answered by other nodes, as with SHARD. Extra runs would then load those nodes, which may be busy although this one is idle.
    */
   #usesIdleTime = true;
   #turn!: WorkBudget;
@@ -134,8 +138,8 @@ export class Scheduler {
   }
 
   /**
-   * Pauses the calling job, so that other jobs that are due can run first. They run only as long as this turn of the event loop has time left, and the caller
-   * does not wait for a job that has to wait itself.
+   * Pauses the calling job, so that other jobs that are due can run first. The caller resumes when those jobs have ended or are waiting for I/O, or when the
+   * scheduler's time in this turn of the event loop is used up.
    */
   async letOthersRun(job: Job): Promise<void> {
     if (!this.#turn.spend(stepUnits)) return;
@@ -220,19 +224,20 @@ export class Scheduler {
     const beforeMs = workMs(this.#clock);
     const countsWaits = await job.work();
     const goesOn = this.#turn.spend(stepUnits);
-    // Measure the job's part of the time for which the event loop was busy during the run. That time includes other requests that ran while the job was paused.
-    // A longer time means a longer rest afterwards, so slow queries run less often on a busy node.
+    // Measure the run's cost as the time for which the event loop was busy, divided among the jobs that ran at once. Other requests that were served during the
+    // run count against the job too. A higher cost makes the job's queue pause for longer, so slow live queries run less often on a busy node.
     const busyMs = this.#shareBusyTime() - sharedBeforeMs;
     const costMs = countsWaits ? workMs(this.#clock) - beforeMs : busyMs;
-    // The job's queue must rest in proportion to `chargedMs`, so cap the time that is counted for waiting on other nodes. If a node restarts, all jobs wait for
-    // it together, and counting each wait in full would stop live results for minutes.
+    // If this run of a live query waited for other nodes, cap the time that is charged for it. The query's queue pauses in proportion to `chargedMs`. When a
+    // node restarts, all live queries wait for it together, and charging each wait in full would stop live results for minutes.
     const chargedMs = countsWaits ? Math.min(costMs, Math.max(usualWaitMsMax, 2 * job.expectedMs)) : costMs;
     if (lane === this.#quickest) this.#usesIdleTime = !countsWaits;
     lane.running -= 1;
     job.isRunning = false;
     job.runs += 1;
     this.runs += 1;
-    // The first run may have built columns, and so says little about later ones.
+    // Update the moving average of the job's run time. The second run replaces the average altogether, because the first run may have built columns, and so
+    // says little about later ones.
     job.expectedMs += (costMs - job.expectedMs) * (job.runs <= 2 ? 1 : weightOfLastRun);
     if (job.runs > 1) {
       this.#laneOf(job).debtMs += chargedMs;
@@ -256,8 +261,9 @@ export class Scheduler {
   }
 
   /**
-   * Pays off the run time that the queues of jobs and the checks of changes owe (`debtMs`). Each ms since the last call earns `share` ms, which are divided
-   * equally among the debtors. A debtor that owes less than its part leaves the rest to the others. Returns the current time.
+   * Credits the time budget that live queries have earned since the last call, and returns the current time. They earn `share` ms for each ms that passes. The
+   * credit is divided equally among the accounts that have used more time than they have earned (`debtMs`). If an account needs less than its part, the others
+   * get the remainder.
    */
   #repay(): number {
     const [nowMs, busyMs] = [this.#clock.monotonicMs(), this.#busyMs()];

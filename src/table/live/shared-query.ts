@@ -38,7 +38,10 @@ export interface LiveRequest {
   /** The consistency of the first result. Later results are never older than the first. */
   readonly consistency: Consistency;
   readonly options: PageOptions;
-  /** The query calls this when there may be an outcome to take. An outcome may also be ready before the first call. It must not throw. */
+  /**
+   * A callback that is called when the subscription may have a new result or error for the client to `take`. It must not throw. A result may be ready before
+   * the first call, so the client must also try `take` right after subscribing.
+   */
   readonly onNews: () => void;
   /**
    * Whether the client has several live queries, and collects all their results whenever one has changed. If so, other queries that are due get a chance to
@@ -167,8 +170,8 @@ export class SharedQuery implements Kept {
     this.#isOutdated = false;
     this.#hasNewcomers = false;
     this.query = queryAt(this.query, table.clock.nowMs());
-    // Listen for changes before the run begins, so that a change during the run causes another run. `horizon` lets changes that sort beyond the page be
-    // ignored. Clear it, because the new page may end elsewhere.
+    // `horizon` is the place in the sort order beyond which changes to rows are ignored. Clear it, because the new page may end elsewhere. Then start to listen
+    // for changes before the query runs, so that a change during the run causes another run.
     this.horizon = undefined;
     concerns.arm(this);
     includes?.arm(() => this.outdate());
@@ -201,15 +204,18 @@ export class SharedQuery implements Kept {
     return table.shard !== undefined && outcome.error === undefined;
   }
 
-  /** Runs the query. If the result is unchanged and `renews` is false, it returns the current outcome. Returns undefined if the run has to be repeated. */
+  /**
+   * Runs the query. If the result equals the cached one, it returns the cached object, unless `renews` is set to get fresh hints and positions for a new
+   * client. Returns undefined if rows changed during the run and left the page short; the query then runs again.
+   */
   async #compute(renews: boolean): Promise<LiveOutcome | undefined> {
     const [{ table, options, includes }, { query }] = [this.#parts, this];
     const consistency = timed(this.#parts.consistency, table);
     const { deadline } = consistency;
     const result = await table.queryLog.measure(query, true, () => table.query(query, consistency));
     this.horizon = result.horizon;
-    // A page is too short if some of its entries stop matching during the run. Withhold such a page once and run again, so that a top-20 list does not
-    // flicker.
+    // A row can stop matching after the running query has put it on the page. The page then has fewer entries than the limit, although more matches exist.
+    // Withhold such a page once and run the query again, so that a top-20 list does not flicker.
     const isShort = result.after !== undefined && result.groups === undefined && result.entries.length < query.limit;
     this.#hasWithheld = isShort && this.#isOutdated && !this.#hasWithheld;
     if (this.#hasWithheld) return undefined;
@@ -239,8 +245,8 @@ export class SharedQuery implements Kept {
   #keep(outcome: LiveOutcome): void {
     const { includes, resize } = this.#parts;
     const isSame = outcome === this.#outcome;
-    // The memory that is counted for this query also covers the record of which included rows it has looked up. That record can change while the result stays
-    // the same, so with includes the size is always computed again.
+    // A query with joins (`includes`) also takes memory to remember the rows that it has looked up in other tables. That amount can change while the result
+    // stays the same, so always compute the size again for such a query.
     if (isSame && includes === undefined) return;
     const bytes = outcome.page === undefined ? 0 : bytesOf(outcome.page) + (includes?.bytes ?? 0);
     resize(bytes - this.#outcomeBytes);
@@ -295,10 +301,11 @@ function digestOf(
   const hinted = explains ? JSON.stringify(hints.map(({ code, field }) => [code, field])) : '';
   let text = `${count} ${after} ${groups?.join()} ${hinted}`;
   for (const { key, stored, json, included } of entries) {
-    // Put the key into the page's hash in the form in which the response shows it. A schema may change how the same key bytes are shown, and clients must then
-    // get a new result.
+    // Clients get a new result whenever the hash of `text` changes. So hash the key as the response shows it, not its stored bytes, because a schema may change
+    // how the same bytes are shown.
     const name = showsKeys && !keys.areBytes ? format.key.members(key.toString('latin1')) : key.toString('latin1');
-    // For a named view, the hash omits the row's version. Otherwise a write to a hidden field would count as a change of the result.
+    // Clients get a new result whenever the hash of `text` changes. For a named view, hash only the row's expiry time in place of its version. The version also
+    // changes with a write to a hidden field, which must not cause a new result.
     const version = view.named ? stored.expiresAtMs : `${stored.partition} ${stored.offset} ${stored.timestampMs}`;
     text += `\n${version} ${name.length} ${json.length} ${name}${json}`;
     if (included !== undefined) text += ` ${included.cut.join()} ${included.json.length} ${included.json}`;

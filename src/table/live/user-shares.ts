@@ -1,10 +1,13 @@
 import { BitacoraError } from '../../runtime/errors.ts';
 import { addToCount } from '../../runtime/maps.ts';
 
-/** A user with a limit on live results may take this share of the node's memory for live queries. docs/ACCESS.md states it. */
+/**
+ * One user may take at most this share of the node's memory for live queries. The cap applies only to users who have a `limit:live`, as users with a JWT have
+ * by default.
+ */
 const share = 1 / 8;
 
-/** The name of a user with a limit on live results. It is undefined for all other clients. */
+/** The name of a user who has a `limit:live` (see docs/ACCESS.md). It is undefined for all other clients. */
 export type User = string | undefined;
 
 interface Bytes {

@@ -44,8 +44,8 @@ export interface Indexes {
  * 1. It evicts caches.
  * 2. It drops the oldest rows of tables of records.
  * 3. It drops indexes.
- * Each of these gives way only to the later items of the list, and to the rows of ordinary tables, which are never dropped to make room. See
- * docs/adr/0041-one-memory-budget.md.
+ * Nothing is freed for the sake of something earlier in this list. For example, a cache is evicted to make room for an index, but not the reverse. The rows of
+ * ordinary tables are never dropped to make room. See docs/adr/0041-one-memory-budget.md.
  */
 export class MemoryBudget {
   readonly bytesMax: number;
@@ -97,8 +97,8 @@ export class MemoryBudget {
   }
 
   /**
-   * Marks a store as a guest: one that is being loaded while other tables are in use. A guest must leave those tables room for writes, and
-   * none of them is given up because of a guest.
+   * Marks a store as a guest: one that is being loaded while other tables are in use. A guest must leave those tables enough memory to take writes. If memory
+   * runs out because of a guest, the node stops loading the guest, and goes on serving the other tables.
    */
   setGuest(store: Counted, isGuest: boolean): void {
     if (isGuest && !this.#recordStores.has(store)) this.#guests.add(store);
@@ -128,7 +128,7 @@ export class MemoryBudget {
     return rows && this.indexes.get(rows);
   }
 
-  /** Returns the bytes that the rows of these stores take. Field indexes are not counted, because they can be given up. */
+  /** Returns the bytes that the rows of these stores take. Field indexes are not counted, because they can be dropped to make room. */
   #rowBytes(stores = this.#keyStores): number {
     return stores.reduce((bytes, store) => bytes - (this.#indexesOf(store)?.bytes ?? 0), bytesOf(stores));
   }
@@ -185,7 +185,10 @@ export class MemoryBudget {
     return bytesOf(this.#keyStores) + bytes <= this.bytesMax * writableShare;
   }
 
-  /** Throws `memory_full` if a value of this size would not fit, even after freeing all caches, indexes and rows of tables of records. */
+  /**
+   * Throws `memory_full` if a value of this size would not fit beside the rows of the ordinary tables. Caches, indexes and tables of records are not counted,
+   * because the budget can free their memory.
+   */
   requireRoom(valueBytes: number): void {
     if (this.hasRoom(valueBytes)) return;
     const usedBytes = this.#rowBytes();
@@ -203,8 +206,9 @@ export class MemoryBudget {
     if (this.makeRoom?.(store) === false) return true;
     const isGuest = this.#guests.has(store);
     const rowBytes = this.#rowBytes(this.#keyStores.filter((each) => isGuest || !this.#guests.has(each)));
-    // If the rows alone exceed the budget, report that before freeing any memory. The caller then drops this store's content, so the other tables can keep
-    // their indexes.
+    // Return true if the rows of the ordinary tables are too large even without caches and indexes. For a store that is being loaded beside tables in use
+    // (`isGuest`), the limit is lower, to leave room for writes. Check this before freeing any memory: the caller will drop this store's content, so the other
+    // tables can keep their indexes.
     if (!this.#recordStores.has(store) && rowBytes > this.bytesMax * (isGuest ? writableShare : 1)) return true;
     this.takeBack();
     return false;

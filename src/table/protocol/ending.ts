@@ -13,7 +13,10 @@ export interface Ending {
   readonly ended: Version;
   /** The offset up to which the owner had read the tombstone's partition when it made the tombstone. It did not know the records from this offset on. */
   readonly readTo: number;
-  /** Whether the next record in the batch was written together with the tombstone and has the same key, as in the restore of an overrun. */
+  /**
+   * Whether the tombstone that has this header is directly followed by a value for the same key, written in the same batch. That is so when a node restores an
+   * overrun.
+   */
   readonly isFollowed: boolean;
 }
 
@@ -24,8 +27,9 @@ export function formatEnding({ topicId = '-', producerId, ended, readTo, isFollo
 }
 
 /**
- * Parses the `bitacora-ends` header. Returns undefined if the header is missing, malformed or of another version, or if the record was copied
- * from another topic or by another producer.
+ * Parses the header `bitacora-ends`, which an owner puts on the tombstone of an expired value to name the expired record. Returns undefined if the header is
+ * missing, malformed or of another version. It also returns undefined if the tombstone was copied from another topic or by another producer, because the
+ * offsets in the header are then meaningless.
  */
 export function readEnding(
   headers: RecordHeaders,
@@ -33,8 +37,8 @@ export function readEnding(
   batch: Pick<RecordSlices, 'producerId'>,
 ): Ending | undefined {
   const text = headers.get(endingHeader)?.toString('latin1');
-  // Trust the header only if the record also has the expiry header. Earlier releases let clients set `endingHeader`
-  // themselves, but never on a tombstone with an expiry header.
+  // The header `bitacora-ends` names the expired record that this tombstone deletes. Accept it only if the tombstone also has the header with an expiry time.
+  // Earlier releases let clients set `bitacora-ends` themselves, but never on a tombstone with an expiry time.
   const fields = text !== undefined && headers.has(timeHeaders.expiresAt) ? version1.exec(text) : null;
   if (fields === null || fields[1] !== (topicId ?? '-')) return undefined;
   const producerId = Number(fields[2]);

@@ -29,7 +29,10 @@ export interface Fence {
   readonly timestampMs: number;
 }
 
-/** Says how all nodes choose the partition of a key. If nodes differed in this, a new key could get two owners. */
+/**
+ * Says how all nodes choose the partition of a key. If two nodes chose different partitions for a new key, two different owners could each accept a conditional
+ * write that creates it.
+ */
 export interface AgreedHomes {
   readonly partitioner: PartitionerName;
   readonly partitions: number;
@@ -96,7 +99,7 @@ export class OldRecords {
     this.#homesOffset = homesOffset;
   }
 
-  /** Forgets everything, when memory is cleared. */
+  /** Forgets the owners and the agreement that were read from old records. Call it when the table's store is cleared. */
   clear(): void {
     this.#fences.clear();
     this.homes = undefined;

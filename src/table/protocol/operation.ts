@@ -71,7 +71,10 @@ export interface KeyWrite {
    * ones of the same name.
    */
   readonly keepsHeaders?: boolean | undefined;
-  /** The timestamp of another spelling of the key. The record must be dated later to win over that spelling. */
+  /**
+   * Set if the key is also stored under other spellings. It is the latest timestamp among the records of the key's spellings. The new record must get a later
+   * timestamp, so that it counts instead of them.
+   */
   readonly beatsMs?: number | undefined;
   /**
    * The name of the client that makes this write, for the record's author header. `Transaction.write` ignores this field, and uses the name that was given for
@@ -79,8 +82,9 @@ export interface KeyWrite {
    */
   readonly author?: string | undefined;
   /**
-   * Set on the tombstone of an expiry or a restore: the record that the tombstone is meant to replace. A header of the tombstone names that record, so that
-   * nodes can detect an overrun. Only an operation that runs at the owner sets this field.
+   * Set on a tombstone, to name the record that the tombstone is meant to replace. That record's version goes into a header, so that nodes can detect an
+   * overrun. Two kinds of tombstone have it: that of an expired value, and the one that is written just before a restored overrun. Only an operation that runs
+   * at the owner sets this field.
    */
   readonly ends?: KeyCopy | undefined;
   /**

@@ -61,14 +61,17 @@ const clocksDifferMsMax = 60_000;
 const marginPart = 0.1;
 const marginMsMin = 60_000;
 
-/** Whether Kafka and all nodes still have every tombstone that is at most `ageMs` old. */
+/**
+ * Whether `ageMs` is within the topic's `delete.retention.ms`, less a safety margin. If so, neither Kafka nor any node can have dropped a tombstone of that age
+ * yet.
+ */
 export function tombstonesLast(ageMs: number, deleteRetentionMs: number): boolean {
   return ageMs < deleteRetentionMs - Math.max(marginMsMin, deleteRetentionMs * marginPart);
 }
 
 /**
- * Builds the record that sets or deletes a key, dated so that it wins over the key's `copies` in other partitions. The
- * copy that counts now must be first in `copies`.
+ * Builds the record that sets or deletes a key. If the key has `copies` in other partitions, the latest timestamp wins among them, so the record gets a later
+ * time than theirs. `copies[0]` must be the copy that currently wins.
  */
 export function homeRecord(write: KeyWrite, partition: number, copies: readonly KeyCopy[], nowMs: number): HomeRecord {
   const asOfMs = write.restoredAsOfMs ?? winningTime(write, partition, copies, nowMs);
@@ -78,8 +81,9 @@ export function homeRecord(write: KeyWrite, partition: number, copies: readonly 
 
 /** Adds a header to the tombstone of an expired value. The header names the expired record. */
 export function endingRecord(record: HomeRecord, write: KeyWrite, ending: Ending, partitions: number): HomeRecord {
-  // Date the tombstone just after the expired record, or after `beatsMs` if another spelling of the key is newer. Among a key's copies in several partitions,
-  // the newest counts. With the current time, the tombstone could therefore hide a newer value in another partition.
+  // Backdate the tombstone to just after the expired record. Among a key's copies in several partitions, the latest timestamp wins. A tombstone with the
+  // current time could therefore hide a value that was written to another partition after the expired one. The time must also exceed `beatsMs`, the latest
+  // timestamp of the key's spellings, if that is set.
   const justAfterMs = Math.max(rankMs(write.ends!.timestampMs), write.beatsMs ?? 0) + 1;
   const isDatedBack = partitions > 1 && !ending.isFollowed && justAfterMs < (record.asOfMs ?? record.timestampMs);
   const asOfMs = isDatedBack ? justAfterMs : record.asOfMs;

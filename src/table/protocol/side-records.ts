@@ -18,7 +18,7 @@ const formatVersion = 1;
 /** Limits the topic ids that are remembered, because a topic that is recreated again and again leaves records under each of its ids. */
 const topicIdsMax = 100;
 const entriesMax = 10_000;
-/** A record names at most this many nodes, which is as many as a cluster can have. */
+/** A record of the register lists at most this many nodes, which is as many as a cluster can have. */
 export const choiceNodesMax = 257;
 const tablePrefix = `${sideKeyPrefix}table/`;
 const idPrefix = `${sideKeyPrefix}id/`;
@@ -43,7 +43,10 @@ export class TableSide {
   active: Generation | undefined;
   /** A newer version of the agreement that `bitacora rehome` has proposed, and that is not in force yet. */
   pending: Generation | undefined;
-  /** The example key whose spelling all nodes give to new keys. The first record that names one wins. */
+  /**
+   * An example key that shows how all nodes are to encode new keys, for example with which schema. If several records in the side topic propose an example, the
+   * first one counts.
+   */
   spelling: Buffer | undefined;
   readonly owners = new Map<number, Fence>();
 }
@@ -87,9 +90,15 @@ export class SideRecords {
   /** Whether a later release has written records that this one cannot read. */
   hasNewer = false;
   load: LoadMark | undefined;
-  /** The register: for each table name, the current record of every register entry, oldest first. Only the cluster's topic has these records. */
+  /**
+   * The register. For each table name, it has the latest record of each cluster that shares the register's topic, in the order in which they were written. Only
+   * the cluster's topic has these records.
+   */
   readonly tables = new Map<string, readonly TopicChoice[]>();
-  /** Maps each node id to the latest record of the check whether two running processes use that id. Only the cluster's topic has these records. */
+  /**
+   * Nodes write records to detect that two running processes use the same node id. This maps each node id to its latest such record. Only the cluster's topic
+   * has these records.
+   */
   readonly idChecks = new Map<string, IdCheck>();
   #entryCount = 0;
   readonly #byTopicId = new Map<string, TableSide>();
@@ -143,8 +152,9 @@ export class SideRecords {
     if (version !== formatVersion || !isName(topic) || !isName(node) || !(from === undefined || isName(from))) return;
     if (before === undefined && this.#entryCount >= entriesMax) return;
     if (before === undefined) this.#entryCount += 1;
-    // A record that changes a table's topic starts a swap, and its `from` should name the topic that the nodes are leaving. `from` may be missing if the writer
-    // had not read the previous record. The nodes are then leaving the previous record's topic, or that record's own `from` if its swap was unfinished.
+    // Work out which topic the nodes are leaving, in case this record changes the table's topic but has no `from`. That happens if its writer had not read the
+    // previous record (`before`). If `before` belongs to an unfinished swap, the nodes are still leaving `before.from`. Otherwise they are leaving
+    // `before.topic`.
     const former = before?.topic === topic ? undefined : (before?.from ?? before?.topic);
     const named = Array.isArray(nodes) ? nodes.filter(isName).slice(0, choiceNodesMax) : [];
     const choice = { topic, from: from ?? former, node, nodes: [...new Set([node, ...named])], entry };
@@ -183,8 +193,8 @@ function agreed(side: TableSide, generation: number, fields: Fields): void {
 }
 
 /**
- * Returns the more recent of two owner records. The epoch decides if both have the same producer id, because competing nodes may write their records out of
- * epoch order. Otherwise the timestamp decides.
+ * Returns the more recent of two records that announce a partition's owner. If both have the same producer id, the higher epoch wins, because competing nodes
+ * may write their records out of order. Otherwise the later timestamp wins.
  */
 export function laterOwner(a: Fence | undefined, b: Fence): Fence {
   if (a?.producerId === b.producerId) return a.producerEpoch > b.producerEpoch ? a : b;

@@ -10,7 +10,10 @@ import type { Basics } from '../parts.ts';
 import type { View, ViewedQuery } from '../view.ts';
 import { rowOf } from './search.ts';
 
-/** docs/contributors/QUERIES.md states these limits. */
+/**
+ * Limits the sample of rows from which hints are computed: the values examined, the keys visited, the total bytes, and the size of one value. If you change
+ * these numbers, update docs/contributors/QUERIES.md.
+ */
 const limits = { values: 1_000, keys: 10_000, bytes: 2 * 1024 * 1024, valueBytes: 256 * 1024 } as const;
 export const fieldsPerSample = 16;
 /** A prime above all ids. Stepping by it, modulo the number of ids, visits each id once, and spreads even the first visits over the whole table. */

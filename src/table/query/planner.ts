@@ -12,8 +12,9 @@ const paths: readonly AccessPath[] = [throughIndexes, byKey, throughAllRows, thr
  */
 const [keyCost, keyCostWithColumns] = [3, 30];
 /**
- * For a client that may see only some rows, a query switches to a full scan if its index ranges hold more than this share of those rows. The share is the same
- * with and without columns. Whether columns exist depends on other clients' rows, and the choice of plan must reveal nothing about those.
+ * A query by a client with limited rights switches from an index to a full scan if the index ranges hold more than this share of the rows that the client may
+ * see. Columns make a full scan cheaper, but the share ignores them. Whether columns exist depends on rows that are hidden from the client, and the choice of
+ * plan must not reveal anything about hidden rows.
  */
 const privatePartMax = 1 / 4;
 /** When a query alternates between an index and key order, each turn covers this many rows, or twice the query's limit if that is more. */
@@ -32,14 +33,15 @@ export const cheapest: AccessPath = (search, costMax) => {
 };
 
 /**
- * Starts the iteration over rows for `offer`, the chosen plan. If the plan reads an index for a page without a sort, the iteration may alternate between that
- * index and key order, because either could be much faster.
+ * Starts the iteration over rows for `offer`, the chosen plan. A page without a sort comes in key order, so a scan in key order can stop as soon as the page is
+ * full. That may be much faster or much slower than the plan's index. For such a page, the iteration may therefore take turns between the index and that scan.
  */
 export function walkOf(offer: Offer, search: Search): Walk {
   const { order, view } = search.query;
   const isByKey = search.best !== undefined && order.fields.length === 0;
-  // Decide whether to race the index against a scan in key order. The two take turns, and a turn ends after a number of rows that the client may see. So do not
-  // race in a table of records if the client is limited to key prefixes: one turn could scan all records of other clients.
+  // Decide whether the index takes turns with a scan in key order, until one of the two has finished. A turn ends after a number of rows that the client may
+  // see. So take no turns in a table of records if the client is limited to key prefixes. The prefixes cannot narrow the scan there, and one turn could pass
+  // over all records of other clients.
   const hasRival = isByKey && offer.index !== undefined && offer.expectedRows && view.recordKeys === undefined;
   return hasRival ? raced(offer, search) : offer.open();
 }

@@ -40,16 +40,17 @@ const bytesPerClockCheck = 32 * 1024;
 /** A query that reads in key order or through an index begins to use columns only after this many rows, so that a small query builds no columns. */
 const rowsWithoutColumns = 1_024;
 /**
- * Limits how many rows stored as JSON one query decodes into columns, which speed up later queries. Each match raises the limit, so only a query with few
- * matches reaches it. That query tests its remaining rows on the stored JSON, which is faster than filling columns. A background build then completes the
- * columns.
+ * A query starts with an allowance of this many rows that it may decode from stored JSON into columns, which speed up later queries. Each match adds to the
+ * allowance, because columns pay off for matching rows. When the allowance is used up, the query tests its remaining rows on the stored JSON, which is faster,
+ * and a background build completes the columns.
  */
 const storedRowsMax = 50_000;
 
 /** A run checks whether its plan is still the cheapest each time that it has examined this many rows. */
 const rowsPerPlanCheck = 256;
 /**
- * When a query estimates how much time it has used, grouping a row counts like reading its bytes this many times. Even a small row may belong to many groups.
+ * A query estimates its work in bytes read, to know when to check the clock. In a grouped query, each row is charged this many extra passes over its bytes. The
+ * factor is high because even a small row may belong to many groups.
  */
 const groupPasses = 32;
 
@@ -113,8 +114,8 @@ class Run<Result> implements Search {
   /**
    * The filter that each row must pass. Usually it combines the client's filter with that of the named view.
    *
-   * The exception is a query with a path such as `a.b` into a field that the view shows (`query.inner`). That path could also match a hidden field named "a.b".
-   * This is then only the client's filter, and is applied after hidden fields are removed. The view's filter is applied before, to the whole row.
+   * If the query has a path such as `a.b` (`query.inner`), this field has only the client's filter. Such a path would also match a hidden field named "a.b",
+   * and so reveal its value. The view's filter is then applied first, to the whole row. The client's filter follows, after such hidden fields are removed.
    */
   readonly #filter: Filter;
   /** The texts of the `$search` conditions that every match must pass. */
@@ -347,8 +348,10 @@ class Run<Result> implements Search {
     this.#moment.enters?.(id) === false ? this.goesOn(1) : this.#examine(id, first);
 
   /**
-   * Tests one row, and adds it to the result if it matches. Returns false if the query must pause. The caller passes `first` only if an index entry already
-   * proves the match. It is the row's encoded value of the first sort field, or "" if the query has no sort.
+   * Tests one row, and adds it to the result if it matches. Returns false if the query must pause.
+   *
+   * `first` is the row's encoded value of the first sort field, or "" if the query has no sort. The caller passes it only if the row's index entry proves that
+   * the row matches, so that the row may not need decoding.
    */
   #examine(id: number, first?: string): boolean {
     const entry = rowOf(this.parts.rows, this.query.view, id, this.#nowMs);
@@ -392,11 +395,13 @@ class Run<Result> implements Search {
   }
 
   /**
-   * Whether a row of a table of records lacks the text of a `$search` that every match must pass. Such a row can be skipped without decoding the rest of it.
+   * Whether a row can be skipped because it lacks a text that the query requires with `$search`. This check is cheaper than decoding the row for the whole
+   * filter. It works only in a table of records.
    */
   #isRuledOut(row: ShownRow, entry: EntryCursor): boolean {
-    // Rule nothing out unless this is a table of records, the only kind whose format has `searchedParts`. Other tables must decode each value, because the
-    // result counts the values that are not JSON. Also leave a row to the full filter if it is too large to search without yielding.
+    // This shortcut skips rows that cannot match `$search`. Use it only in a table of records, the only kind whose format has `searchedParts`. In other tables
+    // each value must be decoded anyway, because the result reports how many values are not JSON. Do not use it either for a row that is too large to search
+    // without yielding to the event loop.
     if (this.parts.format.searchedParts === undefined || entry.bytes * this.#passes > searchBytesPerTurn) return false;
     const isSmall = row.bytes * this.#passes <= searchBytesPerTurn;
     return isSmall && this.#sought.some((sought) => !row.has(sought)) && !row.hasUnread;
@@ -420,8 +425,8 @@ class Run<Result> implements Search {
       read = view.named!.withoutDotted(whole, inner);
     }
     const searchedBytes = filter.hasSearch && typeof read === 'object' ? row!.bytes : 0;
-    // `$search` may have skipped a part of the row that it could not decode, and that the other conditions do not read. If so, get the stored value to check
-    // whether a schema is missing. In that case the row is set aside until the schema is fetched.
+    // `hasUnread` says that `$search` could not decode a part of the row. `read` does not show that if no other condition needs this part. So check the stored
+    // value for a missing schema. If one is missing, the query fetches it and examines the row again.
     const unread = row?.hasUnread ? entry.copy() : undefined;
     const document = unread && format.lacksSchema?.(unread.latin1, unread.contentType) ? 'lacking' : read;
     if (document === 'lacking') {
@@ -440,15 +445,15 @@ class Run<Result> implements Search {
   }
 
   /**
-   * Applies the filter to the large value that was copied into `#large`, and pauses in between so that other requests can run. If the row changes meanwhile,
-   * the run handles that like any other change.
+   * Applies the filter to the large value that was copied into `#large`. It yields to the event loop between the filter's conditions, so that other requests
+   * can run. The row may change meanwhile; `#moment` keeps the result consistent, as it does for any row that changes during the query.
    */
   async #considerLarge(pause: () => Promise<void>): Promise<void> {
     const { id, key, document, copy } = this.#large!;
     this.#large = undefined;
     const row = copy && ShownRow.of(this.#rowFormat, key, copy);
-    // Pause only when `sliceMs` or the byte budget is used up. On a busy node each pause takes long, so a query that
-    // paused after each condition would time out.
+    // `step` is called with the bytes that each condition of the filter has searched. It yields to the event loop only after `sliceMs`, or after
+    // `searchBytesPerTurn` bytes. On a busy node each yield takes long, so a query that yielded after every condition would time out.
     const step = async (bytes: number): Promise<void> => {
       this.#largeBytes += bytes;
       if (!this.#budget.spend(bytes) || this.#largeBytes > searchBytesPerTurn) await pause();
@@ -456,7 +461,8 @@ class Run<Result> implements Search {
     const matches = await holdsInSteps(this.#filter.expr, document, step, row);
     if (!matches) this.#hasUnsearched ||= row?.hasUnread ?? false;
     else if (!this.#sink.add(id, document, { keyText: key })) this.#notJson += 1;
-    // Count the value's bytes against the time budget here too, because `step` has not been called if the filter evaluated no condition.
+    // `step` counts searched bytes as work, and yields to the event loop when enough is done. The filter calls it only for the conditions that it evaluates,
+    // which may be none. So call it once more, to make sure that this large value is counted.
     await step(document.end);
   }
 

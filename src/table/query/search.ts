@@ -99,8 +99,8 @@ export const costs = {
    */
   triedRows: 4_096,
   /**
-   * If the index ranges of a query have at most this many entries, the planner prefers them to a full scan, whose cost is therefore at least `fewRows * jump`.
-   * A small query thus builds no columns.
+   * The planner adds the cost of reading this many rows through an index to the estimated cost of every full scan. A query that reads fewer index entries
+   * therefore always uses the index. That keeps small queries from building columns, as a full scan would.
    */
   fewRows: 20_000,
 } as const;

@@ -10,7 +10,10 @@ import { documentIn, typeFor } from '../index/field-indexes.ts';
 import { costs } from './search.ts';
 
 const sampledRows = 32;
-/** When `beatsNewColumns` samples rows, it does not search a row with more bytes than this, and assumes that the row passes the sieve. */
+/**
+ * A query samples rows to estimate how many of them a quick search of their stored bytes would rule out. A sampled row with more bytes than this is not
+ * searched, and counts as not ruled out.
+ */
 const sampledBytesMax = 8 * 1024;
 /** The fractional parts of this number's multiples spread evenly, so a repeating pattern in the rows cannot bias the sample. */
 const goldenRatio = 0.618_033_988_75;
@@ -27,7 +30,10 @@ export class TextSieve {
    */
   readonly #rowBytesMax: number;
 
-  /** Creates the sieve for a filter. Returns undefined if the filter requires no text to search for, or if the query goes through a named view. */
+  /**
+   * Creates a pre-filter that rules out rows whose stored bytes lack a text that every match of the filter must contain. Returns undefined if the filter has no
+   * such text, or if the query goes through a named view.
+   */
   static of({ expr, passes, seeksText }: Filter, format: RowFormat, reader: DocumentReader): TextSieve | undefined {
     if (!seeksText || format.view !== undefined) return undefined;
     const sought = neededBy(expr).flatMap((each) => {
@@ -56,8 +62,8 @@ export class TextSieve {
   }
 
   /**
-   * Whether scanning all rows with this sieve is faster than building columns for the query. That is so if the table is
-   * large, and the sieve rejects most rows of a small sample.
+   * Whether searching the stored bytes of all rows for the query's text is faster than building columns for the query. That is so if the table is large, and
+   * the search rules out most rows of a small sample.
    */
   beatsNewColumns(rows: Rows): boolean {
     if (rows.idEnd <= costs.fewRows) return false;

@@ -106,7 +106,8 @@ export function typeHints(table: Sampled, query: ViewedQuery, examined: number):
   if (unfit.length + textTimes.length === 0) return [];
   const open = new Set([...unfit, ...textTimes].slice(0, limits.checks));
   const hints = new Map<string, Hint>();
-  // Sample no more rows than the query has examined, within fixed bounds, so that the hints do not slow a small query down much.
+  // Choose the sample's size. To check fields that have a configured type (`unfit`), sample as many rows as the query has examined, so that hints do not slow a
+  // small query down much. The size is kept between a minimum and a maximum. For the other checks, the minimum is enough.
   const rows = Math.min(Math.max(unfit.length === 0 ? 0 : examined, limits.checkedRowsMin), limits.checkedRowsMax);
   for (const row of sampleOf(table, query.view, rows)) {
     for (const checked of open) {

@@ -14,7 +14,10 @@ const allRows = { view: View.all, texts: {} };
 const claimAdvice =
   'and a claim does not fit that. If either has a number as text, give the field the type number in the table\'s setting "types".';
 
-/** Logs the mistakes in a table's named views. Clients of a view get no hints, because a sample would include other clients' rows. */
+/**
+ * Finds mistakes in a table's named views, such as a misspelled field, and logs them. The checks use a sample of the whole table, including rows that a view
+ * hides. So their findings go to the log, and never to the view's clients as hints.
+ */
 export class ViewChecks {
   readonly #parts: Parts;
   readonly #states = new WeakMap<NamedView, { nextMs: number; readonly logged: Set<string> }>();
@@ -50,8 +53,8 @@ export class ViewChecks {
         const mistake = `${code} ${field}`;
         if (code === 'conditions_joined' || logged.has(mistake)) continue;
         logged.add(mistake);
-        // Find out whether the view compares this field with a claim from the client's token. If so, the hint's message may quote the claim's value after ",
-        // and". That value is personal data and must not be logged, so general advice replaces that part.
+        // Find out whether the view compares this field with a claim from the client's token. If so, the last clause of `message` may quote the claim's value,
+        // which is personal data and must not be logged. The next line then replaces that clause with general advice.
         const isOfClaim = code !== 'field_unknown' && definition.claimed.includes(field);
         const text = isOfClaim ? `${message.split(', and ')[0]}, ${claimAdvice}` : message;
         this.#parts.logger.warn(`view "${definition.name}" may show other rows or fields than you meant. ${text}`);

@@ -94,8 +94,8 @@ export class ConsistentReads {
     const ends = await withDeadline(this.#ends.answer, timeoutMs, clock);
     if (ends === undefined) return;
     const lost = [...positions].filter(([partition, seen]) => seen > (ends[partition] ?? 0));
-    // A client's position beyond the end of a partition counts as lost only if this node's own position is within that end. Otherwise the node itself has yet
-    // to notice that the topic was recreated or truncated.
+    // `lost` has the partitions that end before the client's position. Report such a partition only if this node's own position is not beyond the end too. If
+    // it is, the node has yet to notice that the topic was recreated or truncated, and its memory is outdated.
     const isLost = ([partition]: Target): boolean => (ends[partition] ?? 0) >= replica.position(partition);
     const latePartitions = new Set(late.map(([partition]) => partition));
     const first = lost.find((each) => isLost(each) && latePartitions.has(each[0]));
@@ -109,9 +109,9 @@ export class ConsistentReads {
   }
 
   /**
-   * Returns the positions that this node must reach before it serves a session's read. It covers all partitions of the session, because the key may have a
-   * record in any of them. If the node is still catching up, it must also reach the partition's last known end: compaction may have removed a record in favor
-   * of a later one that the node has not read yet.
+   * Returns the positions that this node must reach before it serves a session's read. There is one for each partition of the session, because the key may have
+   * a record in any of them. In a partition in which the node has not caught up, the target is at least that partition's last known end. The reason is that
+   * compaction may have replaced a record that the client has seen by a later one.
    */
   #targetsOf({ positions }: { readonly positions: ReadonlyMap<number, number> }): readonly Target[] {
     const { replica } = this.#options;
@@ -146,7 +146,10 @@ export class ConsistentReads {
   }
 }
 
-/** Throws `log_unavailable` until the node has opened the topic, also while it serves a snapshot that Kafka has not confirmed yet. */
+/**
+ * Throws `log_unavailable` if the node has not opened the topic in Kafka yet. That includes the time in which it serves only its snapshot, because Kafka has
+ * not answered.
+ */
 export function checkTopic(replica: Replica): void {
   if (replica.partitions === undefined || replica.staleMs !== undefined) throw notYet(replica, 'log_unavailable');
 }

@@ -60,8 +60,8 @@ interface Ahead {
 }
 
 /**
- * A peer's answer that this node has accepted, because it lies within the known ends of the topic. It gives the key's
- * value, or its absence, as of `positions`.
+ * A peer's answer that this node has accepted as plausible, because the peer's position is not beyond the known end of the partition. It gives the key's value,
+ * or its absence, as of `positions`.
  */
 type State = Omit<PeerAnswer, 'caughtUp'>;
 
@@ -70,19 +70,20 @@ type State = Omit<PeerAnswer, 'caughtUp'>;
  * This is a pure state machine: the caller reports each event, with what this node knows at that moment, and then checks `outcome`, which never changes once it
  * is set.
  *
- * Each answer is a value or "not found", and says how far the peer had read each partition. The rules are those of ADR 5:
+ * Each answer is a value or "not found", and says how far the peer had read each partition. An answer's partition is that of the value or, for "not found", the
+ * key's home. The rules are those of ADR 5:
  *
  * - If this node reads a record of the key from Kafka, that record wins over all answers.
- * - Answers are compared by how far the peer had read one partition: the value's partition, or for "not found" the key's home. The furthest answer wins.
- * Between values in different partitions, the timestamp decides, as in the store.
- * - An answer is dropped if this node has read further in that partition. "Not found" is also dropped if this node has read further in any partition in which
- * it has not caught up.
- * - The wait ends early if the best answer covers all partitions up to their known ends.
- * - If a peer claims to have read beyond a known end, Kafka must confirm that the partition is that long, because the peer may still hold a deleted topic of
- * the same name. While such a value is unconfirmed, no "not found" from a node that had not read the value's offset can be the outcome.
+ * - Of two answers, the one whose peer had read further in the answer's partition wins. Between values in different partitions, the later timestamp wins.
+ * - An answer is dropped if this node has read further than the peer in the answer's partition.
+ * - "Not found" is also dropped if the peer is behind this node in any partition in which this node is still catching up.
+ * - A value is also dropped if this node has passed the value's offset and found no record there. Compaction must then have replaced that record.
  * - A peer that has not caught up may have missed a record that compaction replaced by a later one. So its "not found" is ignored, and its value counts as if
  * the peer had stopped reading just after the value's record.
- * - A value is dropped if this node has read past its offset without seeing it, because compaction must have replaced it.
+ * - If a peer's position is beyond the partition's known end, its answer counts only once Kafka confirms that the partition is that long. The peer may still
+ * hold a deleted topic of the same name.
+ * - While a value waits for that confirmation, the outcome can be "not found" only on the word of a node that has read past the value's offset.
+ * - The wait ends early if the best answer covers all partitions up to their known ends.
  */
 export class LookupRace {
   outcome: LookupOutcome | undefined;
@@ -96,7 +97,7 @@ export class LookupRace {
   #states: State[] = [];
   #ahead: Ahead[] = [];
 
-  /** `home` is the key's home partition. A peer's "not found" is ranked by how far the peer has read that partition. */
+  /** `home` is the key's home partition. If several peers answer "not found", the one that has read furthest in that partition counts. */
   constructor(peers: Iterable<string>, home: number, here: LocalView) {
     this.#pending = new Set(peers);
     this.#home = home;
@@ -130,8 +131,9 @@ export class LookupRace {
   }
 
   /**
-   * Call this when asking Kafka for the end of the partition that the getter `wantedEnd` names. It marks the peers' answers that Kafka's reply will check.
-   * Answers that come later need a new request, because the partition may grow meanwhile.
+   * Call this when asking Kafka where a partition ends, to check peers that claim to have read beyond its known end. The partition is the one in `wantedEnd`.
+   * Kafka's reply can refute only the answers that have arrived so far, so this method marks them. Later answers need a new request, because the partition may
+   * grow meanwhile.
    */
   endAsked(): void {
     this.#asked = this.wantedEnd;
@@ -139,8 +141,8 @@ export class LookupRace {
   }
 
   /**
-   * Call this when Kafka has reported the end of the partition that was asked for. Peers' answers with a position up to `end` are then accepted. An answer with
-   * a higher position is dropped as false if it arrived before Kafka was asked.
+   * Call this with Kafka's reply to the request for a partition's end. Peers' answers with a position up to `end` are then accepted. An answer with a higher
+   * position is dropped if it arrived before the request was sent, because no peer can have read beyond an end that Kafka reported later.
    */
   endIs(end: number, here: LocalView): void {
     const partition = this.#asked!;
@@ -187,9 +189,8 @@ export class LookupRace {
   }
 
   /**
-   * Sorts out the peers' answers. An answer waits in `#ahead` while the peer's position is beyond the partition's end as this node knows it. This method moves
-   * an answer to `#states`, the accepted answers, once the known end has reached that position. It drops from both lists the answers that are older than this
-   * node's memory.
+   * Accepts or drops the peers' answers. An answer waits in `#ahead` while the peer's position is beyond the partition's known end, and moves to `#states` once
+   * that end has reached it. An answer is dropped from either list if it is outdated, because this node has meanwhile read further than the peer.
    */
   #admit(here: LocalView): void {
     this.#ahead = this.#ahead.filter(({ answer }) => {

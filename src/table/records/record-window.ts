@@ -74,7 +74,8 @@ export class RecordWindow {
 
   /**
    * Whether the node should jump over old records that would not fit into memory anyway. If so, the caller should make the node ask Kafka for the partitions'
-   * ends. Each such reply passes through the method `narrow`, which then raises the offsets at which the partitions begin.
+   * offsets now. The jump happens when Kafka's reply arrives: this class raises the first offsets in that reply (see `narrow`), and the node reads on from
+   * there.
    */
   get wantsToSkip(): boolean {
     return this.#fitting !== undefined;
@@ -156,8 +157,8 @@ export class RecordWindow {
    * Raises the first offset that the table keeps in each partition (`#floors`) to the partition's first record since `time`. Returns false if memory was
    * cleared meanwhile.
    *
-   * At least `keptOffsets` offsets stay, divided among the partitions by their lengths. This limit is needed when `time` was found by a search for the newest
-   * records, because one record with a future timestamp can mislead that search into a time that is far too late.
+   * Whatever the time, at least the newest `keptOffsets` offsets are kept in total, and each partition keeps the same fraction of its length. This guards
+   * against a time that is far too late and would drop nearly all records. One record with a future timestamp can make `#timeOfNewest` return such a time.
    */
   async #raiseFloors(ends: readonly PartitionEnds[], time: () => Promise<number>, keptOffsets = 0): Promise<boolean> {
     const stretches = this.#stretches;
@@ -173,7 +174,10 @@ export class RecordWindow {
     return true;
   }
 
-  /** Finds, by bisection, a time such that the records since then span at least `count` offsets, and if possible not many more. */
+  /**
+   * Finds the time at which about the newest `count` offsets of the topic begin, counted over all partitions. It uses bisection, and errs toward an earlier
+   * time, which covers more offsets.
+   */
   async #timeOfNewest(ends: readonly PartitionEnds[], count: number): Promise<number> {
     let [low, high] = [Math.max(0, this.#completeMs), this.#options.clock.nowMs()];
     for (let step = 0; step < searchStepsMax && high - low > 1; step += 1) {

@@ -3,7 +3,7 @@ import type { RecordHeaders, RecordSlices } from '../../kafka/log.ts';
 
 /** Consecutive records of one partition, which leave memory together. */
 export interface Stretch {
-  /** The offset after the last of these records. */
+  /** The offset after the last record in this run of consecutive records. */
   end: number;
   bytes: number;
   oldestMs: number;

@@ -40,7 +40,7 @@ export class ApplyCounters {
   headersTooLong = 0;
   /** Debezium records that hold no row, such as heartbeats. They are applied as tombstones. */
   notRows = 0;
-  /** Records whose row a table with `keep: rows` could not decode. */
+  /** The number of records that could not be decoded, in a table that stores decoded rows instead of the records' bytes (`keep: rows`). */
   undecodable = 0;
   /** Records with a timestamp more than an hour in the future. */
   misdated = 0;
@@ -131,8 +131,8 @@ export function applyRecords(context: ApplyContext, slices: RecordSlices, nowMs:
     record.contentType = contentType;
     const row = valueLengths[i]! < 0 ? 'deletion' : decoding === undefined ? 'row' : decoded(context, decoding, record);
     if (typeof row === 'object') keepRow(record, row, counters);
-    // Apply a record that holds no row, such as a Debezium heartbeat, as a deletion. Compaction removes the key's
-    // earlier records because of it, so memory must lose them too.
+    // Apply a record that holds no row, such as a Debezium heartbeat, as a deletion. Like any record, it makes compaction remove the earlier records of its
+    // key, so the store must drop the key's value too.
     const isDeletion = row === 'deletion' || row === 'other';
     if (isFirstWatched) firstRecords.applied(record);
     if (valueLengths[i]! < 0 && headers !== undefined) {

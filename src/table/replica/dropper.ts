@@ -31,7 +31,7 @@ export class Dropper {
     this.#parts = parts;
   }
 
-  /** Begins to drop the oldest records, if this is a table of records that takes more than its share. */
+  /** Begins to drop the oldest records, if this is a table of records that takes more than its share of the memory budget. */
   trim(): void {
     const [{ window }, lineage] = [this.#parts, this.#parts.lineage()];
     if (lineage === undefined || this.dropping !== undefined || !window?.isFull) return;

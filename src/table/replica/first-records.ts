@@ -13,7 +13,10 @@ export type KeyWatch = Map<string, number>;
 export class FirstRecords {
   readonly #byPartition = new Map<number, KeyWatch>();
 
-  /** Starts to note the records of these keys in the partition, in place of any earlier set of keys. Pass undefined to stop. */
+  /**
+   * Starts to watch the keys of the map `watch` in the partition. When the node next applies a record of such a key, the record's offset is stored in the map.
+   * This replaces any earlier map for the partition. Pass undefined to stop.
+   */
   watch(partition: number, watch: KeyWatch | undefined): void {
     if (watch === undefined) this.#byPartition.delete(partition);
     else this.#byPartition.set(partition, watch);

@@ -7,8 +7,10 @@ import { type Version, versionOf } from '../protocol/operation.ts';
 export interface Overrun extends Version {
   readonly key: Buffer;
   /**
-   * The offset of the record that overwrote the overrun by mistake: an expiry's tombstone, or the value that a restore wrote right after its tombstone. If the
-   * tombstone has another spelling of the key, it only hides the overrun, and `by` is the overrun's own offset.
+   * The offset of the last record in the partition that a restore of this overrun may overwrite. There are three cases:
+   * - The tombstone of an expired value came after the overrun. `by` is the tombstone's offset.
+   * - The restore of an earlier overrun came after this one. A restore writes a tombstone and then a value, and `by` is that value's offset.
+   * - The tombstone has another spelling of the key, so the overrun is still the last record of its own spelling. `by` is the overrun's own offset.
    */
   readonly by: number;
 }
@@ -22,7 +24,7 @@ const entryBytes = 200;
 
 /** The overruns that no node has restored yet. Every node that applies the records finds the same ones. See docs/adr/0040-expiry.md. */
 export class Overruns {
-  /** Writes the overrun records again. It is undefined if the process does not write. */
+  /** The object that restores overruns by writing their records again. It is undefined if this process never owns partitions, as on a read-only node. */
   restorer: (Pick<ExpiredValues, 'ended'> & { restore(open: readonly Overrun[]): void }) | undefined;
   /** Whether overruns were found since the last `review`. */
   hasNew = false;
@@ -61,8 +63,8 @@ export class Overruns {
   }
 
   /**
-   * Whether the overrun still needs a restore. It does if this object has not forgotten it, and the key has had no record in that partition since the one that
-   * overwrote it (at offset `overrun.by`). Returns false if the key has no record in the partition at all.
+   * Whether the overrun still needs a restore. That is so if the overrun is still listed here, and its key's last record in the overrun's partition is not
+   * beyond the offset `overrun.by`. A record beyond that offset is a restore or a newer write. Returns false if the key has no record in the partition.
    */
   isOpen(overrun: Overrun): boolean {
     const last = this.#copyIn(overrun.partition, overrun.key);

@@ -170,8 +170,8 @@ export class Replica implements Service {
       resume: (opening, signal) => this.#resume(opening, signal),
       resumeEarly: async (signal) => {
         const early = await this.#snapshots?.resumeEarly(signal);
-        // Begin to sort the keys only in the next turn of the event loop, when the topic's reader has adopted the snapshot's positions. A sort that began
-        // earlier would mistake the new positions for a rebuild, and stop.
+        // Begin to sort the keys only in the next turn of the event loop. By then, the topic's reader has created its `Lineage` object from the snapshot. The
+        // sort stops whenever that object is replaced, because that normally means a rebuild, so a sort that began earlier would stop at once.
         if (early !== undefined) this.sorting = yieldToEventLoop().then(() => this.#orderKeys());
         return early;
       },
@@ -276,7 +276,10 @@ export class Replica implements Service {
     this.#giveUp(closed);
   }
 
-  /** Ends all watches with the error, and stops other threads from reading. Passing undefined allows both again. */
+  /**
+   * Takes the table out of service for watchers and for other threads. All watches end with `error`, and other threads can no longer read the store. Passing
+   * undefined puts the table back into service.
+   */
   withdraw(error: BitacoraError | undefined): void {
     this.changes.withdraw(error);
     if (error !== undefined) this.#options.share?.close();
@@ -424,7 +427,10 @@ export class Replica implements Service {
     this.#follower.look();
   }
 
-  /** Resumes from the snapshot. Records that Kafka has deleted since are dropped before the node serves the snapshot as current. */
+  /**
+   * Loads the snapshot into the store, and returns the point from which to read the topic. Returns undefined if there is no usable snapshot. Kafka's retention
+   * may have deleted records after the snapshot was written, and these are dropped from the store first.
+   */
   async #resume(opening: Opening, signal: AbortSignal): Promise<ResumePoint | undefined> {
     const resumed = await this.#snapshots?.resume(opening, signal);
     if (resumed === undefined) return undefined;

@@ -84,8 +84,8 @@ export async function unrecognized(header: SnapshotHeader, log: Log): Promise<Re
 }
 
 /**
- * Returns the text `coverage` for a snapshot's header. It names the partitions that the node keeps, followed by the table's settings that decide what memory
- * holds.
+ * Returns the text that describes a node's configuration in a snapshot's header. It joins `coverage`, which names the partitions that the node keeps, with
+ * `settings`, the table's settings that affect what the store contains.
  */
 export function snapshotCoverage(coverage: string | undefined, settings: readonly string[]): string | undefined {
   return settings.length === 0 ? coverage : [coverage ?? whole, ...settings].join(' and ');

@@ -3,7 +3,7 @@ import { withCommas } from '../../runtime/with-commas.ts';
 import { keyBytesMax } from '../key-limits.ts';
 import type { ApplyCounters } from './apply.ts';
 
-/** Why a node leaves records out, and what the user can do. */
+/** The reasons for which a node skips a record of the topic instead of storing a row for it, each with advice for the user. */
 const reasons = {
   withoutKey: {
     what: 'without a key',

@@ -135,8 +135,8 @@ export class SnapshotKeeper {
   }
 
   /**
-   * Returns why a missing topic must not be created, as advice for the user: the snapshot still has values of it. Returns undefined if there is no
-   * usable snapshot with values.
+   * Returns why the node must not create a topic that is missing, as advice for the user. The reason is that the snapshot still has values of the topic, and
+   * may be their only copy. Returns undefined if there is no usable snapshot with values.
    */
   async whyNotCreate(): Promise<string | undefined> {
     const { path } = this.#options.file;
@@ -315,8 +315,8 @@ export class SnapshotKeeper {
     });
     try {
       const { bytes, keys } = await file.write({ ...about, createdAtMs: clock.nowMs() }, reach, signal);
-      // The abort may have come just after the file was complete. Do not count the file as saved then: a rebuild aborts the write, and later deletes the file
-      // or moves it aside.
+      // The write may have been aborted just after the file was complete. Do not count the file as saved then. The abort may come from a rebuild of the table,
+      // which later deletes the file or moves it aside.
       if (signal.aborted) return;
       const durationMs = clock.monotonicMs() - startedMs;
       this.#saved = saved;

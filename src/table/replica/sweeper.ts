@@ -8,7 +8,10 @@ import type { Overruns } from './overruns.ts';
 const sweepEntries = 500;
 /** The greatest difference that is assumed between the clocks of nodes and producers. */
 const clocksDifferMsMax = 60_000;
-/** After this time, expired values are dropped without a tombstone. If no node could write tombstones, memory would fill up otherwise. */
+/**
+ * A value that has been expired for this long is dropped from memory even if no tombstone was written for it. This keeps memory from filling up while no node
+ * can write tombstones.
+ */
 const expiredKeptMs = 3_600_000;
 
 interface SweeperParts extends Pick<Basics, 'store' | 'clock'> {

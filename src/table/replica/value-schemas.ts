@@ -46,8 +46,8 @@ export function awaitValueSchemas(
     const framing = buffer.toString('latin1', start, start + framingBytes(buffer, start, valueLengths[i]!));
     lacking.set(`${contentType} ${framing}`, [framing, contentType]);
   }
-  // `lacking` lists the needed schemas by the leading bytes of a value that hold the schema id. A value without an id needs the subject's latest schema if the
-  // format is `registry`. An empty string stands for that schema.
+  // Some values have no schema id. If the format is `registry`, they need the subject's latest schema. Add the empty string for that schema to `lacking`, which
+  // otherwise lists schemas by the id prefix of a value.
   if (hasUnframed) lacking.set('', ['', undefined]);
   const missing = () => [...lacking.values()].filter((each) => format.lacksSchema?.(...each));
   if (missing().length === 0) return undefined;

@@ -81,7 +81,8 @@ async function matchesOf(table: Table, question: HolderQuestion, deadline: Deadl
   ];
   const all = firstPartitions(table.replica.partitions!);
   const isAll = all.every((each) => !table.shard!.holds(each) || partitions.includes(each));
-  // The sender may be asking on behalf of a client whose token is limited to key prefixes.
+  // Limit the query to `prefixes`, because the asking node's client may have rights only to those keys. Also limit it to the requested partitions, unless they
+  // include all that this node keeps (`isAll`).
   const view = isAll ? View.ofKeys(prefixes) : View.ofKeys(prefixes).inPartitions(partitions);
   const asked = parseQuery({ ...texts, group, count: texts.count && group === undefined });
   const query = view.ask(queryAt(typedQuery(asked, table.format.value.types), nowMs ?? table.clock.nowMs()));

@@ -25,9 +25,9 @@ const copyBytes = 250;
 const hidingMax = 100_000;
 const askAgainMs = 60_000;
 /**
- * Before this node drops a tombstone or an expired value from memory, it asks other nodes whether that would bring back an older value in their partitions. If
- * they have not answered for this long, it drops such records anyway. It does so only if each key has one spelling and can only be in its home, because no
- * older value is expected elsewhere then.
+ * How long this node keeps tombstones and expired values while other nodes do not answer whether dropping them is safe. Dropping one could bring back an older
+ * value of the key in another node's partition. After this time, the node drops them anyway, provided that each key has one spelling and can only be in its
+ * home. No older value is expected elsewhere then.
  */
 const unansweredMsMax = 3_600_000;
 
@@ -35,8 +35,8 @@ const unansweredMsMax = 3_600_000;
 export class ShardGuard implements DropGuard {
   readonly #parts: ShardGuardParts;
   /**
-   * The versions of the tombstones and expired values that the store has asked to drop and has not dropped yet. Each stays here while other nodes are asked
-   * whether it hides one of their values, and if it hides none, until the store takes it.
+   * The versions of the tombstones and expired values that the store has asked permission to drop. A version is added when the store asks. It is removed when
+   * the store collects the permission with `take`, or when the permission is denied.
    */
   #offered = new Set<string>();
   #offeredBytes = 0;
@@ -139,11 +139,11 @@ export class ShardGuard implements DropGuard {
     const held = await holders.copies(keys, { partitions, consistency: { level: 'linearizable' } });
     if (held.partitions > count || held.copies.some((each) => each instanceof BitacoraError)) return undefined;
     const positions = new Map([...held.places].map(([partition, { position }]) => [partition, position]));
-    // Set a deadline, because that makes another node fail the request if it still lacks the schema of some of its
-    // keys. Without a deadline, it would silently leave those keys out.
+    // Give the requests for other spellings a deadline. A holder must then decode all its keys in time, or fail the request. Without a deadline, it would leave
+    // out keys whose schema it lacks, and this node could drop a tombstone that still hides one of them.
     const session = timed({ level: 'session', positions }, this.#parts);
-    // If this node has seen only plain keys, ask about any one key, to learn whether other nodes have keys with a
-    // schema. If they do, the plain keys may be other spellings of those.
+    // `isPlain` says that this node has seen no key that is encoded with a schema. Other nodes may have such keys, and these may be other spellings of the keys
+    // here. To find out, ask for the spellings of any one key: the keys in the answers show how the other nodes encode keys.
     if (finder?.isPlain) await finder.gather!([], keys.slice(0, 1), session);
     const spellings = finder?.haveSpellings ? await finder.spellingsEverywhere(keys, session) : [];
     return copies.map((copy, i) => {

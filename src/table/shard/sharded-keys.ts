@@ -27,11 +27,12 @@ export async function gatherKeys(
 ): Promise<Lookup> {
   const partitions = holders.all;
   const { values } = finder;
-  // Choose the keys to look up by their text. If the caller gave only stored bytes, use those keys that are plain text. Another node may have the same key
-  // encoded with a schema that this node has not seen, and can find it by the text.
+  // Other nodes can search for a key by its text or by its bytes. `texts` has the keys to search for by text. If the caller gave only bytes, treat those that
+  // are not encoded with a schema as texts too. Another node may store the same key under a schema that this node has not seen, and can find that spelling only
+  // by the text.
   const texts = values.takesText && given.length === 0 ? keys.filter((key) => !values.mayHaveValue(key)) : given;
-  // Besides the spellings that other nodes report, try each of the caller's keys unchanged, whether it was given as bytes or as text. A node of release 0.1.0
-  // reports no spellings, and with the format `auto` a key's text may itself be a stored key.
+  // `candidates` collects the byte strings whose records will be fetched from the other nodes. Start with the caller's own keys and texts, because the nodes
+  // may not report them as spellings. A node of release 0.1.0 reports no spellings at all, and with the format `auto` a key may be stored as its plain text.
   const candidates = new Map([...keys, ...texts].map((key) => [key.toString('latin1'), key]));
   const named: Buffer[] = [];
   const needsAllKeys = consistency.level !== 'local' && consistency.deadline !== undefined;
@@ -53,8 +54,8 @@ export async function gatherKeys(
     const bestFirst = orThrow(each).toSorted((a, b) => (beats(a, b) ? -1 : 1));
     return bestFirst.length === 0 ? [] : [spelledOf(asked[i]!, bestFirst)];
   });
-  // `placesOf` decodes keys, and this node learns their schema that way. If it knows no key schema yet, decode all keys that other nodes reported, even those
-  // without a record. A node may have added an unrelated key just to show how keys are encoded.
+  // `placesOf` is called here for its side effect: it decodes the keys, and so teaches this node their schemas. If this node knows no key schema yet, decode
+  // all keys in the other nodes' answers (`named`). An answer may include an unrelated sample key for just this purpose.
   if (values.takesText && !values.hasAny) await finder.placesOf(named);
   await finder.placesOf(stored.map(({ key }) => key));
   const byKey = new Map(stored.map((each) => [each.key.toString('latin1'), each]));
@@ -62,8 +63,9 @@ export async function gatherKeys(
   let version: number | undefined;
   return {
     spellings(value) {
-      // `byPlace` groups the spellings of a row under the key's sort text, a string that all its spellings share. Build it again if sort texts have changed, as
-      // they do when this node meets a key with a new order of fields.
+      // `byPlace` groups the stored spellings by row. Its keys are the strings by which the key index sorts decoded keys. These strings depend on the order in
+      // which key fields are compared, and that order can change when the node sees a new kind of key. `placesVersion` then changes, and the map must be
+      // rebuilt.
       if (version !== finder.placesVersion) {
         version = finder.placesVersion;
         byPlace.clear();

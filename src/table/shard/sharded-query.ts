@@ -17,7 +17,10 @@ import { PageSink } from '../query/sinks/page.ts';
 import type { ViewedQuery } from '../view.ts';
 import { mergePages, type ShardParts, ShardSession } from './sharded-reads.ts';
 
-/** A key that matches in the partitions of one node. It may have a newer record in others. */
+/**
+ * A key that one node has reported as matching the query's filter. That node has checked only the listed `partitions`. The key may have a newer record in
+ * another partition, and so may not match after all.
+ */
 interface Candidate extends Place {
   readonly key: Buffer;
   readonly partitions: readonly number[];
@@ -64,8 +67,8 @@ export class ShardedQuery {
   }
 
   /**
-   * Returns one page of matches. Each node reports candidates: the keys that match in its own partitions. A candidate is dropped if it has a newer record at
-   * another node that does not match. The page may then be short, so more candidates are requested.
+   * Returns one page of matches. Each node reports candidates: the keys that match in its own partitions. A split key may have a newer copy at another node,
+   * and is dropped if that copy does not match. The page may then be short, so more candidates are requested.
    */
   async page(): Promise<QueryResult> {
     const { order, limit, texts } = this.#query;
@@ -81,22 +84,24 @@ export class ShardedQuery {
     do {
       const question = { sort: texts.sort, limit: asked, after: after && order.format(after) };
       const answer = await this.#candidates(question).catch((error: unknown) => {
-        // If a later round times out, the earlier rounds make a short page, from which the client can continue.
+        // Each pass of this loop asks the nodes for more candidate keys. If the first pass times out, `after` is still the query's own cursor, and the query
+        // fails. If a later pass times out, return the rows found so far as a short page, from which the client can continue.
         if (after === this.#query.after || !hasCode(error, 'query_too_slow')) throw error;
       });
       if (answer === undefined) break;
       const { items: candidates, end } = answer;
       for await (const [{ key }, value, document] of this.#matching(candidates)) {
         const keyText = key.toString('latin1');
-        // Identify a row by its key's sort text, not by its bytes, because it may get another spelling between two requests. All sort texts change if this
-        // node learns a new order of key fields; the set of seen rows is then rebuilt.
+        // `rows` has the rows that are already on the page. It identifies each by a string that is the same for all spellings of the key, because a row may get
+        // another spelling between two requests. These strings change when the node learns of a new order of key fields (`placesVersion`), and the set must
+        // then be rebuilt.
         let row = rowOf(key);
         while (version !== this.#finder?.placesVersion) {
           version = this.#finder?.placesVersion;
           [rows, row] = [new Set(matches.map(([each]) => rowOf(each))), rowOf(key)];
         }
-        // Skip a duplicate. Also skip a row whose latest value sorts after the end of the fetched candidates, because
-        // rows before it may not have been fetched yet.
+        // Skip a row that is already on the page. Also skip a row whose current value sorts after `end`. The nodes have reported their matches only up to
+        // `end`, so other matches may lie between `end` and this row.
         if (rows.has(row) || (end !== undefined && order.placeOf(document, keyText).text > end.text)) continue;
         rows.add(row);
         sink.add(matches.push([key, value]) - 1, document, { keyText });

@@ -61,8 +61,8 @@ export class ShardedScan extends Scan {
     const keys = shares.flatMap(({ answer }) => answer.keys);
     const both = [...keys, ...shares.flatMap(({ answer }) => answer.after ?? [])];
     const texts = await finder?.placesOf(both);
-    // Ask again if these answers have changed how this node orders keys. That happens if the nodes compared key fields
-    // in different orders, or if only some of them had seen a schema.
+    // This node has just learned from the answers how the other nodes' keys are encoded, and in which order their fields are compared. If that has changed how
+    // it sorts keys, `placesVersion` has changed too. The nodes may then have sorted their pages differently, so ask them again.
     if (version !== finder?.placesVersion) return this.#keysIn(range, consistency);
     const placed = both.map((key, i) => ({ key, text: texts?.[i] ?? key.toString('latin1') }));
     const distinct = new Map(placed.slice(0, keys.length).map((each) => [each.text, each]));

@@ -27,7 +27,10 @@ export type WatchedKeys = (
   | { readonly key: Buffer; readonly others?: readonly Buffer[] }
   | { readonly prefix: Buffer }
 ) & {
-  /** Returns all spellings of a key's row, or an empty list if the row has only one. It is set if a watched row may also be stored under an unwatched key. */
+  /**
+   * A function that returns all spellings of a key, or an empty list if the key has only one. The property is present if a watched row may have a spelling that
+   * the watch does not cover, such as one outside the watched prefix.
+   */
   readonly spellingsOf?: ((key: Buffer) => readonly Spelled[]) | undefined;
 };
 

@@ -57,8 +57,8 @@ export class Changes {
   readonly #removals = new Removals();
   readonly #waits = new WaitingWatchers();
   /**
-   * The waiting watchers whose live query requires a field to equal a constant. They wait for changes with that
-   * constant (see `Interests`), instead of for changes of keys.
+   * The waiting watchers whose filter requires a field to equal a constant, such as `status = "open"`. Such a watcher is woken only if a changed row has that
+   * field value, before or after the change (see `Interests`). Other watchers are woken by any change of a watched key.
    */
   readonly #interested = new WaitingWatchers(interestedPerTurn);
   readonly #interests = new Interests((name) => {
@@ -153,8 +153,8 @@ export class Changes {
     if (this.#options.onlyGrows) return;
     const { logStarts, positions } = this.#options.lineage()!;
     for (const [partition, start] of starts.entries()) {
-      // List the keys that Kafka's retention removes only if this node has read all the deleted records. Otherwise the list would be incomplete: a watcher that
-      // comes from another node may have seen keys that this node never read.
+      // Watchers are sent a list of the keys that Kafka's retention has removed. Start that list for a partition only if this node has read all the records
+      // that are being removed. Otherwise the list would be incomplete: a watcher that comes from another node may have seen keys that this node never read.
       const isRead = start <= positions[partition]!;
       if (isRead && start > logStarts[partition]!) this.#removals.begin(partition, logStarts[partition]!, start);
     }
@@ -226,7 +226,10 @@ export class Changes {
     }
   }
 
-  /** Returns the position of what is in memory now. The object is cached, so that all records of one batch share it. */
+  /**
+   * Returns the watch position before the batch of records that is being applied. Each change in the batch derives its own position from this base. The object
+   * is cached, so that all changes of one batch share it.
+   */
   #base(lineage: Lineage): WatchPosition {
     const { positions } = lineage;
     const isSame =

@@ -5,11 +5,14 @@ import type { Path, Visitor } from '../../formats/query/path.ts';
 import { textAt } from '../../formats/query/value-text.ts';
 import { getOrAdd } from '../../runtime/maps.ts';
 
-/** Limits the bytes that are searched for one change. The search for each field may pass over the whole value. */
+/**
+ * Limits the bytes that are read to find the filters that one changed row may match. Each field that occurs in the indexed filters is looked up in the row,
+ * which may take a pass over the whole value. Beyond the limit, the filters on the remaining fields are all reported as possible matches.
+ */
 const searchedBytesMax = 2 * 1024 * 1024;
 /**
- * A field's value is compared with the filters' constants by its sort text, a string that encodes the value. That text may be cut at this length, because even
- * a constant that fills a whole filter has a shorter one.
+ * A row's field value is encoded as a string, to compare it with the constants in filters. The encoding may stop at this length. No filter is large enough for
+ * a constant with so long an encoding, so a longer value equals no constant anyway.
  */
 const textLengthMax = 4 * filterLimits.bytes;
 
@@ -29,17 +32,19 @@ interface Field<Posting> {
 
 export interface Entered<Posting> {
   /**
-   * The caller's objects for the conditions `field = constant` under which the filter is indexed. If a row matches the filter, `search` reports at least one of
-   * them.
+   * A filter is indexed under some of its conditions `field = constant`. This list has the `Posting` of each: the object that stands for the condition in the
+   * index. If a row matches the filter, `ConstantIndex.search` reports at least one of these objects.
    */
   readonly postings: readonly Posting[];
   leave(): void;
 }
 
 /**
- * Finds the filters that a row may match, without evaluating them all. Each filter is indexed under conditions of the form `field = constant`, one of which
- * every matching row must meet. For each such condition, the index keeps one `Posting`: an object of the caller's, which a search reports if the row meets the
- * condition.
+ * An index of filters. Given a row, it finds the filters that the row may match, without evaluating them all.
+ *
+ * Each filter is indexed under conditions of the form `field = constant`, one of which every matching row must meet. Each condition has one `Posting`, an
+ * object that stands for all filters with that condition. The user of this class chooses its type, such as a set of queries. The method `search` takes a row,
+ * and reports the posting of each condition that the row meets.
  */
 export class ConstantIndex<Posting> {
   readonly #fields = new Map<string, Field<Posting>>();
@@ -47,8 +52,10 @@ export class ConstantIndex<Posting> {
   readonly #found: (posting: Posting) => void;
 
   /**
-   * `newPosting` creates the caller's object for a new condition `field = constant`. A search calls `found` with that object if the row meets the condition,
-   * possibly twice. `found` must not evaluate a filter, because that would overwrite the state of the running search, which is kept in shared `Path` objects.
+   * `newPosting` creates the object that stands for a new condition `field = constant`. The method `search` takes a row, and calls `found` with the object of
+   * each condition that the row meets. It may report the same object more than once.
+   *
+   * `found` must not evaluate a filter. Filters share their `Path` objects with this index, and these objects hold the state of the running `search`.
    */
   constructor(newPosting: () => Posting, found: (posting: Posting) => void) {
     this.#newPosting = newPosting;
@@ -77,8 +84,9 @@ export class ConstantIndex<Posting> {
   }
 
   /**
-   * Finds the indexed conditions `field = constant` that this decoded row meets, and passes the caller's object for each to the callback `found`. If the row is
-   * too large to search for every field, the fields with the fewest constants are skipped, and all their conditions count as met.
+   * Finds the indexed conditions `field = constant` that this decoded row meets. For each, it calls the constructor's callback `found` with the `Posting` that
+   * stands for the condition. If the row is too large to look up every field, the fields with the fewest constants are skipped, and all their conditions count
+   * as met.
    */
   search(document: Document): void {
     let searchesLeft = Math.max(1, Math.floor(searchedBytesMax / (document.end - document.start)));

@@ -5,8 +5,8 @@ import type { Decoded, Transition } from './decoded.ts';
 import type { WatchFilter } from './watch-filter.ts';
 
 /**
- * A live query has one list of recent changes for each constant under which its filter is indexed. If it has more lists than this, they are merged into one.
- * That is cheaper than searching every list for each next change.
+ * A live query reads one list of recent changes for each condition `field = constant` that can select its rows. For example, an `$in` with 20 values gives 20
+ * lists. If a query has more lists than this, they are merged into one, so that finding its next change does not take a search in every list.
  */
 const listsMax = 16;
 
@@ -119,8 +119,8 @@ export class Interests {
   }
 
   /**
-   * Adds the number of the change that is being indexed to the list of each condition `field = constant` that this value meets. Returns false if the value's
-   * schema has not been fetched yet.
+   * Each condition `field = constant` of a live query has a list of the changes that concern it. This method appends the current change (`#number`) to the list
+   * of each condition that `value` meets. Returns false if the value's schema has not been fetched yet.
    */
   #post(value: Decoded | undefined): boolean {
     const document = value?.peek(this.#reader!);
@@ -131,8 +131,9 @@ export class Interests {
 }
 
 /**
- * Merges a live query's lists of changes into one if there are more than `listsMax`. The merged list is a copy that
- * begins at the sequence number `from`, and does not get later changes.
+ * Speeds up finding a live query's next change. The query has one list of changes for each of its conditions `field = constant`. If there are more than
+ * `listsMax` lists, this function merges them into one, from the sequence number `from` on. The merged list is a copy that new changes do not reach, so use it
+ * for one page only.
  */
 export function merged(interest: Interest, from: number): Interest {
   if (interest.lists.length <= listsMax) return interest;

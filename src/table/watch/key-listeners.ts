@@ -12,7 +12,8 @@ export function listenToKeys(listeners: Listeners, prefix: Buffer, listener: Key
     cleared: () => listener.cleared(),
     replaced: (by, isSameName) => {
       stop();
-      // The client's rights were checked for the old table's name, so they do not carry over to a table with another name.
+      // Another table has become the node's default table, and the listener normally moves to it. But the client's rights were checked under the former table's
+      // name. So if the name differs, refuse the listener instead.
       if (!isSameName && listener.refused !== undefined) return listener.refused();
       stop = by.add(own);
       listener.cleared();

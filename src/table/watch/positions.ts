@@ -9,7 +9,7 @@ import { tombstonesLast } from '../protocol/records.ts';
 import { type WatchPosition, withStarts } from './watch-position.ts';
 
 export interface PositionsOptions extends Pick<Basics, 'store' | 'clock'> {
-  /** True if rows never change. Watchers are then not told of rows that leave the table. */
+  /** True for a table of records, whose rows are added but never changed. Its oldest rows are dropped eventually, but watchers are not told of that. */
   readonly onlyGrows?: boolean;
   /** Returns the topic and positions of the data in memory, or undefined while they are unknown. */
   readonly lineage: () => Lineage | undefined;

@@ -65,7 +65,10 @@ export class Recorded implements Version {
     this.#base = base;
   }
 
-  /** The position after the change. Every call returns the same object, because the cache of pages that watchers share compares positions by identity. */
+  /**
+   * The watch position after this change. Every call returns the same object. Watchers at the same position share cached responses, and that cache compares
+   * positions by identity.
+   */
   get position(): WatchPosition {
     if (this.#position !== undefined) return this.#position;
     const { topic, timeMs, starts } = this.#base;
@@ -142,18 +145,18 @@ export class RecentChanges {
   /**
    * Returns a page of the selected changes that are new to a watcher, which has read each partition up to `seen`.
    *
-   * The watcher may come from a node that applied the partitions in another order. Changes that it has seen are then interleaved with new ones, up to the point
-   * at which this node had applied everything in `seen`. Before that point, the page omits the seen changes, and shows each key as it was at that point, so
-   * that no key goes back to an older value.
+   * The watcher may come from a node that applied the partitions in another order. For example, this node applied change A in partition 0 and then change B in
+   * partition 1, but the watcher has seen only B. The page then omits B. If A and B have the same key, the page sends A's change with the key's state after B,
+   * so that the key does not go back to an older value.
    */
   page(seen: readonly number[], now: WatchPosition, { matches, limit, isLive, interest }: Selection): ChangePage {
     const recent = this.#changes;
     const isNew = ({ partition, offset }: Recorded): boolean => offset >= (seen[partition] ?? 0);
     const first = firstWhere(recent, (change) => change.isBeyond(seen));
     const meeting = firstWhere(recent, (change) => change.covers(seen));
-    // Find the index from which the watcher follows this node's order of changes. It must lie after `meeting`, the change with which this node reached the
-    // watcher's position, unless the watcher's new changes begin no earlier. From there on, a key's value before a change is the value that the watcher has, so
-    // a live query can rely on it.
+    // Nodes may apply the partitions in different orders, so changes that the watcher has seen may be mixed with new ones here. `first` is the first new
+    // change, and `meeting` is the first change after which this node had applied all that the watcher has seen. `inStep` is the index at which the mixed part
+    // is over. From there on, a key's value before a change is the value that the watcher has, so a live query can rely on it.
     const inStep = first >= meeting ? first : meeting + 1;
     const mixed = first < meeting ? mixedChanges(recent.slice(first, inStep), first, isNew) : undefined;
     const changes: Change[] = [];
@@ -170,11 +173,12 @@ export class RecentChanges {
       if (i >= meeting) changes.push(change.at(change.position, isLive && i >= inStep));
       else {
         const { last, lastNew, lastSeen } = mixed!.get(change.name)!;
-        // The watcher comes from a node that applied these changes in another order, and has seen some of them. Send each key once, at its last unseen change,
-        // with its last state.
-        // A live query also needs the key's earlier unseen changes. Suppose that one of them takes the row out of the result, is skipped, and the page ends.
-        // The node that serves the next page would omit the key's last change, because neither its old nor its new value matches. The watcher would then keep
-        // the outdated row.
+        // The watcher comes from a node that applied these changes in another order, and has seen some of them. Send each key once: at its last unseen change
+        // (`lastNew`), but with its latest state among these changes (`last`).
+        //
+        // A live query also gets each unseen change after the key's last seen one (`lastSeen`), because the page may end before `lastNew`. If such a change
+        // took the row out of the result and were left out, the watcher would never learn of it. The next page would omit the key's later change, in which
+        // neither the old nor the new value matches.
         const shown = change === lastNew ? last : isLive && i > lastSeen ? change : undefined;
         if (shown === undefined) continue;
         changes.push(shown.at({ ...change.position, seen: [...known] }, false));

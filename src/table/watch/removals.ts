@@ -1,17 +1,18 @@
 import { firstWhere } from '../../runtime/first-where.ts';
 import type { StoredValue } from '../../store/store.ts';
 
-/** A record that memory had until Kafka deleted it. */
+/** A record that this node has dropped from its store, because Kafka's retention deleted it. */
 export interface Removal {
   /** The key, one character for each byte. */
   readonly name: string;
-  /** The record, without its value. */
+  /** The metadata of the dropped record, such as its partition and offset. The value's bytes are not kept. */
   readonly record: StoredValue;
   /**
    * True if the dropped record was a tombstone and the key's only copy, so that dropping it changed nothing at this node.
    *
-   * The record is still listed, for watchers that come from another node. That node may have read an older value of the key in another partition while it still
-   * had the tombstone, and so hidden that value. Its watchers must be sent the value, which counts now.
+   * Such a removal still matters to a watcher that comes from another node. Suppose that an older value of the key lies in another partition, and that the
+   * other node read it while it still had the tombstone. The tombstone hid the value, so the watcher never got it. Now that the tombstone is gone, this node
+   * must send the value.
    */
   readonly isIdle?: boolean;
 }
@@ -38,7 +39,10 @@ const removalBytes = 140;
  */
 export class Removals {
   readonly #bytesMax: number;
-  /** The completed lists of records that this node has dropped because Kafka's retention deleted them, oldest first. */
+  /**
+   * The records that this node has dropped because Kafka's retention deleted them. There is one `Run` for each time that a partition's first offset moved,
+   * oldest first. A run is added when the node has finished dropping its records.
+   */
   #runs: Run[] = [];
   /**
    * While the node is dropping records that Kafka's retention has deleted, this collects them in one list for each partition. A list is discarded if it
@@ -71,14 +75,14 @@ export class Removals {
   }
 
   /**
-   * Call this when the node has dropped all records that Kafka's retention has deleted, and has passed each to `add`. It sorts each partition's list of these
-   * records, and makes it available to watchers. `seen` is how far this node has read each partition.
+   * Finishes the lists of dropped records that `begin` has started, and makes them available to watchers. Call it after the last `add`. `seen` is how far this
+   * node has read each partition, which later tells which changes were applied before the drop.
    */
   end(seen: readonly number[] = []): void {
     for (const run of this.#open.values()) {
       run.seen = seen;
       run.removals.sort((a, b) => a.record.offset - b.record.offset);
-      // Charge each list (`run`) the memory of one more record, so that empty lists cannot pile up without limit.
+      // Count a fixed overhead for each list of dropped records (`run`) against the memory limit `#bytesMax`, so that empty lists cannot pile up forever.
       this.#count(run, removalBytes);
       this.#runs.push(run);
     }
@@ -90,8 +94,9 @@ export class Removals {
    * Returns, for each partition, the offset from which a watcher must be told of the records that Kafka's retention has deleted. Normally that is `starts`, the
    * offsets below which the watcher has been told already.
    *
-   * `seen` is how far the watcher has read. If this node applied changes beyond `seen` before it dropped a record, that record may have beaten them, and the
-   * watcher would get the dropped record as the key's state. The result is then lower, so that the deletion is reported again.
+   * The result is below `starts` if a deletion must be reported again. That is so if the watcher, which has read up to `seen`, has yet to get changes that this
+   * node applied before it dropped the records. Such a change holds the key's state at that time, which may be the dropped record. It would bring that record
+   * back at the watcher.
    */
   untold(starts: readonly number[], seen: readonly number[]): readonly number[] {
     let untold = starts;

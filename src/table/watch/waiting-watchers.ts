@@ -31,8 +31,8 @@ export class WaitingWatchers {
   }
 
   /**
-   * Whether a watcher waits under exactly this name. A name is a key or, for live queries, the id of a condition `field = constant` of their filter. Watchers
-   * of prefixes are not checked.
+   * Whether any watcher is waiting for exactly this name. Watchers of single keys wait under the key, and live queries under the id of a condition `field =
+   * constant`. Watchers of a prefix are ignored, even if the name has that prefix.
    */
   has(name: string): boolean {
     return this.#byKey.has(name);

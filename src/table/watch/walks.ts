@@ -7,7 +7,8 @@ import { pageBytesMax, type RecentChanges, type Selection } from './recent-chang
 import type { Removals } from './removals.ts';
 import { type Walk, type WatchPosition, withStarts } from './watch-position.ts';
 
-// These functions build a watcher's pages from the store, when the list of recent changes is not enough. They send the current state of each key.
+// The functions in this file serve watchers that are new, or that have fallen further behind than the buffer of recent changes reaches. They read the current
+// state of each key from the store.
 
 type Parts = Pick<Basics, 'store' | 'clock'>;
 
@@ -34,9 +35,9 @@ export function walkPage(
   const { keys, limit, isLive } = selection;
   const changes: Change[] = [];
   let { timeMs, seen } = from;
-  // A walk sends the current state of each key in order, and between its pages the new changes to keys that were already sent. If some of these changes are no
-  // longer kept, send none: the remaining ones could be older than the states that were sent. A second walk over the keys delivers them later. `reached` is set
-  // if an earlier page has already skipped changes.
+  // A *walk* sends the watcher the current state of each key, page by page. Each page starts with the new changes to keys that were already sent. `isMissing`
+  // says that the buffer of recent changes has lost some of them, now or at an earlier page (`reached` is then set). In that case, send no such changes,
+  // because those still in the buffer could be older than states that the watcher has already got. A second walk delivers them later.
   const isMissing = from.walk!.reached !== undefined || !recent.hasAllSince(seen);
   if (!isMissing) {
     const passed = recent.page(seen, now, { ...selection, matches: matcher(keys, after) });
@@ -75,8 +76,9 @@ export function walkPage(
 }
 
 /**
- * Extends a page with the keys whose records Kafka has deleted since the watcher's position. It does so only once the watcher has seen all records, so each
- * key can be sent in its current state. The key may still have a value: a newer one, or an older one in another partition.
+ * Extends a page with the keys whose records Kafka's retention has deleted since the watcher's position. Each key is sent in its current state. So the keys are
+ * added only after the watcher has got all other changes, and no older state can follow. Such a key may still have a value: a newer one, or an older one in
+ * another partition.
  */
 export function withRemovals(
   { store, clock }: Parts,
@@ -89,8 +91,9 @@ export function withRemovals(
   const starts = now.starts!;
   const known = typeof after === 'string' ? starts : removals.untold(after.starts ?? [], after.seen);
   if (known === starts) return pageWithStarts(page, starts);
-  // `told` is, for each partition, the offset below which the watcher knows that Kafka has deleted all records. Cap it at this node's own first offset. This
-  // node may still hold such deleted values and send them, and the cap makes it report their deletion again once it drops them.
+  // `told` is, for each partition, the offset below which the watcher has been told of the records that Kafka's retention deleted. Another node may have told
+  // it of more deletions than this node has made, so this node may still send it such deleted values. Therefore lower `told` to this node's own first offset.
+  // When this node drops those records, they lie above `told`, and their deletion is reported again.
   const told = starts.map((start, partition) => Math.min(start, known[partition] ?? 0));
   if (told.every((start, partition) => start === starts[partition])) return pageWithStarts(page, starts);
   if (!removals.hasAll(told, starts))

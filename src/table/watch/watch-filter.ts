@@ -15,8 +15,8 @@ export interface WatchRequest {
   /** The filter of a live query. Only values that match it count. */
   readonly query?: WatchFilter | undefined;
   /**
-   * If true, the watcher gets every change. Otherwise the node skips a change if neither the old nor the new value meets a condition `field = constant` that
-   * `query` requires.
+   * Turns off a shortcut for live queries. If `query` requires a field to equal a constant, the node normally skips the changes of rows that have no such
+   * value, before or after the change. If this flag is true, no change is skipped in that way. The caller applies the filter in either case.
    */
   readonly needsAll?: boolean;
   /** The most changes in a page. */
@@ -40,7 +40,10 @@ export class WatchFilter {
   /** The format of the table's values. */
   readonly format: Format;
   readonly reader: DocumentReader;
-  /** A signal that the caller must abort when the watcher leaves. Until then, the node keeps former values and tracks which changes concern the filter. */
+  /**
+   * A signal that the caller must abort when the watcher leaves. Until then, the node tracks which changes concern this filter. It also keeps each changed
+   * key's previous value, to tell whether the row matched the filter before the change.
+   */
   readonly signal: AbortSignal;
 
   constructor(filter: Filter, format: RowFormat, signal: AbortSignal) {

@@ -29,8 +29,9 @@ export interface Walk {
    */
   readonly since: readonly number[] | undefined;
   /**
-   * How far the node had read each partition when it sent the latest page of this walk (a listing of the table's keys in order). It is set only if the watcher
-   * was too slow to get all changes up to there. A node that continues the walk must read this far first, or it would send older states.
+   * Set if the watcher was so slow that the node had to skip changes while it listed the table's keys to it. `seen` then stays behind, although the keys are
+   * sent in their current state. This field says how far the node had read each partition when it sent the latest page. A node that continues the listing must
+   * first read this far, or it would send older states.
    */
   readonly reached?: readonly number[] | undefined;
 }
@@ -41,7 +42,8 @@ const separator = '~';
 
 /**
  * Formats a position as text that is short enough for an HTTP header: fields separated by `~`, with numbers in base 36. The partitions' first offsets
- * (`starts`) share a field with the time, because nodes of older releases ignore extra numbers in that field.
+ * (`starts`) are appended to the field with the time, so that nodes of older releases can still parse the text. Those nodes do not know `starts`, and ignore
+ * extra numbers in that field.
  */
 export function formatWatchPosition({ topic, timeMs, seen, starts, walk }: WatchPosition): string {
   const time = starts === undefined ? timeMs.toString(36) : vectorText([timeMs, ...starts]);
@@ -68,8 +70,8 @@ export function parseWatchPosition(text: string): WatchPosition {
 }
 
 /**
- * Returns the position with its member `starts` replaced. If `starts` is the same array, it returns the same object,
- * because the cache of pages that watchers share compares positions by identity.
+ * Returns the position with a new `starts`, the partitions' first offsets. If the position already has that array, it is returned itself, not a copy. Watchers
+ * at the same position share cached responses, and that cache compares positions by identity.
  */
 export function withStarts(position: WatchPosition, starts: WatchPosition['starts']): WatchPosition {
   if (position.starts === starts) return position;

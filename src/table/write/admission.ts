@@ -35,8 +35,9 @@ export class Admission {
   }
 
   /**
-   * Returns a promise if writes must wait until the node has checked for a swap, as after its start or a freeze of the process. Returns undefined otherwise.
-   * After the wait, the caller must call `begin` again.
+   * Returns a promise that the write must await before it is sent, or undefined if it may go ahead. Writes wait after the node has started or its process was
+   * frozen, until the node has checked whether it missed a swap of the table's topic. The table may refuse writes by then, so the caller must repeat the checks
+   * of the method `begin`.
    */
   hold(deadlineMs: number): Promise<void> | undefined {
     const held = this.#parts.holdWrites?.();
@@ -77,7 +78,10 @@ export class Admission {
     return work(this.begin(deadlineMs));
   }
 
-  /** Returns the key's home. Throws if this node cannot make the write now, whoever owns that partition. `roomBytes` is memory that is known to be free. */
+  /**
+   * Returns the key's home partition. Throws `memory_full` if the value does not fit into this node's memory, and `not_caught_up` for a deletion while the node
+   * may not know all of the key's copies. The memory check is skipped if the write fits into `roomBytes`, which the caller knows to be free.
+   */
   homeFor({ key, value }: KeyWrite, roomBytes = 0): number {
     const { replica, homes, holders, memory } = this.#parts;
     const home = homes.of(key, replica.partitions!);

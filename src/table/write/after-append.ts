@@ -61,7 +61,10 @@ export function afterAppend(parts: WriteParts, records: Records, wait: Wait, sta
   return isApplied && isClean ? visible : awaitApplied(parts, records, wait, start);
 }
 
-/** Waits until the records are applied, and deletes older copies of deleted keys. Kafka has the write already, whatever happens here. */
+/**
+ * Finishes a write that Kafka has acknowledged. If the caller asked for it, it waits until the records are applied. For each deleted key, it then writes
+ * tombstones for older values in other partitions. A failure here does not undo the write.
+ */
 async function awaitApplied(parts: WriteParts, records: Records, wait: Wait, start: Start): Promise<Visibility> {
   const { replica, holders, clock } = parts;
   const { partition, offset } = records.at(-1)!;

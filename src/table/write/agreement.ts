@@ -102,14 +102,14 @@ export class Agreement {
     return hint === undefined ? fence : laterOwner(fence, hint);
   }
 
-  /** Reads all that other nodes had written to the side topic before the call. */
+  /** Reads the side topic up to its current end. */
   refresh(): Promise<void> {
     return this.#options.side.refresh();
   }
 
   /**
-   * Tries once to bring about an agreement: it proposes one if there is none, or waits for a proposed change to take
-   * effect. Callers repeat it until `terms` is defined.
+   * Makes one attempt to get an agreement into force. If there is none, it proposes one. If a rehome is under way, it waits for the new agreement to take
+   * effect. Callers repeat the call until the getter `terms` shows that an agreement is in force.
    */
   settle(): Promise<void> {
     return this.#settling.join(() => this.#settle());

@@ -91,7 +91,8 @@ export class Job implements QueuedWrite {
   /** With SHARD, this has the copies of each key of the call in the partitions that this node does not keep. */
   readonly elsewhere: readonly (readonly KeyCopy[])[] | undefined;
   readonly isBlind: boolean;
-  // The fields below are set each time that the job runs.
+  // The following fields hold the outcome of running this call's operation. They are overwritten if the operation runs again, as when it did not fit into a
+  // batch.
   result: unknown;
   refusal: BitacoraError | undefined;
   /** The job's records are the `count` records of the batch from the index `first` on. */

@@ -14,10 +14,11 @@ export interface LaneOptions {
   /** Chooses the node that is to run the call. Returns undefined if no node can be chosen until `recover` has settled who owns the partition. */
   plan(call: Call): Try | undefined;
   /**
-   * Whether the call can run only at the partition's owner. A plain write that is queued just to keep its order needs no owner.
+   * Whether the call can run only at the partition's owner. It is false for a plain write that is queued just to keep its order.
    *
-   * This matters when the oldest queued call times out while no owner is found. Calls that need an owner then stay queued while they have time. The others are
-   * given up at once, so that their sender can write them straight to Kafka, unless they must stay behind an earlier call for the same key.
+   * The answer matters when no owner is found before the oldest queued call times out. The calls that need an owner then stay queued while they have time. A
+   * call that needs none fails at once, because the code that queued it can then write it straight to Kafka. But if an earlier call for the same key stays
+   * queued, the later one stays too.
    */
   needsOwner(call: Call): boolean;
   /** Whether to try the call again after this error. `failingSinceMs` is the time of the call's first error. */
@@ -134,7 +135,8 @@ export class Lane {
     const { clock } = this.#options;
     this.#isResuming = true;
     const errors = this.#held.flatMap(({ error }) => error ?? []);
-    // Await even if there is no error to back off from. Further calls that are queued synchronously then join this one, and share one call of `recover`.
+    // Await even if there is no error to back off from. Writes that are queued in the same tick can then join the held ones, and the partition's owner is
+    // looked up once for all of them.
     await (errors.length > 0 ? pause(clock, this.#backoff.nextMs()) : undefined);
     this.#held.sort((a, b) => a.number - b.number);
     for (let isRecovered = false; !isRecovered && this.#held.length > 0; ) isRecovered = await this.#recover(errors);
@@ -150,8 +152,9 @@ export class Lane {
   }
 
   /**
-   * Looks for the partition's owner (`recover`) within the deadline of the oldest queued call, and returns whether that succeeded. If it fails, normally all
-   * queued calls fail. But if the oldest call has merely run out of time, calls that still have time may stay queued.
+   * Tries to find the partition's owner before the deadline of the oldest queued call, and returns whether that succeeded. On failure, all queued calls fail,
+   * with one exception. If the oldest call has simply run out of time, a call that still has time stays queued if it needs an owner, or must follow such a call
+   * for the same key.
    */
   async #recover(errors: readonly unknown[]): Promise<boolean> {
     const { recover, needsOwner, clock } = this.#options;

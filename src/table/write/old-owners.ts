@@ -20,8 +20,9 @@ export interface OldOwner {
 
 /**
  * Runs an operation on this node, because the partition's owner has release 0.1.0 and cannot run it. That happens during an upgrade with SHARD, while no
- * upgraded node keeps the partition. The operation's writes go to the owner, on the condition that their keys have not changed since they were read. As in that
- * release, the records lose the headers of other producers.
+ * upgraded node keeps the partition. The operation's writes go to the owner, on the condition that their keys have not changed since they were read.
+ *
+ * A changed value normally keeps the Kafka headers of its previous record. Here it loses them, because release 0.1.0 cannot keep headers.
  */
 export async function runForOldOwner(call: Call, owner: OldOwner): Promise<Outcome> {
   for (;;) {
@@ -44,8 +45,8 @@ export async function runForOldOwner(call: Call, owner: OldOwner): Promise<Outco
       },
     };
     const result = call.operation.run(transaction, call.args);
-    // An operation on several keys is refused unless it writes all of them. Only a write can have a condition, so a key that is only read could change
-    // unnoticed.
+    // An owner of release 0.1.0 cannot run the operation, so this function emulates it with conditional writes. A key that is only read gets no such write, and
+    // could change unnoticed. So refuse an operation on several keys unless it writes all of them.
     const isOnlyRead = (key: Buffer): boolean => !writes.some((write) => write.key.equals(key));
     if (call.keys.some((key) => !key.equals(call.keys[0]!)) && call.keys.some(isOnlyRead))
       throw cannot('run transactions');

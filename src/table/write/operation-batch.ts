@@ -63,8 +63,9 @@ export class OperationBatch implements Batch<Job> {
       return 'later';
     }
     if (job.isBlind) state.run(job);
-    // While the node pauses CPU-heavy work (see long-work.ts), end the batch and leave this operation to the next one. Do so only if another operation of the
-    // batch has read keys already, which `#watch` shows. The first such operation always runs, because it has already waited in `OwnedPartition.prepare`.
+    // Operations that read keys, such as scripts, may take much CPU time. While the node is pausing such work (`isResting`), allow only one of them in a batch,
+    // and leave this one to the next batch. `#watch` is set if the batch has one already. The first may run, because it has waited for a pause before the batch
+    // began.
     else if (this.#watch !== undefined && isResting()) return 'full';
     else asLongWork(() => state.run(job));
     if (!this.#fits(job)) {
@@ -136,7 +137,8 @@ export class OperationBatch implements Batch<Job> {
         const timestampMs = record.asOfMs ?? logAppendTimeMs ?? record.timestampMs;
         const offset = baseOffset + i;
         records[i - job.first] = { partition, offset, timestampMs, key: record.key, isDeletion: record.value === null };
-        // The headers are cached, because a key such as a counter is likely to change again.
+        // Cache the new record's headers. The key's next change may have to copy them, and would otherwise fetch them from Kafka. A key such as a counter is
+        // likely to change again soon.
         if (write.keepsHeaders && write.headers !== undefined) tenure.headers.set({ partition, offset }, write.headers);
       }
       job.records = records;
@@ -153,8 +155,9 @@ export class OperationBatch implements Batch<Job> {
       return new Map(jobs.map((job) => [job, error as BitacoraError]));
     }
     const leftMs = Math.max(...jobs.map(({ deadlineMs }) => deadlineMs)) - clock.monotonicMs();
-    // Read the partition up to `to`, the offset at which the batch landed (or the partition's end if it wrote nothing). That shows whether another producer
-    // wrote the operations' keys. If `to` is below the position at which the operations ran, the topic was recreated, and the check is impossible.
+    // The operations read their keys as of the offset `#state.from`, and their batch landed at `to`. If the batch wrote nothing, `to` is the partition's end.
+    // Wait until this node has applied the records in between, to see whether another producer wrote one of the keys there. If `to` is below `#state.from`, the
+    // topic was recreated, and that cannot be determined.
     const isRead =
       to >= this.#state.from &&
       (await replica.reaches(partition, to, appended === undefined ? readBackMsMax : Math.max(0, leftMs))) &&
@@ -163,8 +166,8 @@ export class OperationBatch implements Batch<Job> {
   }
 
   /**
-   * Asks Kafka for the partition's end. A batch that wrote nothing gets no offset from Kafka, so only the end shows how far to check for other producers'
-   * writes. Throws `owner_changed` if the agreement has changed, because the keys may then belong to another partition.
+   * Asks Kafka for the partition's end, for a batch of operations that wrote nothing. Their results are valid only if no other producer has written their keys
+   * up to that end. Throws `owner_changed` if the agreement has changed, because the keys may then belong to another partition.
    */
   async #provenEnd(): Promise<number> {
     const { partition, log, replica, agreement } = this.#options;
@@ -184,8 +187,9 @@ export class OperationBatch implements Batch<Job> {
   }
 
   /**
-   * Decides which jobs must run again or fail, because another producer may have written their keys between their read and their write. `gapEnd` is the
-   * offset up to which the node has looked for such records, or undefined if it could not read that far.
+   * Decides what happens to the operations whose keys another producer may have written after the operations read them. An operation that wrote nothing runs
+   * again. One that wrote fails with `condition_unconfirmed`. `gapEnd` is the offset up to which the node has checked the partition for other producers'
+   * records. It is undefined if that check failed, so that all reads are in doubt.
    */
   #judge(jobs: readonly Job[], gapEnd: number | undefined): Exceptions<Job> {
     const doubtful = new Set([...this.#watch!].flatMap(([name, offset]) => (offset < (gapEnd ?? 0) ? [name] : [])));
@@ -193,8 +197,9 @@ export class OperationBatch implements Batch<Job> {
     for (const job of jobs) {
       if (job.isBlind || job.terms !== this.sender.terms) continue;
       const isDoubtful = gapEnd === undefined || job.call.names.some((name) => doubtful.has(name));
-      // Repeat a job that wrote nothing if another producer may have written its keys. Also repeat it if it read an earlier write of this batch: that write
-      // may have got another offset than predicted, and the job's result may include the offset.
+      // An operation (`job`) that wrote nothing can safely run again, and must do so if its result may be wrong. That is so if another producer may have
+      // written its keys. It is also so if the operation read an earlier write of this batch: the result may include that write's predicted offset, and the
+      // real one may differ.
       if (job.count === 0 && (isDoubtful || job.hasReadPending)) exceptions.set(job, 'again');
       if (job.count === 0 || !isDoubtful) continue;
       exceptions.set(job, unconfirmed());

@@ -22,7 +22,8 @@ export const writeOperation: Operation<WriteGroup, undefined> = {
   bytesOf: (group) => group.reduce((sum, write) => sum + bytesOfWrite(write), 0),
   isBlind: (group) => group.every(({ onlyIf, keepsHeaders }) => onlyIf === undefined && !keepsHeaders),
   keepsHeaders: (group) => group.some(({ keepsHeaders }) => keepsHeaders),
-  // Forwarded writes have their own message format between nodes, whose parser has already checked them.
+  // `accepts` validates arguments that come from another node. A trivial check is enough here, because forwarded writes have their own message format, whose
+  // parser has already validated them.
   accepts: Array.isArray,
   run(transaction, group) {
     for (const write of group) requireCondition(transaction, write);

@@ -31,7 +31,8 @@ export function patchOperation(table: TableFormat): Operation<Patch, undefined> 
     },
     ...(format.prepare && { prepare: ({ latin1, contentType }) => format.prepare!(latin1, contentType) }),
     run(transaction, { key, patch, format: expected, expiresAtMs, onlyIf }) {
-      // The nodes decode values differently, so the patch could change other fields than the client meant.
+      // Refuse the patch if the node that took the request decodes values in another way (`expected`) than this owner does (`reading`). The patch could then
+      // change other fields than the client meant.
       if (expected !== reading) throw new BitacoraError('value_mismatch', formatsDiffer);
       const found = presentValue(transaction, key, onlyIf);
       const { contentType } = found;

@@ -8,7 +8,10 @@ const keptBytesMax = 8 * 1024 * 1024;
 /** The bytes of memory that a cache entry takes besides its headers. */
 const entryBytes = 200;
 
-/** Caches the headers of records that an owner is about to change, or has just written. The store keeps no headers, so they are fetched from Kafka. */
+/**
+ * Caches the Kafka headers of keys' current records at the partition's owner. When an operation changes a value, the new record copies the headers of the
+ * previous one. The store keeps no headers, so they are fetched from Kafka.
+ */
 export class RecordHeaders {
   readonly #log: Pick<Log, 'headersAt'>;
   readonly #known = new Map<string, HeaderList | BitacoraError>();
@@ -51,7 +54,10 @@ export class RecordHeaders {
     else this.#bytes += bytesOfHeaders(headers) + entryBytes * (headers.length + 1);
   }
 
-  /** Clears the cache if it is over its limit or holds an error. Call it after a batch has used the fetched headers. */
+  /**
+   * Empties this cache of record headers if it is over its size limit, or if it remembers a failed fetch from Kafka. Call it only after a batch of operations
+   * has finished with the headers.
+   */
   trim(): void {
     if (this.#bytes <= keptBytesMax) return;
     this.#known.clear();

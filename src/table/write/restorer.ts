@@ -21,7 +21,10 @@ export interface RestorerOptions extends WriteParts, Pick<Router, 'isInCharge'> 
 
 type WholeRecord = KeyRecord & { readonly headers: HeaderList };
 
-/** Other nodes wait this long before they restore a record themselves. The node in charge may run an earlier release, or be unable to write. */
+/**
+ * An overrun is normally restored by the node that is first in line to own the key's partition. Any other node waits this long before it restores the overrun
+ * itself. The first node might never do so, because it has an earlier release or cannot write.
+ */
 const othersWaitMs = 5_000;
 const retryMsMax = 60_000;
 /** The most restores that run at once. Each holds one value in memory. */
@@ -37,8 +40,8 @@ export class Restorer {
   #waiting: Overrun[] = [];
   #running = 0;
   /**
-   * The versions of the values that have been checked, or are being checked, for whether an expiry's tombstone under another spelling hides them by mistake.
-   * The check fetches the tombstone from Kafka, so later sweeps of the store should not repeat it.
+   * When a key expires, its tombstone can wrongly hide a newer value that is stored under another spelling. Checking a hidden value for that mistake takes a
+   * fetch from Kafka. This set has the versions of the values whose check has begun, so that later sweeps of the store do not repeat it.
    */
   readonly #examined = new Set<string>();
   #examining = 0;
@@ -87,8 +90,10 @@ export class Restorer {
 
   /**
    * Whether a tombstone wrongly hides `hidden`, a record of the same key under another spelling. An expiry should delete only the expired value, not a later
-   * write. So the result is true if the tombstone was written for an expiry, `hidden` is newer than the expired value, and the tombstone has overwritten no
-   * record that is newer still.
+   * write. The result is true if all of these hold:
+   * - The tombstone was written for an expiry.
+   * - `hidden` is newer than the value that expired.
+   * - The tombstone has not overwritten a record that is newer than `hidden`. Such a record would be the one to restore.
    */
   async #hidesByMistake({ key, copy: tombstone }: Spelled, hidden: Omit<Copy, 'isTombstone'>): Promise<boolean> {
     const { log, replica } = this.#options;
@@ -156,8 +161,9 @@ export class Restorer {
   }
 
   /**
-   * Returns the operation that writes the overwritten record again. It must run at this node, because it skips the checks on clients' writes and so cannot be
-   * forwarded. `mistaken` has the versions of the tombstones under other spellings that were found to be wrong, and that the restore may override.
+   * Returns the operation that writes the overwritten record again. The operation skips the checks on clients' writes, so no node accepts it from a peer, and
+   * it must run at this node. `mistaken` has the versions of expiry tombstones that hide the record by mistake from under other spellings of the key. The
+   * restore may override those tombstones.
    */
   #operation(overrun: Overrun, home: number, record: WholeRecord, mistaken: Set<string>): Operation<undefined> {
     const { key, value, expiresAtMs, contentType, headers } = record;
@@ -169,16 +175,18 @@ export class Restorer {
       run: (transaction) => {
         const last = transaction.last(key);
         if (!this.#isWanted(overrun, home, last)) return;
-        // `mistaken` has the tombstones under other spellings that are known to hide the record by mistake. Fail if a further tombstone has arrived since,
-        // because it may be a valid deletion. The next attempt examines it.
+        // Before this restore was queued, the later tombstones under the key's other spellings were examined. All came from expiries that hid the overrun by
+        // mistake, and they are in `mistaken`. Fail if a further tombstone has arrived in the meantime, because it may be a valid deletion. The next attempt
+        // examines it.
         if (this.#laterSpellings(overrun).some(({ copy }) => !mistaken.has(versionOf(copy))))
           throw new BitacoraError('condition_failed', 'Another spelling of the key has just expired.');
         // Among a key's copies in different partitions, the latest timestamp wins. If the record goes back into its original partition, keep its time, so that
         // it beats no copy that it did not beat before. If it goes into another partition, date it late enough to beat the key's current copy.
         const toBeatMs = home === overrun.partition ? 0 : rankMs(last!.timestampMs) + 1;
         const restoredAsOfMs = Math.max(rankMs(record.timestampMs), toBeatMs);
-        // The restore can itself overwrite a record that another producer writes at the same moment. So write an expiry's tombstone first. Its header
-        // `bitacora-ends` says how far this node had read, which lets all nodes detect a record that came in between, and restore it in turn.
+        // Another producer may write this key just before the restored value lands, and would then be overwritten in turn. Nodes detect such a loss only from
+        // the header `bitacora-ends` on the tombstone of an expiry, which says how far the owner had read. So write such a tombstone just before the value,
+        // although nothing has expired.
         transaction.write({ key, value: null, expiresAtMs: transaction.nowMs, ends: last, restoredAsOfMs });
         transaction.write({ key, value, expiresAtMs, contentType, headers: kept, restoredAsOfMs });
       },
@@ -193,9 +201,10 @@ export class Restorer {
     const { store, replica } = this.#options;
     const { partition, by } = overrun;
     if (last === undefined || !replica.overruns.isOpen(overrun)) return false;
-    // Give up if the restore could overwrite a later write. If the key's winning copy (`last`) is in the overrun's partition, it is a later write if it comes
-    // after the offset `by`. If it is in another partition, the key's home must be the overrun's partition. Only there does the restored record keep its
-    // original time; in any other home it would be dated to beat `last`.
+    // Give up if the restore could override a later write. `last` is the key's winning copy.
+    // - If `last` is in the overrun's partition, give up if it came after the record that overwrote the overrun (at the offset `by`).
+    // - If `last` is in another partition, give up unless the restore goes back into the overrun's partition. There the record keeps its original time, and
+    // loses to a later write. In any other partition it would get a time that beats `last`.
     if (last.partition === partition ? last.offset > by : home !== partition) return false;
     return this.#laterSpellings(overrun).every(
       ({ key, copy }) => copy.isTombstone && store.state(key, 0)?.gone === 'expired',

@@ -59,8 +59,8 @@ export class Router {
   /** Whether this node is the one to expire or restore the key, whose record is in this partition. */
   readonly isInCharge = (key: Buffer, partition: number): boolean => {
     const { replica, homes, holders } = this.#options;
-    // One node should write the key's expiry or restore: the first candidate for owning the key's home. With SHARD, use the partition that has the key's record
-    // instead, because the nodes that keep the home may not see that record.
+    // Only one node should delete an expired key or restore an overrun: the node that is first in line to own the key's home. With SHARD, use the partition
+    // that has the key's record instead of the home, because the nodes that keep the home may not see that record.
     const seenIn = holders === undefined ? homes.of(key, replica.partitions ?? 1) : partition;
     return replica.staleMs === undefined && !this.isRetiring && this.candidates(seenIn)[0] === 'self';
   };
@@ -154,7 +154,8 @@ export class Router {
     const nowMs = clock.monotonicMs();
     if (hasCode(error, 'owner_changed')) return nowMs < deadlineMs;
     if (peers?.recheck === undefined || !hasCode(error, 'partition_unavailable')) return false;
-    // Stop retrying `holderWaitMs` before the deadline, so that a holder that appears at the last moment still has time for the write.
+    // With SHARD, only a holder can own the partition, and none is available now. Retry for up to `holderWaitMs`, in case one comes back. But stop
+    // `holderWaitMs` before the deadline, so that a holder that appears at the last moment still has time for the write.
     return nowMs < Math.min(failingSinceMs + holderWaitMs, deadlineMs - holderWaitMs);
   }
 
@@ -234,8 +235,8 @@ export class Router {
     if (holders !== undefined) {
       const withValues = !call.operation.isBlind?.(call.args);
       const asked = holders.elsewhere(call.keys, { withValues, positions: agreement.active?.markers });
-      // The fetches from other nodes may end in any order, so each call also waits for the fetches of earlier calls.
-      // This wait keeps the writes of one key in order.
+      // With SHARD, each call first asks other nodes for its keys' copies (`asked`). The answers may arrive in any order, so each call also waits for the
+      // answers to earlier calls. This keeps the writes of one key in order.
       const inTurn = Promise.allSettled([this.#asking.get(partition), asked]).then(() => {});
       this.#asking.set(partition, inTurn);
       elsewhere = await inTurn.then(() => asked);

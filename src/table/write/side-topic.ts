@@ -26,7 +26,10 @@ const lookAfterRefusalMs = 60_000;
 /** Follows the topic in which the owners of a table keep their agreement, from the moment at which it exists. */
 export class SideTopic {
   records = new SideRecords();
-  /** The records that the topic had before it was deleted. */
+  /**
+   * Set only if the side topic was deleted or lost records while this node ran. It has the state that was read before, so that the node can keep the same
+   * agreement.
+   */
   former: SideRecords | undefined;
   /** Whether the topic has been read to its end, or found missing or closed to this user. */
   isKnown = false;

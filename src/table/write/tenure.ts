@@ -77,7 +77,10 @@ export class Tenure implements BatchSender {
     return !this.#hasEnded && this.isValid && !this.isSuperseded && this.#ageMs < renewAfterMs;
   }
 
-  /** Whether the store has every record that this owner knows of. The node must also have caught up, because a key may have records in other partitions. */
+  /**
+   * Whether operations can read their keys from the store. It is true if the node has applied this partition up to the last record that this owner knows of,
+   * and has caught up in all partitions. The latter matters because a key may have records in other partitions.
+   */
   get isRead(): boolean {
     const { partition, replica } = this.#options;
     return replica.position(partition) >= this.end && replica.hasCaughtUp;

@@ -40,8 +40,8 @@ export function checkHash({ value, contentType }: KeyWrite): void {
 
 /** Throws if no client may make these writes together. */
 export function checkGroup(group: WriteGroup, rules: WriteRules): void {
-  // The owner may add a header with a timestamp (`asOf`) to a record, and only the owner knows whether it will. Always count that header, by passing `ttlMsMax`
-  // as a stand-in for the longest timestamp.
+  // Compute the size of a write's headers. The owner may add a header with a timestamp (`asOf`), and only the owner knows whether it will, so always count that
+  // header. `ttlMsMax` is passed as its value only because it has as many digits as the longest timestamp.
   const bytesOf = (write: KeyWrite): number => bytesOfHeaders(headersOf(write, ttlMsMax));
   const isTooLarge =
     group.length > togetherMax ||

@@ -61,7 +61,7 @@ export interface Ownership {
   readonly whyOldRecords: string | undefined;
 }
 
-/** The functions of the table that writes call. */
+/** The functions that `Writes` needs from its `Table`. */
 interface TableCalls {
   readonly read: OldOwner['read'];
   readonly keyIndex: RestorerOptions['keyIndex'];
@@ -75,7 +75,9 @@ interface Caller {
   reject(error: unknown, place: number): void;
 }
 
-/** The deadline, time and free memory, read once for all writes of one call. They can share these readings, because they are all sent synchronously. */
+/**
+ * The deadline, the current time and the free memory for a list of writes. The writes are all sent in one synchronous step, so these values are read only once.
+ */
 interface Moment {
   readonly deadlineMs: number;
   readonly nowMs: number;
@@ -100,8 +102,9 @@ export class Writes {
   readonly #expiry: Expiry;
   readonly #restorer: Restorer;
   /**
-   * For each key, the number of running calls that began before the table had owners. A table gets owners with its first operation, such as a conditional
-   * write; until then, plain writes go straight to Kafka. While a key has such calls, its plain writes queue behind them instead, so as not to overtake them.
+   * Keeps the writes of a key in order while a table gets its first owners. A table has no owners until its first operation, such as a conditional write, and
+   * plain writes go straight to Kafka. This map counts, for each key, the unfinished operations and writes that were queued for an owner before the table had
+   * any. While a key is in the map, its plain writes join that queue, so that they cannot overtake it.
    */
   readonly #firstCalls = new Map<string, number>();
   #isRunning = false;
@@ -123,8 +126,8 @@ export class Writes {
   }
 
   /**
-   * Starts to read the side topic. A process that never owns a partition reads it only if the user has named a
-   * partitioner, because its reads then rely on the agreed homes of keys.
+   * Starts to follow the side topic, if this process needs the agreement. A process that may own partitions always needs it. Any other needs it only if the
+   * user has named a partitioner. Its look-ups then assume that each key is in its home, and only the agreement shows whether a rehome has made that false.
    */
   run(): void {
     this.#isRunning = true;
@@ -217,7 +220,10 @@ export class Writes {
     });
   }
 
-  /** Checks the writes, waits if the table holds them back, and sends them in their order. */
+  /**
+   * Checks the writes, sends them in their order, and reports each outcome to `caller`. Sending is put off while the node is checking for a swap, or has not
+   * yet read the side topic.
+   */
   #begin(given: readonly (OwnedWrite | BitacoraError)[], caller: Caller, notAfterMs?: number): void {
     let writes = given;
     const refuse = (error: unknown): void => {
@@ -265,8 +271,8 @@ export class Writes {
   }
 
   /**
-   * Sends a write through its partition's owner, or straight to Kafka if it needs no owner. The outcome goes to `caller`, so that no promise has to be
-   * allocated if this node writes the record itself.
+   * Sends a write through its partition's owner, or straight to Kafka if it needs no owner. The outcome goes to the callbacks of `caller`. No promise is
+   * returned, which saves allocating one for each write.
    */
   #send(write: OwnedWrite, moment: Moment, caller: Caller, place: number, mayFollow = true): void {
     const { log, store, replica, homes } = this.#options;
@@ -292,8 +298,9 @@ export class Writes {
     }
     const call = new Call(writeOperation, [write], deadlineMs, write.author);
     call.onlyFollows = !needsOwner;
-    // Later writes of the key may go straight to Kafka, ahead of an expiry's tombstone, only if this node will own the partition. Another owner might not have
-    // read such a write yet. It would still see the expired value, write the tombstone, and so delete the newer value.
+    // While a table has no owners yet, a plain write goes straight to Kafka, but normally waits for queued calls on the same key. It need not wait for the
+    // conditional tombstone of an expired value, because the write makes that condition false. Allow this only if this node will own the partition. Another
+    // owner might not have read the write yet, and its tombstone would delete the new value.
     call.mayBeOvertaken = isExpiry(write) && write.onlyIf !== undefined && this.#router.candidates(home)[0] === 'self';
     const resolve = ({ records }: Outcome): void => this.#complete(records[0]!, start, caller, place);
     const reject = (error: unknown): void => {
@@ -310,9 +317,9 @@ export class Writes {
   }
 
   /**
-   * Whether a plain write that failed in the queue for the owner may now go straight to Kafka. Such a write was queued only to stay behind an operation on its
-   * key, while the table was getting its first owners. Returns true if the write still needs no owner, the error shows that nothing was written, and enough
-   * time is left.
+   * Whether a write that failed while it waited for an owner may now go straight to Kafka. A table has no owners until its first operation, and unconditional
+   * writes need none until then. Such a write waits for an owner only to stay behind that first operation on the same key. Returns true if the write still
+   * needs no owner, the error shows that nothing was written, and enough time is left.
    */
   #mayGoWithoutOwner(write: OwnedWrite, deadlineMs: number, error: unknown): boolean {
     const { writeTimeoutMs, clock } = this.#options;

@@ -109,7 +109,10 @@ export class FetchSession {
     for (const name of forgottenTopicsData) for (const partition of name.partitions) this.#forget(name, partition);
   }
 
-  /** Returns the partitions that the fetch must read because they may have changed, and resets the count of appended bytes. */
+  /**
+   * Returns the session's partitions that a fetch must read, because they may have changed. It also resets `#appendedBytes`, so that a fetch that then waits
+   * for more data counts only the bytes appended after this call.
+   */
   due(): WantedTopic[] {
     this.#appendedBytes = 0;
     const topics: (TopicName & { partitions: Wanted[] })[] = [];

@@ -7,11 +7,11 @@ import type { Heartbeat } from './heartbeat.ts';
 export type ClaimState = 'waiting' | 'claimed' | 'taken';
 
 /**
- * Decides whether a node may use its id. A starting node may find a heartbeat under its id. If that came from its own previous process, at most one more
- * heartbeat can still arrive. So the id counts as taken only after two more have arrived.
+ * Decides whether a node may use its id. A starting node may find a heartbeat under its id, perhaps from its own previous process. A process writes one
+ * heartbeat at a time, so at most one more can arrive after it has died. The id therefore counts as taken only after two more heartbeats have arrived.
  *
- * Two nodes that start at the same moment both claim the id. The node whose first heartbeat is older keeps it. The other node gives up only after two of
- * the winner's heartbeats, because a single late or forged record must not stop a live node.
+ * Two nodes that start at the same moment both claim the id. The node whose first heartbeat is earlier in the topic keeps the id. The other node gives up once
+ * it has seen two heartbeats of that rival. One is not enough, because a single late or forged record must not stop a live node.
  */
 export class Claim {
   state: ClaimState = 'waiting';
@@ -62,10 +62,11 @@ export class Claim {
   }
 
   #compare(foreign: Heartbeat): void {
-    // A heartbeat from before this node's own first one is from an instance that is gone.
+    // `this.since` is the offset of this node's first heartbeat, or undefined until that is written. Ignore another process's heartbeats up to that offset.
+    // They may be from a process that has ended, and a live process will send more.
     if (this.since === undefined || foreign.offset <= this.since) return;
-    // The process with the earlier first heartbeat (`since`) keeps the id. Ignore a heartbeat whose `since` is not below its own offset, because it is
-    // forged.
+    // Of two processes with the same id, the one whose first heartbeat has the lower offset keeps the id. A process reports that offset as `since` in its later
+    // heartbeats. So a heartbeat whose `since` is not below its own offset is forged, and is ignored.
     const isOlder = foreign.since !== undefined && foreign.since < foreign.offset && foreign.since < this.since;
     if (!isOlder) return;
     if (this.#rival?.instance === foreign.instance && this.#rival.offset !== foreign.offset) this.state = 'taken';

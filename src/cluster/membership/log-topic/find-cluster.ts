@@ -33,8 +33,8 @@ interface Sighting {
 const failuresBeforeWarning = 5;
 
 /**
- * Finds the existing clusters among `search.names`: those whose members' topic has heartbeats. The best match comes first. It retries until Kafka answers,
- * because a guess could split a cluster. Returns undefined if `signal` aborts.
+ * Returns those of `search.names` that are existing clusters. A cluster exists if its topic `NAME-members` has heartbeats. The cluster that this node was last
+ * in comes first. The search retries until Kafka answers, because a guess could split a cluster. Returns undefined if `signal` aborts.
  */
 export async function findClusters(search: ClusterSearch, signal: AbortSignal): Promise<string[] | undefined> {
   const { clock, logger } = search;

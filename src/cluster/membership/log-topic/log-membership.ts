@@ -30,13 +30,16 @@ export const heartbeatEveryMs = 1_000;
 const lookEveryMs = 250;
 const expireAfterMs = 5_000;
 const claimWaitMs = 3 * heartbeatEveryMs;
-/** The entry of a silent node, such as a killed one, is removed after this time. Until then, each starting node treats it as alive for a few seconds. */
+/**
+ * The last heartbeat of a silent node, such as a killed one, is deleted from the topic after this time. A starting node cannot tell how old a heartbeat is. So
+ * as long as the heartbeat exists, each starting node lists the silent node as alive for a few seconds.
+ */
 const forgetAfterMs = 600_000;
 const nodesMax = 1_000;
 /** The most keys with invalid heartbeats that a node remembers, and the length to which keys are cut. Both keep a flooded topic from filling memory. */
 const ignoredMax = 10_000;
 const keyLengthMax = 300;
-/** The most entries of dead nodes that this node deletes after each of its heartbeats. Deleting more could delay the next heartbeat. */
+/** The most dead nodes whose last heartbeats this node deletes after each of its own heartbeats. Deleting more could delay its next heartbeat. */
 const removedAtOnceMax = 16;
 const leaveWithinMs = 1_000;
 
@@ -44,10 +47,12 @@ const leaveWithinMs = 1_000;
  * Finds members by their heartbeats in a compacted topic. The key is a node's id, the value is JSON, and a node that leaves writes a tombstone. A node is alive
  * while its heartbeats arrive. Timestamps are ignored, because a node's clock may be hours off.
  *
- * A node exits if another process sends heartbeats under its id. So an attacker could try to stop a node by writing old heartbeats again. With CLUSTER_SECRET,
- * that fails: heartbeats are signed, and each says how far its sender had read the topic. This node ignores a heartbeat if that position is older than what
- * this node had read up to ten seconds ago, or at its start. At worst, a replayed heartbeat keeps a departed node listed for ten more seconds, or for five
- * seconds at a starting node.
+ * A node exits if another process sends heartbeats under its id. So an attacker could try to stop a node by replaying old heartbeats. With CLUSTER_SECRET, that
+ * fails. Each heartbeat is signed, and includes its sender's read position in the topic. This node compares that with its own read position of five to ten
+ * seconds ago, and ignores the heartbeat if the sender's is lower.
+ *
+ * At worst, a replay keeps a departed node listed for ten more seconds. A starting node has no earlier position to compare with, so it may list a departed node
+ * until the replayed heartbeat expires after five seconds.
  *
  * Tombstones cannot be signed. A forged tombstone hides a node until its next heartbeat, a second later.
  */
@@ -62,13 +67,13 @@ export class LogMembership implements Membership {
   /** The keys whose last record is not a heartbeat, or lacks a valid signature. */
   readonly #ignored = new Set<string>();
   /**
-   * A signed heartbeat says how far its sender had read the topic. If that is below this position, the record is an old heartbeat that somebody has written
-   * again, and is ignored.
+   * This node's read position in the topic as of a few seconds ago, used to detect replayed heartbeats. A signed heartbeat includes its sender's read position,
+   * and a live sender keeps up with the topic. So a heartbeat with a lower position is an old one that somebody has written again, and is ignored.
    */
   #freshFrom = 0;
   /**
-   * How far this node had read the topic at the time `atMs`. A few seconds later, this position becomes `#freshFrom`. From then on, a signed heartbeat is
-   * ignored as outdated if its sender had read less.
+   * This node's read position in the topic at the time `atMs`. A few seconds later, the position becomes the threshold for detecting replays (`#freshFrom`).
+   * Each signed heartbeat includes its sender's read position, and counts as a replay if that is below the threshold.
    */
   #mark: { readonly position: number; readonly atMs: number } | undefined;
   readonly #withdrawing = new AbortController();
@@ -78,7 +83,7 @@ export class LogMembership implements Membership {
   /** When the last heartbeat of any node arrived, and when this node's own last one did. Both are times of the monotonic clock. */
   #heardAtMs = Number.NEGATIVE_INFINITY;
   #ownHeardAtMs = Number.NEGATIVE_INFINITY;
-  /** The nodes that have been silent for longer than `forgetAfterMs`. Their entries are to be removed. */
+  /** The nodes that have been silent for longer than `forgetAfterMs`. Their last heartbeats are to be deleted from the topic. */
   readonly #dead = new Set<string>();
   /** Why Kafka refuses this node's heartbeats. */
   #heartbeatRefusal: string | undefined;
@@ -197,8 +202,8 @@ export class LogMembership implements Membership {
     if (id !== this.#self?.id) return;
     this.#own = heartbeat;
     if (instance === this.#self.instance) this.#ownHeardAtMs = this.#heardAtMs;
-    // A heartbeat with this node's id has arrived, possibly from another process that uses the same id. Check that now, because this node's next heartbeat may
-    // overwrite `#own` before the periodic check runs.
+    // A heartbeat with this node's id has arrived. Check immediately whether it shows that another process uses the same id. Only the latest heartbeat with
+    // this id is remembered, so this node's next heartbeat could replace it before the periodic check runs.
     if (this.#follower.lineage?.hasCaughtUp) this.#observe(this.#self, this.#claim!, 0);
   }
 
@@ -263,8 +268,8 @@ export class LogMembership implements Membership {
   }
 
   /**
-   * Deletes the entries of nodes that have long been silent, so that a starting node does not treat them as alive. Only the node with the lowest id writes
-   * these tombstones. If a deleted node comes back, its next heartbeat lists it again.
+   * Deletes the last heartbeats of nodes that have long been silent, so that a starting node does not treat those nodes as alive. Only the node with the lowest
+   * id writes these tombstones. If a deleted node comes back, its next heartbeat lists it again.
    */
   async #removeDead(self: Self): Promise<void> {
     const isFirst = [...this.members.ids].every((id) => self.id < id);

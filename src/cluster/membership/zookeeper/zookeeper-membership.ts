@@ -39,9 +39,9 @@ interface Entry {
   /** Set if another ZooKeeper session owns the znode. This node waits until `deadlineMs` for that session to end. */
   other?: { readonly owner: Buffer; readonly connection: Connection; readonly deadlineMs: number };
   /**
-   * Whether another live node has registered under this path. It becomes true if another ZooKeeper session still owns the znode after a killed process's
-   * session would have expired. A znode without a valid signature proves no such node, so this stays false, and this node keeps waiting for the znode to
-   * vanish.
+   * Whether another live node has registered under this path. If another ZooKeeper session owns the znode, this node first waits long enough for the session of
+   * a killed process to expire. If the znode is still there, this becomes true. The exception is a znode without a valid signature, which anybody could have
+   * created. This then stays false, and the node keeps waiting for the znode to vanish.
    */
   isTaken?: boolean;
 }
@@ -204,7 +204,8 @@ export class ZookeeperMembership implements Membership {
     const node = await connection.read(path, changed);
     if (node === undefined) {
       await create(connection, path, secret === undefined ? name : signatureOf(path, connection.session.id, secret));
-      // Run again immediately, to find out which session owns the znode now, and to watch the znode.
+      // Return a wait of 0 ms, so that the caller calls this method again immediately. That call finds out which session owns the znode now, and sets a watch
+      // on the znode.
       return 0;
     }
     const { owner } = node;
@@ -212,7 +213,8 @@ export class ZookeeperMembership implements Membership {
       this.#registeredOver = connection;
       return Number.POSITIVE_INFINITY;
     }
-    // Let the znode of this node's previous session expire. Deleting it is unsafe: it could expire first, and the deletion would hit another node's znode.
+    // If the znode belongs to this node's previous session, wait without a deadline until that session expires. Deleting the znode is unsafe. It could expire
+    // just before the deletion, another node could register the same path, and the deletion would remove that node's znode.
     if (this.#session.isFormer(owner)) return Number.POSITIVE_INFINITY;
     const nowMs = clock.monotonicMs();
     // Another ZooKeeper session owns the znode, so wait for that session to expire. Set a new deadline if the session differs from the one seen last time. Do

@@ -163,8 +163,8 @@ export class Groups {
     const combination = pairs.push(pair) - 1;
     if (field < this.#levels.length - 1) return combination;
     this.#addGroup();
-    // The combination is complete, so it is a new group. Count its value in each field toward the memory limit. Groups share equal values for now, but each
-    // group gets its own copies when it is sorted or serialized.
+    // A new group has been added. Count its value in each field of `by` toward the memory limit. Do so even if other groups have the same value, because each
+    // group gets its own copy later, when the groups are sorted or serialized.
     for (let each = 0; each <= field; each += 1) this.#grow(this.textOf(combination, each).length);
     return combination;
   }
@@ -207,7 +207,8 @@ export class Groups {
   stateOf(group: number): string {
     const keys = this.#levels.map((_, field) => Buffer.from(this.textOf(group, field), 'latin1').toString('base64'));
     const state = [this.counts[group], ...keys, ...this.totals.map((totals) => totals?.stateOf(group) ?? '')].join();
-    // The serialized size needs its own limit, because sums may have hundreds of digits each.
+    // Add up the size of the serialized groups, which the next line limits. The limit on the groups' memory is not enough, because a serialized sum may have
+    // hundreds of digits.
     this.#stateBytes += state.length;
     if (this.#stateBytes > stateBytesMax) throw refusal(tooManyBytes);
     return state;

@@ -2,8 +2,8 @@ import type { Ranges } from './ranges.ts';
 
 const slotsMax = 1 << 20;
 /**
- * Keeps the look-up table of `RangeIds` small if the values lie far apart. On each side of its center, the table covers at most this many times the
- * total width of the ranges seen so far.
+ * Limits the size of the cache in `RangeIds`, an array that covers a window of the number line. On each side of its center, the window is at most this many
+ * times as wide as all ranges seen so far together. That keeps the array small if a few values lie far apart.
  */
 const sparsenessMax = 64;
 /** One range takes about this many bytes in the lists and the map of `RangeIds`. */
@@ -29,8 +29,9 @@ export class RangeIds {
   /** Counts the values that fell outside the interval that the look-up table `slots` covers, since that table was last rebuilt. */
   #windowMisses = 0;
   /**
-   * Caches the range id of one extreme value, such as the largest double, which many rows may use to mean "no limit". Doubles cannot represent the bounds of
-   * such a value's range exactly, so the other caches of this class, which compare bounds, cannot hold it.
+   * Caches the last value that was too extreme for the normal cache, with the id of its group. For a huge value such as 1e308, the bounds of its range have
+   * more digits than a double holds, and the normal cache needs exact bounds. Caching one value pays, because many rows may use the same huge number to mean
+   * "no limit".
    */
   #inexact = { point: Number.NaN, id: 0 };
 
@@ -49,8 +50,8 @@ export class RangeIds {
     const { slots } = this;
     const slot = this.#slotOf(point);
     const isInside = slot > 0 && slot < slots.length - 1;
-    // `slots` divides the values into equal intervals, and caches the id of the range that contains each interval. An interval that straddles two ranges has no
-    // id, so also try the ranges of its two neighbors.
+    // Look for the range of `point` in the cache. Each slot of the cache covers a short stretch of the number line, and holds a range's id plus 1. A slot on
+    // the border between two ranges is empty, so also try the slots on both sides. `isInside` says that the cache has all three slots.
     for (let near = slot - 1; isInside && near <= slot + 1; near += 1) {
       const id = slots[near]! - 1;
       if (id >= 0 && point >= this.#starts[id]! && point < this.#ends[id]!) return id;
@@ -93,8 +94,8 @@ export class RangeIds {
   }
 
   /**
-   * Rebuilds `slots`, the look-up table from values to range ids, with the value `start` at its center. On each side, the table covers twice the distance from
-   * `start` to the farthest range seen so far, unless `slotsMax` or `sparsenessMax` limits its size.
+   * Rebuilds the cache that maps values to the ids of their ranges. The cache is an array that covers a window of the number line. The new window is centered
+   * on `start`, the lower bound of one range. It is made large enough for all ranges seen so far, with room to spare, unless that would take too much memory.
    */
   #moveTo(start: number): void {
     const { slotsPerRange, grain } = this.#ranges;
@@ -103,8 +104,9 @@ export class RangeIds {
     for (const other of this.#idOfStart.keys()) reach = Math.max(reach, Math.abs(other - start) * this.slotsPerPoint);
     reach = Math.min(reachMax, Math.ceil(2 * reach));
     this.slots = new Int32Array(2 * reach);
-    // Center the look-up table on `start`, with `reach` slots of equal width on each side. The range at `start` then begins at a slot's boundary, so most other
-    // ranges do too, and few slots straddle two ranges.
+    // `base` is the lowest value that the cache covers. Put it a whole number of slots (`reach`) below `start`, so that the range at `start` begins where a
+    // slot begins. A range is usually a whole number of slots wide, so the other ranges line up too. The small shift by `grain / 2` keeps values on a boundary
+    // from being rounded into the slot before.
     this.base = start - reach / this.slotsPerPoint - grain / 2;
     this.#windowMisses = 0;
     for (const id of this.#idOfStart.values()) this.#fill(id);

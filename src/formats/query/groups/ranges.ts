@@ -20,14 +20,23 @@ export interface Range {
 
 /** Divides times or numbers into ranges for a query that groups with `every`. A *point* is a value as a double: a number, or a time in ms since 1970. */
 export interface Ranges {
-  /** The settings `every` and `zone` from the query's item in `by`. */
+  /**
+   * The options that define these ranges, such as `{ every: '1d', zone: 'Europe/Madrid' }`. They are kept so that the query's grouping can be written as JSON
+   * again.
+   */
   readonly members: { readonly every: string | number; readonly zone?: string | undefined };
   readonly areTimes: boolean;
-  /** The usual distance from the start of one range to the start of the next. */
+  /** The nominal width of a range, in ms for times. Actual ranges of time may differ from it, because months and local days vary in length. */
   readonly width: number;
-  /** How many slots of the look-up table in `RangeIds` cover one range of the usual width. */
+  /**
+   * The resolution of the cache that maps values to their ranges (`RangeIds`). The cache divides the number line into equal slots, and this many slots make up
+   * the nominal width of one range.
+   */
   readonly slotsPerRange: number;
-  /** The smallest possible difference between two results of `pointAt`: 0.5 ms for times, and 0 for numbers. */
+  /**
+   * The step between neighboring values. It is 0.5 for times, because a time between two whole ms is represented as the lower one plus 0.5. It is 0 for
+   * numbers, which have no fixed step. Subtracting it from a range's start gives the last time of the previous range.
+   */
   readonly grain: number;
   /**
    * Returns the value at `at` as a double, for `around` to find its range: a number as it is, or a time in ms since 1970. Returns NaN if the value cannot be
@@ -41,7 +50,12 @@ export interface Ranges {
   textAt(document: Document, at: number): string | undefined;
 }
 
-/** docs/contributors/QUERIES.md states these limits. */
+/**
+ * Limits for grouping with `every`.
+ * - `clockDays`: the longest length of time, in days, that may be given in seconds, minutes or hours.
+ * - `digits`, `widthMin` and `widthMax`: the most significant digits of a numeric width, and its lowest and highest value.
+ * - `places`: a number with more digits before its decimal point is grouped as infinity.
+ */
 const limits = { clockDays: 31, digits: 15, widthMin: 1e-30, widthMax: 1e30, places: 400 } as const;
 
 /** Returns the ranges that the JSON of `every` and `zone` describes. Throws `parameter_invalid`. */
@@ -79,16 +93,17 @@ class TimeRanges implements Ranges {
   constructor(members: Ranges['members'], span: Span, zone: Zone) {
     this.members = members;
     this.width = span.ms;
-    // The look-up table in `RangeIds` divides each range into equal slots, and works best if ranges begin at slot boundaries. Daylight saving time shifts the
-    // start of a day by a multiple of half an hour, so long ranges get 48 slots. Ranges of up to an hour need only a few.
+    // The cache in `RangeIds` divides each range into equal slots, and misses in a slot that straddles two ranges. With 48 slots, a range of one day has slots
+    // of half an hour, so days still begin at slot boundaries after a change to daylight saving time. Ranges of up to an hour are hardly affected by such a
+    // change, and need fewer slots.
     this.slotsPerRange = span.ms > 3_600_000 ? 48 : 4;
     this.#span = span;
     this.#zone = zone;
   }
 
   /**
-   * Returns the time at `at` in ms since 1970, or NaN if the value is not a time. A date without a time of day also gives NaN. The caller then uses `textAt`,
-   * which ignores the query's time zone, so that the zone cannot move the date to another day.
+   * Returns the time at byte offset `at` in ms since 1970, or NaN if the value is not a time. It also returns NaN, on purpose, for a date without a time of
+   * day. The caller then groups the date on a slower path that ignores the query's time zone, which could otherwise move the date to another day.
    */
   pointAt(document: Document, at: number): number {
     const moment = momentAt(document, at);

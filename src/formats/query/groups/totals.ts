@@ -77,7 +77,10 @@ interface Addend {
   readonly scale: number;
   /** Whether the number has at most 15 significant digits and 15 decimal places, so that a double can hold `units` exactly. */
   readonly isShort: boolean;
-  /** Is positive or negative infinity if the number is too large for an exact sum, and otherwise 0. */
+  /**
+   * Positive or negative infinity if this operand of a sum is too large to add exactly, and otherwise 0. It is a field of its own, because a bigint cannot be
+   * infinite.
+   */
   readonly infinite: number;
 }
 
@@ -158,7 +161,7 @@ class Sums implements Totals {
   addAll({ offsets, groups, count }: Pairs, numbers: Float64Array, codes: Uint32Array): void {
     const cells = this.#cells;
     let pair = 0;
-    // Reading four rows before any write saves a third of the time.
+    // This loop is unrolled: it loads the numbers of four rows before it updates any sum. That takes a third less time than a simple loop.
     for (; pair + 3 < count; pair += 4) {
       const a = offsets[pair]!;
       const b = offsets[pair + 1]!;
@@ -249,7 +252,8 @@ class Extremes implements Totals {
   addAll({ offsets, groups, count }: Pairs, numbers: Float64Array, codes: Uint32Array): void {
     const [best, sign] = [this.#numbers, this.#sign];
     for (let first = 0; first < count; first += 4) {
-      // Few rows set a new extreme, so checking four rows at once halves the time.
+      // Few rows change their group's maximum or minimum. So test four rows at once, and skip all four if none of them can change it. That makes this loop
+      // twice as fast.
       const mayChange =
         first + 3 >= count ||
         numbers[offsets[first]!]! * sign > best[groups[first]!]! ||

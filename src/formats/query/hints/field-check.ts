@@ -79,7 +79,7 @@ const timeExamples = new Map([
 /** Finds out from a sample of values whether the conditions on one field can match at all. */
 export class FieldCheck {
   readonly #path: Path;
-  /** Whether the conditions fail for a value that lacks the field. */
+  /** Whether the filter's conditions on the checked field reject a row that lacks this field. It is true for `{"$gt":5}`, and false for `{"$ne":5}`. */
   readonly #needsField: boolean;
   readonly #mayBeUnset: boolean;
   /** A text constant that seems to contain a second condition, such as `bikes price<5`. */
@@ -108,7 +108,8 @@ export class FieldCheck {
           constants: checked.map((item) => [item, new Constant(type?.constant(item, isBound) ?? item, true, isBound)]),
         };
       });
-    // Skip comparisons with `null`, because they also match where the field is missing.
+    // `#unmet` lists the comparisons that cause a hint unless a sampled row has a value of a comparable kind. Leave out comparisons with `null`: they also
+    // match rows that lack the field, so they can match whatever kinds of values the field holds.
     this.#unmet = comparisons.filter(
       ({ constants }) => constants.length > 0 && constants.every(([, { kind }]) => kind !== kinds.null),
     );
@@ -125,8 +126,8 @@ export class FieldCheck {
   }
 
   /**
-   * Whether the caller should collect the field names of the sampled rows. The hint needs them to suggest a name for an unknown field. It also needs them to
-   * notice that a filter's constant, such as `bikes,price<5`, contains a condition on another field by mistake.
+   * Whether the caller should collect the field names of the sampled rows. Two hints need those names. One suggests a similar name for an unknown field. The
+   * other warns that `category=bikes,price<5` was read as a single condition, and must know whether `price` is a field.
    */
   get needsNames(): boolean {
     return !this.#isPresent || this.#joined !== undefined;

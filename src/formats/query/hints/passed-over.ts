@@ -5,7 +5,7 @@ import { type Path, type Reached, shown } from '../path.ts';
 import { kindAt, kinds, timeMarkAt } from '../value-text.ts';
 import type { Hint } from './field-check.ts';
 
-/** Maps each kind of value that a sum skips to advice for the user. Nodes send each other the names of these kinds. */
+/** Advice for the user when a sum has skipped values that are not numbers. The keys name the kinds of skipped values. Nodes send these names to each other. */
 const adviceByKind = {
   text: ' A number in quotes is text, unless the field has the type number in the table\'s setting "types".',
   arrays: ' The items of an array are not added up, but a path such as "items.0.price" names one.',
@@ -14,7 +14,10 @@ const adviceByKind = {
   booleans: '',
 } as const;
 
-/** Maps each kind of value that cannot be grouped by a length of time in `every` to advice for the user. */
+/**
+ * Advice for the user when a query groups by time, as with `"every":"1h"`, and finds values that are not points in time. The keys name the kinds of values
+ * found.
+ */
 const timeAdviceByKind = {
   numbers:
     ' If they count from 1970, all must have the unit that the setting "types" names for the field, such as epoch_s or epoch_ms.',
@@ -25,7 +28,10 @@ const timeAdviceByKind = {
   booleans: '',
 } as const;
 
-/** Maps each kind of value that cannot be grouped by a numeric width in `every` to advice for the user. */
+/**
+ * Advice for the user when a query groups by ranges of numbers, as with `"every":10`, and finds values that are not numbers. The keys name the kinds of values
+ * found.
+ */
 const widthAdviceByKind = {
   text: ' A number in quotes is text, unless the setting "types" calls the field a number.',
   times: ' For times, write a length such as "1h".',
@@ -60,7 +66,10 @@ export function passedKindOf({ document, at }: Reached): keyof typeof adviceByKi
   }
 }
 
-/** Returns hints about the kinds of values that sums and ranges have skipped. `passed` is `Groups.passedOver`. */
+/**
+ * Returns hints about values that a grouping query could not use, such as text in a `$sum`. `passed` names the kinds of those values. It has one set for each
+ * aggregate in `values`, followed by one set for each field in `by`.
+ */
 export function passedOverHints({ by, ranges, values }: Grouping, passed: readonly ReadonlySet<string>[]): Hint[] {
   const ofValues = values.flatMap(({ operator, path }, member) =>
     hintsOn('not_a_number', `${operator} takes only numbers, so it has left out`, path, adviceByKind, passed[member]!),

@@ -34,7 +34,10 @@ export function unfitCheck({ name: field }: Path, type: FieldType): TypeCheck {
   };
 }
 
-/** Returns a larger epoch unit in which the stored number would be a time of this century, or undefined if there is none. */
+/**
+ * Guesses whether a field's type has the wrong unit, such as `epoch_ms` for numbers that count seconds since 1970. `moment` is a stored number read as a time
+ * in the configured unit. Returns a type with a coarser unit in which the same number is a time of this century, or undefined if there is none.
+ */
 function largerUnitOf({ name }: FieldType, moment: number): string | undefined {
   const own = epochDigits.get(name) ?? 0;
   // This function detects a wrong unit, such as seconds that are read as milliseconds and so give a time early in 1970. A misread number rarely falls on a

@@ -6,7 +6,7 @@ import { writeEpochTime, writeIsoTime } from './time-bytes.ts';
 export const typeNames = ['time', 'epoch_s', 'epoch_ms', 'epoch_us', 'epoch_ns', 'number'] as const;
 export type TypeName = (typeof typeNames)[number];
 
-/** For each epoch type, the number of digits that count fractions of a second, such as 3 for milliseconds. */
+/** For each type of Unix timestamp, the number of digits that count fractions of a second, such as 3 for milliseconds. */
 export const epochDigits: ReadonlyMap<TypeName, number> = new Map([
   ['epoch_s', 0],
   ['epoch_ms', 3],
@@ -14,7 +14,9 @@ export const epochDigits: ReadonlyMap<TypeName, number> = new Map([
   ['epoch_ns', 9],
 ]);
 
-/** The years 2000 to 2099 in seconds since 1970. They give separate ranges of numbers in s, ms, µs and ns, so a number in one of them reveals its unit. */
+/**
+ * The years 2000 to 2099, in seconds since 1970. The timestamps of these years in s, ms, µs and ns do not overlap, so the size of a timestamp reveals its unit.
+ */
 export const plausibleSeconds = { from: 946_684_800, to: 4_102_444_800 } as const;
 
 /** A value with more bytes than this is not converted to any type. */
@@ -42,8 +44,10 @@ export class FieldType implements ValueType {
     if (at === missing) return undefined;
     const { bytes } = document;
     const isText = bytes[at] === quote;
-    // Skip values that need no conversion or cannot be converted. A string that begins with a control byte is already a time, because decoders mark times that
-    // way. Any value other than a string is converted only if it is a number and the type is an epoch type.
+    // Leave these values as they are:
+    // - a string that begins with a control byte (below 0x20), which marks a time that is already decoded;
+    // - an object, array, boolean or null, whose first byte is above the digits (0x39);
+    // - a number, unless the type is a Unix timestamp such as `epoch_ms`. Only those types have `#unitDigits`.
     if (isText ? bytes[at + 1]! < 0x20 : bytes[at]! > 0x39 || this.#unitDigits === undefined) return undefined;
     const end = skipValue(bytes, at, Math.min(document.end, at + valueBytesMax + 1));
     if (end - at > valueBytesMax) return undefined;
@@ -59,9 +63,11 @@ export class FieldType implements ValueType {
   }
 
   /**
-   * Converts a filter's constant in the same way as the field's values, so that the two can be compared, and returns its JSON. For example, an epoch number
-   * becomes an ISO 8601 time. Set `isBound` for the operand of `$gt`, `$lt` and the like. For an epoch type, "2026" then means that year, and a huge number
-   * means infinity.
+   * Converts a filter's constant in the same way as the field's values, so that the two can be compared, and returns its JSON. For example, with the type
+   * `epoch_ms`, a Unix timestamp becomes an ISO 8601 time.
+   *
+   * Set `isBound` for the operand of `$gt`, `$lt` and the like. In a field of Unix timestamps, the bound "2026" means that year instead of the timestamp 2026,
+   * and a huge bound means infinity.
    */
   constant(json: string, isBound: boolean): string {
     // A bound such as "2026" means that year, and not a number since 1970.
@@ -99,7 +105,7 @@ export class FieldType implements ValueType {
   }
 }
 
-/** Converts an epoch number to the JSON of a time. Returns undefined if the time is finer than a nanosecond, or outside of the years 0 to 9999. */
+/** Converts a Unix timestamp to the JSON of a time. Returns undefined if the time is finer than a nanosecond, or outside of the years 0 to 9999. */
 function epochJson(number: string, unitDigits: number): string | undefined {
   const { isNegative, digits, exponent } = partsOf(number);
   const length = exponent + 9 - unitDigits;

@@ -84,7 +84,7 @@ function decrypt(algorithm: Der, bytes: Buffer, password = ''): Der {
     // Check the content too, because one in 256 wrong passwords gives a valid padding.
     if (value.tag === sequenceTag && value.encoded.length === plain.length) return value;
   } catch {
-    // Invalid padding or content means a wrong password, which the next line reports.
+    // Decrypting has failed with invalid padding or content. That means a wrong password, so fall through to the error that says so.
   }
   throw new StoreError('password');
 }

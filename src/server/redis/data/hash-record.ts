@@ -18,7 +18,10 @@ const notAscii = /[^\0-\x7f]/;
 const plainText = String.raw`"[^"\\\0-\x1f]*"`;
 /** Matches a JSON object that has only strings, and no escapes or white space between tokens. Most hashes match. It is six times as fast as `JSON.parse`. */
 const plainObject = new RegExp(`^\\{${plainText}:${plainText}(?:,${plainText}:${plainText})*\\}$`);
-/** Matches the field names that `fieldOf` cannot find by a text search, such as `:` or a name with a quote. The search could match in the wrong place. */
+/**
+ * Matches the field names for which the shortcut of searching a hash's raw JSON for `"name":"` is unsafe. A name that is `:` or `,`, or has a quote, could
+ * match in the wrong place. A name that begins with `base64:` could match the encoded form of a binary name.
+ */
 const misleadingName = /^(?:[:,]$|base64:)|"/;
 
 export function isHash(item: Pick<Item, 'contentType'> | undefined): boolean {

@@ -14,7 +14,7 @@ export interface ExpiryChange {
   readonly key: Buffer;
   /** The new expiry time. Undefined means that the value never expires, and 0 deletes the key. */
   readonly expiresAtMs: number | undefined;
-  /** The condition of the change, as a key of `expiryConditions`. */
+  /** The option of EXPIRE that makes the new expiry conditional: `nx`, `xx`, `gt`, `lt` or `xx lt`. It is undefined if there is no condition. */
   readonly option: string | undefined;
 }
 
@@ -135,8 +135,8 @@ export function expiryChangeOf(command: string, [key, time, ...given]: Args, now
   if (options.has('gt') && options.has('lt')) {
     throw new ErrorReply('ERR GT and LT options at the same time are not compatible');
   }
-  // If the command has two options, the checks above leave only XX with GT, and XX with LT. XX with GT is the same as GT alone, because GT already skips a
-  // value that never expires.
+  // EXPIRE allows only two pairs of options: XX with GT, and XX with LT. `both` is the condition for such a pair. XX adds nothing to GT, because GT treats a
+  // key without an expiry as expiring at infinity, and so already skips it.
   const both = options.has('gt') ? 'gt' : 'xx lt';
   const expiresAtMs = timeOf(integerOf(time!), expiryForms.get(command)!, nowMs, command);
   return { key: key!, expiresAtMs, option: options.size > 1 ? both : [...options][0] };

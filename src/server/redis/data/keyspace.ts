@@ -20,7 +20,10 @@ interface Slot {
   fields: Fields | undefined;
   /** Whether `fields` has changed. The fields are turned back into JSON only when it is needed. */
   isEdited: boolean;
-  /** Whether one field of this hash has already been looked up by a text search. Further look-ups then parse the whole hash, and cache the result. */
+  /**
+   * Whether a field of this Redis hash has already been read by scanning the hash's JSON text, without parsing it. That shortcut is used only once. The next
+   * read parses the whole hash, and caches the result.
+   */
   isSearched: boolean;
   writtenBytes: number;
   isChanged: boolean;
@@ -36,7 +39,7 @@ export const defaultTransactionMsMax = 1_000;
 
 /** The settings of a node that limit a transaction. */
 export interface Limits {
-  /** The time limit, from REDIS_TRANSACTION_MAX_MS. */
+  /** How long one Redis transaction or script may run, from REDIS_TRANSACTION_MAX_MS. */
   readonly msMax?: number | undefined;
   /** The size limit of a value, from VALUE_BYTES_MAX. */
   readonly valueBytesMax?: number | undefined;
@@ -63,7 +66,10 @@ export class Keyspace {
   #allowed: ReadonlySet<Slot> | undefined;
   #writtenBytes = 0;
   #parsedBytes = 0;
-  /** An upper bound on the size of the source JSON that edited hashes keep in memory. Parsed fields are slices of that text, so it cannot be freed. */
+  /**
+   * An upper bound on the bytes of old JSON text that are kept alive by modified Redis hashes. A hash's parsed fields are slices of the JSON from which they
+   * were parsed, so that text cannot be freed until the hash is serialized again.
+   */
   #sourceBytes = 0;
 
   constructor(
@@ -142,7 +148,10 @@ export class Keyspace {
     slot.isReplaced = true;
   }
 
-  /** Changes the bytes of a string or the expiry of any value, and keeps the rest of the record. */
+  /**
+   * Updates part of a key's entry: the content of a Redis string, or the expiry of a string or hash. Unlike a replacement of the value, it keeps whatever
+   * `change` does not name, including the record's headers.
+   */
   change(key: Buffer, change: Partial<Item>): void {
     const slot = this.#slot(key);
     const { latin1 = '', expiresAtMs, contentType } = slot.item ?? {};
@@ -150,7 +159,10 @@ export class Keyspace {
     slot.isReplaced ||= slot.item === undefined;
   }
 
-  /** Runs `work` with access to only these keys. Any other key throws an error, as a script requires for keys that are not in KEYS. */
+  /**
+   * Runs `work`, and makes any access to a key outside `keys` throw meanwhile. This enforces the rule that a Redis script may use only the keys that it has
+   * declared in KEYS.
+   */
   limitedTo<Result>(keys: readonly Buffer[], work: () => Result): Result {
     this.#allowed = new Set(keys.map((key) => this.#slot(key)));
     try {

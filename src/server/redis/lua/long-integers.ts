@@ -58,7 +58,10 @@ function tonumber(machine: Machine, state: number, original: () => number): numb
   return 1;
 }
 
-/** Wraps `string.format` to support 64-bit integers. An integer that is negative or exceeds 31 bits is formatted here, and passed to Lua as a `%s` string. */
+/**
+ * Wraps Lua's `string.format`, which handles only 32-bit integers in WebAssembly, so that it handles 64 bits as in Redis. If an integer argument is negative or
+ * at least 2^31, the wrapper formats it itself, and changes its specifier, such as `%d`, to `%s`.
+ */
 function format(machine: Machine, state: number, original: () => number): number {
   const { api } = machine;
   if (api.lua_type(state, 1) !== types.string) return original();
@@ -67,7 +70,8 @@ function format(machine: Machine, state: number, original: () => number): number
   for (const match of template.matchAll(conversion)) {
     machine.checkTime();
     const [whole, flags = '', width = '', precision, letter] = match;
-    // Stop at a conversion that is invalid or has no argument. Lua's own function will report the error.
+    // Stop at a format specifier that is malformed (the pattern then matches only the `%`), or for which no argument is left. The original `string.format`,
+    // which is called afterwards, reports the error.
     if (whole === '%' || index >= api.lua_gettop(state)) break;
     if (letter === undefined) continue;
     index += 1;

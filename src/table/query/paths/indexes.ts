@@ -90,8 +90,9 @@ class IndexOffer implements Offer {
 
   expectedRows(examined: number): number {
     const { best, query } = this.#search;
-    // The planner abandons an index if too many rows are expected. For a count or a grouping, which has no page (`best`), return 0 to prevent that, because
-    // `cost` has already allowed for all index entries. The exception is a client that may see only some rows (`isPrivate`), for which `cost` is a constant.
+    // This method estimates how many rows the plan will examine, and the planner switches to a full scan if they are too many. A count or a grouping (`best` is
+    // undefined) was already priced by the full size of its index ranges when the plan was chosen, so return 0 to keep the plan. That does not hold for a
+    // client that may see only some rows (`isPrivate`), because its plans get a fixed price.
     if (best === undefined && !query.view.isPrivate) return 0;
     this.#entries ??= best === undefined ? ownEntryCount(this.#search, this.#stretches) : entriesOf(this.#stretches);
     return best === undefined ? this.#entries : Math.min(examined, this.#entries);
@@ -106,8 +107,8 @@ class IndexOffer implements Offer {
     const { indexes, paging } = search.parts;
     const own = search.query.view.hasAllKeys ? undefined : new OwnEntries(this.#stretches, search);
     const walks: Walk[] = [];
-    // First visit the rows that have changed and are not indexed again yet, because the index could miss them. A plan without an index name uses the temporary
-    // `PagingIndex`, which keeps its own list of such rows.
+    // First visit the rows that have changed since they were indexed, because the index could miss them. `this.index` is undefined if the plan reads the
+    // internal `PagingIndex`, which has its own list of such rows. The table's other indexes share one list, the backlog.
     if (this.index === undefined) walks.push(listWalk(paging!.changed));
     else if (indexes.backlog.size > 0) walks.push(listWalk(indexes.backlog.ids));
     // Read each index range (`stretch`), unless its section of the index is empty. An index has separate sections for rows with single values, rows with

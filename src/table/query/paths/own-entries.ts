@@ -7,15 +7,18 @@ import type { Search } from '../search.ts';
 import { indexesOf, type Stretch, type Stretches } from './stretches.ts';
 
 /**
- * A query with key prefixes skips the index entries of rows outside of them. Each time that it has skipped this many, it spends some time on building a smaller
- * index of only its own rows (see `OwnEntries`).
+ * A query that is limited to key prefixes must skip the index entries of all other rows. Each time that it has skipped this many, it spends some time on
+ * building a small index of only the rows within its prefixes (see `OwnEntries`).
  */
 const turnEntries = 256;
-/** Adding one entry to the query's own small index takes as long as skipping this many entries in the table's index. */
+/**
+ * A query that is limited to key prefixes skips the index entries of other rows, and may build a small index of the rows within its prefixes to avoid that.
+ * Adding one entry to the small index takes as long as skipping this many entries in the table's index.
+ */
 const copyCost = 8;
 /**
- * A query with key prefixes builds a small index of its own rows only if it has to skip more than this many index entries for each row that it finds within the
- * prefixes.
+ * The table's index also has entries for rows outside a query's key prefixes, which the query must skip. If it skips more than this many for each row that it
+ * finds, it builds a small index of only the rows within its prefixes.
  */
 const othersPerOwn = 16;
 /** Reading this many bytes of a row takes as long as skipping one index entry. */
@@ -25,11 +28,11 @@ const copyBytesMax = 2 * 1024 * 1024;
 const list = new TextList();
 
 /**
- * Speeds up a query that is limited to key prefixes, when most entries of its index belong to rows outside of the prefixes. While the query skips those
- * entries, this class builds a small index with only the rows within the prefixes. Once that index is complete, the query continues in it.
+ * Speeds up a query that is limited to key prefixes, when most entries that it reads in the table's index belong to rows outside the prefixes. While the query
+ * skips those entries, this class builds a small index of only the rows within the prefixes. Once the small index is complete, the query continues there.
  *
- * Both indexes yield the query's rows in the same order. The switch thus does not show in the response, where it could tell the client about rows that it may
- * not see. Rows that change meanwhile are handled by the query, not by this class.
+ * Both indexes yield the query's rows in the same order, so the client cannot notice the switch. Otherwise it could infer that many rows are hidden from it.
+ * Rows that change meanwhile are handled by the query, not by this class.
  */
 export class OwnEntries {
   readonly #stretches: Stretches;
@@ -42,8 +45,9 @@ export class OwnEntries {
   #keys: Walk | undefined;
   #state: 'copying' | 'whole' | 'given up' = 'copying';
   /**
-   * The time that may be spent on building the small index of the query's own rows. The unit is the time to skip one index entry. Each skipped entry outside of
-   * the query's key prefixes adds 1. Each row found within them subtracts `othersPerOwn`, because the table's index then serves well enough.
+   * How much work may now be spent on building a small index of only the rows within the query's key prefixes. The unit is the work of skipping one entry in
+   * the table's index. Each entry that the query skips, because its row is outside the prefixes, adds 1. Each row within the prefixes subtracts `othersPerOwn`,
+   * so nothing is built while the query finds rows often enough.
    */
   #credit = 0;
 
@@ -57,8 +61,9 @@ export class OwnEntries {
   }
 
   /**
-   * Wraps `walk`, the iteration over the table's index. Whenever it has skipped enough entries outside of the query's key prefixes, the wrapper interrupts it,
-   * and adds some rows to the small index that will replace the table's.
+   * Wraps `walk`, the query's iteration over the table's index. The wrapper counts the entries that are skipped because their rows are outside the query's key
+   * prefixes. After enough of them, it pauses the iteration, and continues to build a small index of only the rows within the prefixes. The query switches to
+   * the small index once that is complete.
    */
   beside(walk: Walk): Walk {
     return (examine) => {
@@ -81,7 +86,10 @@ export class OwnEntries {
     return this.#credit >= turnEntries && this.#state === 'copying';
   }
 
-  /** Adds rows to the query's small indexes until the time in `#credit` is used up. Returns false if the query has to pause. */
+  /**
+   * Continues to build the small indexes of the rows within the query's key prefixes, until the work allowed by `#credit` is used up. Returns false if the
+   * query has to pause.
+   */
   #takeTurn(): boolean {
     const { rows, format } = this.#search.parts;
     const reader = new DocumentReader(format);
@@ -99,13 +107,17 @@ export class OwnEntries {
     return goesOn;
   }
 
-  /** Adds a row to the small indexes that hold only the query's own rows. Returns the work done, where skipping one index entry counts as 1. */
+  /**
+   * Adds a row to the small indexes that this class builds, which have only the rows within the query's key prefixes. Returns the cost of doing so, as the
+   * number of entries of the table's index that the query could have skipped in the same time.
+   */
   #copyRow(id: number, reader: DocumentReader): number {
     const entry = this.#search.parts.rows.valueOf(id);
     if (entry === undefined) return 1;
     const document = documentIn(reader, entry);
-    // If the row's schema was missing when the table's index took the row, that index lists it as unindexed. The query's small index must do the same, to keep
-    // the same order. The row itself does not show this, so look for that entry in the table's index.
+    // If a row's schema was missing when the table's index added the row, the row's entry is in the index's section `unindexed`. The smaller copy of the index
+    // that is built here must have the same entry, so that both yield rows in the same order. The row may be decodable by now, so the only way to tell is to
+    // look for that entry in the table's index.
     const unindexed = reader.decodes ? sections.unindexed + uint32Text(id) : undefined;
     let cost = 0;
     let copiedBytes = 0;

@@ -29,8 +29,8 @@ export function ownCostsOf(search: Search): (choices: readonly Stretches[]) => n
     for (const index of indexesOf(stretches)) rows += 1 / (new Set(sample.get(index)).size + 1);
     return isSorted(stretches) ? rows / sortedFactor : rows;
   };
-  // In a table of records, skip the sampling and give every candidate index the cost 0. The records that the client may see can lie anywhere in the table, so
-  // finding a sample would take too long.
+  // `recordKeys` is set if the client is limited to key prefixes in a table of records. Its records can then lie anywhere in the table, and finding a sample of
+  // them would take too long. So skip the sampling, and give every candidate index the cost 0.
   return (choices) => choices.map((each) => (view.recordKeys === undefined ? costOf(each) : 0));
 }
 
@@ -57,8 +57,8 @@ export function ownEntryCount(search: Search, stretches: Stretches): number {
 }
 
 /**
- * Reads the first few rows that `walk` visits, and stores their index entries in `sample`. It does so for each index that the ranges `stretches` use, unless
- * `sample` has that index already.
+ * Samples the first few rows that `walk` visits, and stores their index entries in `sample`, for estimating how many rows lie in an index range. `stretches` is
+ * a list of such ranges. Entries are stored for each index that has one of these ranges and is not in `sample` yet.
  */
 function addTo(sample: Sample, stretches: Stretches, { parts: { rows, format } }: Search, walk: Walk): void {
   const lacking = indexesOf(stretches).filter((index) => !sample.has(index));

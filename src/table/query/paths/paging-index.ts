@@ -16,7 +16,10 @@ export interface PagingIndexOptions extends IndexParts, Pick<Basics, 'logger'> {
 
 /** The index is built after this many follow-up pages of one sort, which suggest that a client is reading all pages. */
 const pagesMin = 4;
-/** The index is dropped if no page has used it for this long. Writes then no longer update it, and another field can be indexed. */
+/**
+ * The index is dropped if no query has used it for this long. Writes then no longer have to update it. A table has only one such index, so dropping it also
+ * lets another sort field get one.
+ */
 const idleMs = 30_000;
 /**
  * Rows that have changed wait in a list until they are indexed again, and each page has to examine all of them. The index is dropped if that list grows longer

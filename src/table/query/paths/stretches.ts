@@ -12,8 +12,9 @@ export interface Stretch {
   /** The number of the index's leading fields that the filter compares for equality. */
   readonly fixed: number;
   /**
-   * The prefix that all index entries from `from` to `to` share, up to the value of the query's first sort field. An index entry is a string of encoded field
-   * values, so these entries are sorted by that field. It is undefined if they are not in the query's sort order.
+   * Set if the entries of this range are in the order of the query's first sort field. It is the text that precedes that field's value in each entry. For
+   * example, take an index on `status` and `time`, and a query for `status = "open"` that sorts by `time`. All entries of the range then begin with the encoded
+   * "open", followed by the time.
    */
   readonly sortedAfter: string | undefined;
   /** Whether all rows in this index range match the filter. A row must still be tested if its value is not JSON or has changed since it was indexed. */
@@ -95,8 +96,9 @@ export function entriesOf(stretches: Stretches): number {
 function costsBySize(choices: readonly Stretches[], limit: number): number[] {
   const sizes = choices.map(entriesOf);
   const smallest = Math.min(...sizes);
-  // Each candidate costs the number of index entries in its ranges. A candidate that is in the query's sort order costs less, because reading stops after
-  // `limit` matches. Every candidate contains all matches, so the smallest size is the best estimate of their number.
+  // A candidate plan costs the number of index entries in its ranges (`size`). If it is in the query's sort order, reading stops after `limit` matches, so only
+  // the fraction `limit / matches` of its entries is read. Every candidate covers all matches, so the number of matches is estimated by the smallest
+  // candidate's size.
   return sizes.map((size, i) => (isSorted(choices[i]!) ? Math.min(size, (limit * size) / smallest) : size));
 }
 
@@ -108,8 +110,8 @@ function stretchesIn(
   combinationsMax: number,
 ): Stretches | undefined {
   let beginnings = [''];
-  // Whether combining a field's values, as from an `$in`, with the values of the index's earlier fields (`beginnings`) would give too many index ranges. One
-  // list of values by itself is never too many, because the filter's own limits keep it short.
+  // Whether adding a field's values, as from an `$in`, would give too many index ranges. Each value is combined with each item of `beginnings`, the values of
+  // the index's earlier fields, so the two lengths multiply. A single list is never too long, because the filter's own limits keep it short.
   const areTooMany = ({ length }: readonly unknown[]): boolean =>
     length > 1 && beginnings.length > 1 && length * beginnings.length > combinationsMax;
   let fixed = 0;

@@ -1,15 +1,24 @@
 import type { Place } from '../../../formats/query/order.ts';
 
-/** Keeps the ids and sort positions of the first `limit` matches in the query's order. Matches may arrive in any order. */
+/**
+ * Keeps the first `limit` matches in the query's sort order. For each, it has the row id and a `Place`, which encodes the values by which the row is sorted.
+ * Matches may arrive in any order.
+ */
 export class Best {
-  /** The sort position of the page's last entry; matches that sort after it can be ignored. It is undefined until more than `limit` matches were found. */
+  /**
+   * The place of the page's last entry in the sort order. Matches that sort after it can be ignored. It is undefined until more than `limit` matches were
+   * found.
+   */
   bound: Place | undefined;
-  /** The sort position of a match that did not fit on the page. It is set together with `bound`. */
+  /**
+   * The place in the sort order of a match that was pushed off the end of the page, though not always of the first such match. A live query ignores changes to
+   * rows that sort after this place. It is undefined until more than `limit` matches were found.
+   */
   beyond: Place | undefined;
   readonly #limit: number;
   readonly #after: Place | undefined;
   readonly #places = new Map<number, Place>();
-  /** The matches in sort order, each with its row id and sort position. This caches the result of `sorted` until a match is added or removed. */
+  /** The matches in sort order, each with its row id and its place in that order. This caches the result of `sorted` until a match is added or removed. */
   #sorted: [id: number, place: Place][] | undefined;
 
   constructor(limit: number, after: Place | undefined) {
@@ -21,12 +30,14 @@ export class Best {
     return this.#places.size;
   }
 
-  /** Whether a match at this sort position can still be on the page: it is after the query's cursor, and not after `bound`. */
+  /**
+   * Whether a match at this place in the sort order can still be on the page: it is after the query's cursor, and not after the page's last entry (`bound`).
+   */
   admits({ text }: Place): boolean {
     return (this.bound === undefined || text <= this.bound.text) && (!this.#after || text > this.#after.text);
   }
 
-  /** Adds a match. `admits` must have returned true for its sort position, `place`. */
+  /** Adds a match at `place` in the sort order. `admits` must have returned true for that place. */
   add(id: number, place: Place): void {
     this.#places.set(id, place);
     this.#sorted = undefined;

@@ -89,7 +89,10 @@ async function groupPage(
   };
 }
 
-/** Replaces the end of a long text with a hash, so that `after` stays short and different values stay different. */
+/**
+ * Replaces the end of a long text with a hash. A group's values go into the cursor for the next page, which must stay short. The hash keeps different values
+ * different.
+ */
 function shortened(text: string): string {
   if (text.length <= textBytesMax) return text;
   return text.slice(0, textBytesMax) + createHash('sha256').update(text, 'latin1').digest().toString('latin1', 0, 16);

@@ -13,7 +13,7 @@ import { pageBytesMax, type QueryFacts, type QueryResult } from '../result.ts';
 import { Best } from './best.ts';
 import type { Keyed, Sink } from './sink.ts';
 
-/** The approximate memory that one match's sort position (`Place`) takes, besides its text. */
+/** The approximate memory that one match's place in the sort order (`Place`) takes, besides its text. */
 const placeBytes = 120;
 
 /** Gives the key, the value and the size of a match. */
@@ -56,8 +56,9 @@ export class PageSink implements Sink<QueryResult> {
     const first = field?.textOf(document) ?? '';
     const isBeyond = bound !== undefined && (field?.isDescending ? first < bound.first : first > bound.first);
     const place = isBeyond ? undefined : order.placeOf(document, row.keyText, first);
-    // For a private view, check that the row is JSON even if it does not get onto the page. Otherwise the count `notJson` would reveal the order in which
-    // rows were read, which may depend on other clients' rows.
+    // Returning false counts the row in the result's `notJson`. A row that does not get onto the page normally skips that check, so the count depends on the
+    // order in which rows are read. That order may depend on rows that are hidden from the client. So always check the row if the client may see only some rows
+    // (`isPrivate`).
     if (place === undefined || !this.best.admits(place)) return !view.isPrivate || isJson(document);
     return isJson(document) && this.#add(id, place);
   }
