@@ -37,11 +37,8 @@ export class Call {
   /** How often the call was sent again because the session had to be restarted. */
   restarts = 0;
   /**
-   * The value of the counter `SessionPositions.topicChanges` when the call was last queued. The counter rises when the client learns that the table has
-   * switched to another topic, as in a swap.
-   *
-   * If a node refuses the positions that this call carries, the session resets its positions. This value tells the session which positions it has learned in a
-   * new topic since the call was queued. Those must survive the reset.
+   * The value of `SessionPositions.topicChanges` when the call was last queued. If a node refuses the call's positions, the session resets them, except those
+   * that have switched to another topic since then, as in a swap.
    */
   topicChanges = 0;
   /** The connection on which the call was last sent, and its serial there. */

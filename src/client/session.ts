@@ -96,7 +96,7 @@ export interface Ticket {
  * its keys wait, because they could overtake it at the next node.
  */
 export class WriteOrder {
-  /** For each key, the serial number of its latest write that is still in progress. The client numbers its writes in the order in which they are made. */
+  /** For each key, the `Ticket.number` of its latest write that is still in progress. Writes are numbered in the order in which they are made. */
   readonly #latest = new Map<string, number>();
   /** For each key, how many writes are still unanswered at nodes from which the client has switched away. */
   readonly #left = new Map<string, number>();

@@ -16,7 +16,10 @@ export interface NodeFacts {
   readonly peers: { readonly known: number; readonly reachable: number };
   /** How the node chooses the partition of a key, by topic. */
   readonly tables: Readonly<Record<string, Partitioning>>;
-  /** For each topic: the number of partitions that owners write keys to, and whether they write old records. Nodes of release 0.1.0 do not report this. */
+  /**
+   * For each topic, even one with a single partition: the number of partitions that owners write keys to, and whether they write old records. Nodes of release
+   * 0.1.0 do not report this.
+   */
   readonly ownership?: Readonly<Record<string, Partial<Ownership>>> | undefined;
   /** The format settings to recommend, such as `VALUE_FORMAT=debezium`, for each topic whose records come from Kafka Connect or Debezium. */
   readonly betterFormats?: Readonly<Record<string, string>> | undefined;

@@ -35,7 +35,7 @@ export class Session {
   last = { table: '', prefix: '' };
   /** The last URL of the Keys page, to return to from other pages. */
   lastKeys = { table: '', prefix: '', hash: '' };
-  /** All table names seen so far. A URL with an unknown name opens the default table, but a table that has vanished must not. @type {Set<string>} */
+  /** The tables seen so far. If one closes, the page must not switch to the default table, which may have the same keys. @type {Set<string>} */
   seen = new Set();
   queries = new Queries();
   /** @type {import('./sql.js').SqlPage | undefined} */

@@ -208,7 +208,7 @@ async function patchCell({ table, format }, { row, path, json }) {
     const stored = cellAt(based, path).json;
     // An earlier attempt may have written the value although it got no response.
     if (stored === (json === 'null' ? undefined : json)) return undefined;
-    // Report a conflict if somebody has changed the cell, or if the table's topic was swapped.
+    // A changed cell is a conflict. So is a swap, after which the key names another row.
     if (stored !== seen || based.topic !== topic) return based;
   }
 }

@@ -22,7 +22,7 @@ export async function download(page, table) {
   host.render();
   try {
     const { rows, isWhole } = await readAll(place, limits, host.options(signal));
-    // If `names` is undefined, `csvOf` uses all fields of the rows.
+    // Export all fields by default: other pages may have more.
     const names = chosen ?? (table.rows === 'records' ? recordColumns(rows) : undefined);
     saveFile(`${place.table}.csv`, csvOf(rows, names), 'text/csv');
     const cut = `The file has only the first ${count(rows.length)} rows: a download ends at 100,000 rows or 50 MB. Narrow the filter, or run "bitacora dump".`;

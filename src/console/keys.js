@@ -107,7 +107,7 @@ export class KeysPage {
     return shownColumns([...this.columns.keys()], this.place.fields, this.lead);
   }
 
-  /** Whether the URL selects all rows. A sorted URL does not, since sorting drops non-JSON values, except in a table of records. */
+  /** Whether the URL selects all rows. A sort drops non-JSON values, but a table of records has none. */
   get isWholeTable() {
     const { place } = this;
     // The status has no count for a view.

@@ -9,7 +9,7 @@ export class LoginPage {
   clients = [];
   /** Why the last step at a provider failed. @type {string | undefined} */
   problem;
-  /** Logging out may redirect to the identity provider. This hides the login buttons meanwhile. */
+  /** Hides the login buttons while a logout may redirect to the provider, as a click would be lost. */
   isLoggingOut = false;
 
   /** @param {{ render: () => void, begin: (user?: import('./api.js').Login) => void }} host */

@@ -36,7 +36,7 @@ export function followsClock({ from, to, filter }) {
 }
 
 /**
- * Returns the field for the histogram and the time filter: the URL's, or else the table's first.
+ * Returns the field for the histogram and the time filter: the URL's, or else the table's first time field (`$record.time` is last).
  * @param {Search} search @param {Options['table']} table
  */
 export function timeFieldOf({ time }, table) {
@@ -44,7 +44,7 @@ export function timeFieldOf({ time }, table) {
 }
 
 /**
- * Returns the default sort of records, newest first. The URL parameter `time` may name the field to sort by.
+ * Returns the default sort of records, newest first. It uses the URL's `time` field, if any, so old links keep their order.
  * @param {Search} search
  */
 export function newestFirst({ time }) {

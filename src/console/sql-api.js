@@ -45,7 +45,7 @@ export function hasZone({ type }) {
   return /^timestamp(tz|.* with time zone)$/.test(type);
 }
 
-/** Returns the tables' names, sorted. @returns {Promise<string[]>} */
+/** Returns the tables' names, sorted, because `explore` lists open ones first. @returns {Promise<string[]>} */
 export async function readTables() {
   return (await json('/rpc/sql')).tables.map((/** @type {Column} */ { name }) => name).sort();
 }

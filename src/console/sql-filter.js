@@ -230,7 +230,7 @@ class Writer {
   }
 
   /**
-   * Returns an SQL condition that compares a field in a JSON column with `constants`. Like a filter, it tests each item of an array.
+   * Returns SQL that compares a field in a JSON column with `constants`. Like a filter, it tests each array item, and only values of the same type.
    * @param {Source} source @param {string[]} constants @param {string} sign
    */
   inJson(source, constants, sign) {

@@ -35,7 +35,7 @@ export async function readSummary(search, field, { wantsRanges, shown }, options
   /** @type {Ask} */
   const ask = (members, also) => readGroups(search, members, also && `{${JSON.stringify(field)}:${also}}`, options);
   const readTop = () => readValues(ask, field, valuesMax);
-  // Counting each value over the whole table is slow if there are many. So try it first only if the shown rows have few distinct values.
+  // Counting each value is slow if there are many, so try it first only if the shown rows have few distinct values.
   const hasMany = new Set(shown.map((row) => cellsOf(row).get(field)?.json)).size > valuesMax + 1;
   const values = hasMany ? undefined : await readTop();
   if (values?.isWhole) return { values };

@@ -27,7 +27,7 @@ export function stepFor({ from, to }, most) {
 }
 
 /**
- * Returns the bucket size to query for bars of this duration, such as 1h for 6h. Buckets never straddle two bars in any zone, so each bar is a sum of buckets.
+ * Returns the step by which the node groups, such as 1h for bars of 6h. No group spans two bars in any zone, so each bar is a sum of groups.
  * @param {Step} step
  */
 function countedStep({ amount, unit }) {

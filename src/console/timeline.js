@@ -32,7 +32,7 @@ export class Timeline {
   /** @type {NonNullable<import('./query.js').Page['hints']>} */
   hints = [];
   /**
-   * `owners` maps each color to a value of the field `split`, which splits the bars. So colors survive redraws.
+   * Keeps each value's color while the bars are split by the same field.
    * @type {{ split: string, owners: Map<string, string> }}
    */
   colors = { split: '', owners: new Map() };
@@ -138,7 +138,7 @@ async function readChart(place, { field, span, zone, owners }, options) {
 }
 
 /**
- * Picks the values that get a series in the stacked chart, and colors them. Values that signal failure, such as "error", are picked even if rare.
+ * Picks and colors the values that split the bars. Values such as "error" are picked even if rare, and drawn next to the axis.
  * @param {{ json: string, rows: number }[]} top @param {Map<string, string>} owners the value that last had each color
  */
 export function seriesOf(top, owners) {

@@ -32,8 +32,8 @@ function isQuotedNumber(json = '') {
 }
 
 /**
- * Learns which columns of quoted digits are numbers by their schema, such as decimals. Returns true if it finds a new one. It tests one row against a numeric
- * filter, which text never matches. The test is a watch on the row's key, because a query could scan the whole table.
+ * Learns which columns of quoted digits are numbers by their schema, such as decimals. Returns whether it found one. It watches one row's key with a numeric
+ * filter, because a query could scan the whole table.
  * @param {import('./api.js').Table} about
  * @param {{ rows: Row[], names: string[], quotedNumbers: QuotedNumbers, signal: AbortSignal }} shown
  */

@@ -6,7 +6,7 @@ const textOperators = { '^=': '$prefix', '~=': '$contains' };
 const operators = { '=': '$eq', '!=': '$ne', '<': '$lt', '<=': '$lte', '>': '$gt', '>=': '$gte', ...textOperators };
 /** @type {Record<string, string>} */
 const listOperators = { '=': '$in', '!=': '$nin' };
-/** Maps refused operators to the ones to suggest. Otherwise `a==1` would compare `a` with "=1". @type {Record<string, string>} */
+/** Maps refused operators to the ones to suggest. If allowed, `a==1` would compare `a` with "=1". @type {Record<string, string>} */
 const foreignOperators = { '==': '=', '<>': '!=', '=<': '<=', '=>': '>=' };
 /** Matches an operator. `~=` does not match at the very start, so `~=5` compares the field `~` with 5. */
 const operator = '==|<>|=<|=>|(?<!^)~=|[!^<>]=|[=<>]';
@@ -20,7 +20,7 @@ const word = new RegExp(
 );
 const listed = new RegExp(String.raw`(?:^|,)\s*(?:(-?)(${quoted})\s*(?=,|$)|([^,]*))`, 'g');
 export const relativeTime = /^now(?:([-+]\d+)(s|mo|m|h|d|w|y))?$/;
-/** The deepest nesting of parentheses. Each pair may add two JSON levels. A node allows 16, and outer `$and` and `$or` need four. */
+/** The deepest nesting of parentheses. Each pair may add an `$or` and an `$and`, and a node allows 16 levels. */
 const depthMax = 6;
 const pastedTime = String.raw`\d{4}-\d\d-\d\d \d\d:\d\d[\d:.]*(?:Z|[-+][\d:]+)?`;
 const tokenValue = String.raw`${quoted}|\[(?:${quoted}|[^"])*?\]|${pastedTime}|(?:[^\s()]|\([^\s()]*\))*`;

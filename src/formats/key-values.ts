@@ -168,8 +168,8 @@ export class KeyValues {
     try {
       const { shapeCount } = this.orders;
       const value = sortedValue(spelling.read(key), this.orders, learns);
-      // This is the first stored key that is an object with this set of fields, so the table has just learned in which order to compare them. A client's text
-      // with these fields may now match other keys than before. Raise the counter `lessons`, which tells callers to repeat their look-ups.
+      // The first stored key with a new set of fields defines the order in which those fields are compared. A client's text may then match more keys than
+      // before, which callers detect by the counter `lessons`.
       if (this.orders.shapeCount > shapeCount) this.lessons += 1;
       if (learns) this.#learn(spelling, key, value);
       return keySortText(value);
@@ -254,8 +254,8 @@ export class KeyValues {
     const jsons = isShort
       ? this.#jsonCandidates(text, 'field', isStringText(parts[0]!)).map((json) => recordOf(shape.names[0]!, json))
       : this.#jsonCandidates(text, 'key');
-    // `jsons` has the candidates for the new key. So far, an object such as `{"$oid":…}` counts only as a whole key, but it may be the id of a MongoDB
-    // document. So add Debezium's key for that id, `{"id":TEXT}`, as a further candidate.
+    // An object such as `{"$oid":…}` may be the id of a MongoDB document instead of a whole key. So also try it as Debezium's key `{"id":TEXT}`, even if no
+    // such key is stored yet.
     if (this.#mayBeMongo && !isShort && text.includes('"$'))
       jsons.push(...idTextsOf(text.toString()).map((id) => recordOf('id', JSON.stringify(id))));
     for (const json of jsons) {

@@ -36,9 +36,8 @@ export function queriedFloat(json: string): string {
 export function shortFloat(value: number): number {
   if (value === 0) return value;
   const size = Math.abs(value);
-  // The loops below round `value` to 6, 7 and then 8 significant digits, as `Math.round(size * factor) / factor`. That is faster than `toPrecision`. `factor`
-  // starts at 1 and grows by powers of ten. The product is exact only for a 32-bit float and a factor of up to 10^12. So any other value gets the factor 0,
-  // which means "use `toPrecision`".
+  // Multiplying by `factor`, a power of ten, rounds faster than `toPrecision` does. The product is exact for a 32-bit float and a factor of up to 10^12, which
+  // covers numbers of usual size. Any other value gets the factor 0, which selects `toPrecision`.
   let factor = size >= 1e-4 && size < 1e6 && Math.fround(size) === size ? 1 : 0;
   while (factor > 0 && size * factor < 1e5) factor *= 10;
   for (let digits = 6; digits < 9; digits += 1, factor *= 10) {

@@ -339,9 +339,8 @@ export class RegistryFormat implements Format {
     const choices = isPlain || hasOneType ? [] : await this.#choices(others, latest, false);
     const bytes = writtenAsOne(choices, text, form);
     if (bytes !== undefined) return bytes;
-    // The new value fits none of the Avro or Protobuf types that the table's existing values have. `expected` is the type that the client probably meant: that
-    // of the key's current value, or else the first one found. Encoding with it fails, with an error that tells the client what does not fit. If `expected` is
-    // undefined, the subject's latest schema is tried.
+    // No type of a stored value was chosen above. If `expected` is set, it is the type that the client probably meant: that of the key's current value, or else
+    // the first one found. Encoding with it fails, with an error that tells the client what does not fit. Otherwise the subject's latest schema is tried.
     const expected = hasOneType
       ? undefined
       : (own ?? (this.#options.isAuto && !('codec' in latest) ? undefined : choices[0]));
@@ -427,9 +426,8 @@ export class RegistryFormat implements Format {
         if (candidate !== given && given.data.length > 0 && (view === 'shown' ? json : codec.read(data)) === '{}')
           throw new Error('it has no framing, and none of its fields is in the first message');
         const lengthMax = jsonLengthMaxOf(data.length);
-        // Refuse a value whose JSON is too long. The limit applies to the JSON that responses show, so that queries accept every row that a client can read by
-        // its key. The JSON for queries is longer, because it includes default values. So if that exceeds the limit, decode the form for responses and measure
-        // again.
+        // The length limit applies to the JSON that responses show, so that queries and reads accept the same values. The JSON for queries may be longer,
+        // because it includes default values. If that JSON exceeds the limit, measure the JSON for responses instead.
         if (json.length > lengthMax && (view === 'shown' || codec.read(data).length > lengthMax))
           throw new Error(`its JSON has ${json.length} bytes`);
         return { json: findsRow ? rowOf(json.trim(), view) : json, schema, codec, candidate };

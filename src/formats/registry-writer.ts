@@ -50,8 +50,7 @@ export function writtenAsOne(choices: readonly Choice[], text: Buffer, form: For
 
 /**
  * Encodes a client's text with a schema. The text may be a bare string or JSON, so both readings are tried. For a value, JSON comes first. For a key, the bare
- * string comes first: read as JSON, `"abc"` would lose its quotes and name the same key as `abc`. Throws the codec's error if the schema accepts neither
- * reading.
+ * string comes first, so that `"abc"` and `abc` do not name the same key. Throws the codec's error if nothing fits.
  */
 function encodeText(target: Target, text: string, part: Part): Buffer {
   const string = JSON.stringify(text);

@@ -62,9 +62,8 @@ export class FieldOrders {
   #single: Shape | undefined;
 
   /**
-   * The lists of field names seen in keys that are objects, such as `['region', 'id']`, each in the order in which a key had them. Keys are sorted field by
-   * field in that order, or alphabetically by field name if the same fields came in several orders. Another node can pass these lists to its own `learn` to
-   * sort keys in the same way.
+   * Each order of field names that has been seen in a key, such as `['region', 'id']`. Another node can pass these lists to its own `learn` to sort keys in the
+   * same way.
    */
   get all(): readonly (readonly string[])[] {
     return [...this.#learned.values()];

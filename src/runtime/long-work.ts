@@ -28,8 +28,8 @@ let busyMs: number | undefined;
 let rest: Promise<void> | undefined;
 let lastInLine = Promise.resolve();
 /**
- * Until this time, by `performance.now()`, a write to a table may be in progress. It is the latest deadline of any write, because their actual ends are not
- * tracked. While writes may be in progress, a slow read-only Redis script delays the next one, so that the writes get time on the event loop.
+ * Until this time, by `performance.now()`, a write to a table may be in progress. It is the latest deadline of any write, because the actual ends of writes are
+ * not tracked.
  */
 let writesEndMs = 0;
 let writesTurn: Promise<void> | undefined;

@@ -56,7 +56,7 @@ export class RepeatedLines {
     if (!this.#hold(line, json)) this.#write(json);
   }
 
-  /** Writes all log lines that are held back. If more than two tables or topics have logged the same message, their lines become one. */
+  /** Writes all log lines that are held back. If more than two of them have the same message for different tables or topics, they become one line. */
   flush(): void {
     const kinds = [...this.#kinds.values()];
     this.#kinds.clear();

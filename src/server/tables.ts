@@ -98,7 +98,7 @@ export class Tables implements ClientTables {
     return [...this.all, ...this.#beside].filter((table) => !this.changes.isLate(table) || table.isReadyHere);
   }
 
-  /** Lists the names of the views on all tables. */
+  /** Lists the names of the views on all tables. The method `named` accepts these names, but `find` knows only tables. */
   get views(): string[] {
     return [...this.#byView.keys()];
   }

@@ -51,8 +51,8 @@ export interface ArenaStoreOptions {
 const empty = Buffer.alloc(0);
 const emptyView = new DataView(empty.buffer, 0, 0);
 /**
- * The periodic search for expired entries also reclaims memory. For every 8 entries that it checks for expiry, it lets the compactor process one, because
- * moving an entry takes longer than checking it.
+ * The periodic search for expired entries also reclaims memory. It checks this many entries for each one that it lets the compactor process, because moving an
+ * entry takes longer than checking it.
  */
 const sweptPerCompacted = 8;
 const droppedPerStepMax = 512;

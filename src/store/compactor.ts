@@ -5,17 +5,17 @@ import { EntryCursor } from './entry-layout.ts';
 /** The store starts to reclaim memory when dead (overwritten or dropped) entries take this share of the used memory, or sooner if memory is short. */
 const deadShareUsual = 0.2;
 /**
- * The lowest threshold for reclaiming memory. The compactor normally starts when dead (overwritten or dropped) entries take 20% of the used memory. When memory
- * is short it starts earlier, but never below this share. Starting so early is costly: the compactor then moves about ten bytes for each byte written.
+ * When memory is short, the compactor starts at a lower share of dead (overwritten or dropped) entries than `deadShareUsual`, but never below this one. At this
+ * share, it already moves about ten bytes for each byte written.
  */
 const deadShareMin = 0.05;
 /** The compactor aims to reclaim this many bytes of dead entries for each byte written. With a factor of 1, dead memory would stop growing but never shrink. */
 const reclaimedPerWritten = 1.6;
 /**
- * The next three constants limit one step of reclaiming memory, so that it usually takes some tens of microseconds. A step follows a write. It examines
- * `entriesPerCall` entries, plus one for every `writtenBytesPerEntry` bytes written, and moves at most `movedBytesPerCall` bytes (more if memory is short).
- * After a write of one MiB, a step thus takes a millisecond or two. With records that large, reclaiming may fall behind, and more than a fifth of the memory
- * may be dead for a while.
+ * The next three constants limit the step of reclaiming memory that follows a write, so that it usually takes some tens of microseconds. A step examines at
+ * most `entriesPerCall` entries, plus one for every `writtenBytesPerEntry` bytes written. It stops once it has moved `movedBytesPerCall` bytes, or more if
+ * memory is short. After a write of one MiB, a step takes a millisecond or two. With records that large, reclaiming may fall behind, and more than a fifth of
+ * the memory may be dead for a while.
  */
 const entriesPerCall = 128;
 const writtenBytesPerEntry = 256;

@@ -10,10 +10,7 @@ const firstBit = 1 << 31;
 export interface SavedOrder {
   /** The ids in the order of their keys, as `keyOrderPieces` wrote them. */
   readonly pieces: readonly Buffer[];
-  /**
-   * The row ids that may be taken from the snapshot's list of ids in key order when the ordered index is built. The set excludes ids that were freed since the
-   * snapshot was restored, and the ids of beaten copies.
-   */
+  /** The row ids whose place in `pieces` is still valid. The set excludes ids that were freed since the snapshot was restored, and the ids of beaten copies. */
   readonly ids: IdSet;
 }
 

@@ -46,9 +46,9 @@ export function pageOf<T>(
 }
 
 /**
- * Returns the hashes of the keys with the next `idsPerStep` row ids from `start` on, and the `end` at which the next call starts.
- * Listing keys by id is fast, because ids roughly follow the order of the topic. Neighboring ids are thus close in memory. Fields that rise over time also come
- * in sorted order, which avoids most cache misses when such a field is indexed.
+ * Returns the key hashes of up to `idsPerStep` row ids from `start` on. The next call starts at `end`, which is 2^32 after the last id.
+ * Ids roughly follow the order of the topic, so neighboring entries are close in memory, and their values are often sorted. Walking by id therefore avoids most
+ * cache misses when a field's index is built.
  */
 export function hashesById(
   all: Entries,

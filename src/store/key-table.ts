@@ -14,8 +14,8 @@ const placesPerSegmentMax = 8;
 const presizedTenths = 7;
 const segmentsPerYield = 64;
 /**
- * Other threads that read the store are sent the hash table's shared buffers in messages of up to this many buffers. Node.js compares each shared buffer in a
- * message with all the others, so one large message would take quadratic time.
+ * The hash table sends its shared buffers to reader threads in messages of up to this many. Node.js compares each shared buffer in a message with all the
+ * others, so one large message would take quadratic time.
  */
 const placesPerNews = 128;
 

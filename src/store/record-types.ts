@@ -35,7 +35,10 @@ export interface RecordView {
   expiresAtMs: number | undefined;
   /** The value of the record's `content-type` header. */
   contentType: string | undefined;
-  /** Whether the record has user headers. Headers that nodes set themselves, such as those for expiry, content type and schema, do not count. */
+  /**
+   * Whether the record has user headers. Headers that nodes set themselves, such as those for expiry, content type and schema, count only in a table of
+   * records.
+   */
   hasHeaders?: boolean | undefined;
   /** The hash of the key, if the caller already has it from `hashOf`. */
   hash?: number | undefined;

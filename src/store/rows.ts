@@ -40,8 +40,8 @@ export class Rows {
   }
 
   /**
-   * Sets whether the key with this id is superseded, which means that another spelling of the key has a later record. Returns whether the mark changed. Only
-   * `KeyIndex` calls this. It notifies the listeners, so it must not be called between a `rowChanging` event and its `rowChanged`.
+   * Sets whether the key with this id is superseded, which means that another spelling of the key has a later record. Returns whether the mark changed. This
+   * method notifies the listeners, so it must not be called between a `rowChanging` event and its `rowChanged`. Only `KeyIndex` calls it.
    */
   setSuperseded(id: number, isSuperseded: boolean): boolean {
     if (this.#superseded.has(id) === isSuperseded) return false;

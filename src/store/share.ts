@@ -16,10 +16,7 @@ export const openAt = 2;
 export const waitingAt = 32;
 const controlWords = 64;
 
-/**
- * A message that tells the threads that read the store which memory the store uses. A thread is sent each piece of memory once, and then sees its changes
- * directly.
- */
+/** A message that tells reader threads which memory the store uses. A thread is sent each piece of memory once, and then sees its changes directly. */
 export type News =
   /** A chunk was added, or was freed if `memory` is undefined. */
   | { readonly chunk: number; readonly memory: ArrayBufferLike | undefined }

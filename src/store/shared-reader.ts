@@ -65,8 +65,7 @@ export class SharedReader {
         if (this.#hasChanged(version)) continue;
         if (entry === undefined || entry.isTombstone) return undefined;
         if (entry.droppableAtMs !== Number.POSITIVE_INFINITY && !entry.isLive(nowMs())) return undefined;
-        // The main thread stores a record before it advances the partition's entry in the shared array `positions`. So that entry may still lie before the
-        // record just found.
+        // The main thread stores a record before it advances the partition's shared position. So that position may not yet include the record just found.
         this.position = Math.max(positions[entry.partition] ?? 0, entry.offset + 1);
         const taken = take(entry);
         if (!this.#hasChanged(version)) return taken;

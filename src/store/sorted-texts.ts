@@ -324,9 +324,8 @@ export class SortedTexts {
     }
     let isFound = false;
     for (; at < end; at = reader.restEnd) {
-      // Skip texts without comparing them. The previous text sorts before the sought one, and shares its first `matched` bytes with it. `bytes[at]` is the
-      // length of the prefix that the next text shares with the previous text. If that prefix is longer than `matched`, it includes the lower byte, so the next
-      // text also sorts before the sought one.
+      // Skip texts without comparing them. The previous text matches the first `matched` bytes of the sought one, and its next byte is lower. A text that
+      // shares more than `matched` bytes with it has that lower byte too, and so also sorts before the sought one. `bytes[at]` is that shared length.
       while (at < end && bytes[at]! > matched && bytes[at] !== longLength && bytes[at + 1] !== longLength)
         at += 2 + bytes[at + 1]!;
       if (at === end) break;

@@ -179,10 +179,7 @@ export interface DropGuard {
    * valid during the call.
    */
   offer(entry: Copy & { copyKey(): Buffer }): void;
-  /**
-   * Returns up to `count` tombstones and expired values that the store may now drop, because they hide no older value at another node. Each was earlier passed
-   * to `offer`, and is returned only once.
-   */
+  /** Removes and returns up to `count` of the tombstones and expired values that were passed to `offer`, and that the store may now drop. */
   take(count: number): readonly DeadCopy[];
   cleared(): void;
 }

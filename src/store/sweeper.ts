@@ -67,8 +67,9 @@ export class Sweeper {
    * Returns whether a tombstone or an expired value must be kept. That is so in three cases:
    * - A listener needs it.
    * - Dropping it would revive an older copy of the key in another partition.
-   * - Its timestamp is in the future, so it would still beat a new record of the key in another partition. A freshly started node may read this entry from
-   * Kafka and let it win. This node must keep the entry to reach the same result.
+   * - Its timestamp is in the future, so it would still beat a new record of the key in another partition.
+   *
+   * In the last case, a freshly started node may read the entry from Kafka and let it win. This node must keep the entry to reach the same result.
    */
   #isNeeded({ chunk, keyStart, keyEnd, timestampMs, isTombstone, isBeaten }: EntryCursor, nowMs: number): boolean {
     if (rankMs(timestampMs) > nowMs) return true;

@@ -110,8 +110,8 @@ export class Homes {
   }
 
   /**
-   * Returns the partitioner that the user has named, if every record so far is where it would put that record among `partitions` partitions. Otherwise returns
-   * `auto`. Snapshots save this value.
+   * Returns the partitioner that the user has named, if all records so far are known to follow it (see `areKept`). Otherwise returns `auto`. Snapshots save
+   * this value.
    */
   keptBy(partitions: number): PartitionerChoice {
     return this.#chosen !== undefined && this.areKept(partitions) ? this.#chosen : 'auto';

@@ -63,8 +63,8 @@ export interface HolderQuestion {
   /** A query that the holder is to run on the requested partitions. The holder returns the keys of the matching rows. */
   readonly query?: HolderQuery | undefined;
   /**
-   * Says what the holder does if it is asked for the spellings of keys, but cannot fetch the schemas of all its stored keys before the request times out. If
-   * this flag is set, the request fails. Otherwise the holder leaves out the keys that it cannot decode. Writes and local reads do not set the flag.
+   * Says what the holder does if it is asked for the spellings of keys (`meant`), but is still fetching the schemas of some stored keys at the timeout. If this
+   * flag is set, the request fails. Otherwise the holder leaves those keys out. Writes and local reads do not set the flag.
    */
   readonly needsAllKeys?: boolean | undefined;
   /**

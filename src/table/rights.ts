@@ -147,9 +147,8 @@ export class Rights {
   }
 
   /**
-   * Returns the rows about which the status pages may tell this client: those that it may read or write, or all rows for a monitoring client. A client is for
-   * monitoring if it has the right `status`. So is a token that the access file lists without any right, because such a token has no other use. A JWT without
-   * rights does not count.
+   * Returns the rows about which the status pages may tell this client: those that it may read or write, or all rows for a monitoring client. A monitoring
+   * client has the right `status`, or a token that the access file lists without any right. A JWT without rights does not make a monitoring client.
    */
   get shown(): View {
     const { grants = [], login } = this.#entry ?? {};

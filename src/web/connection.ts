@@ -93,8 +93,8 @@ export class Connection {
       }
       // Send the body as bytes. For a string, `fetch` would add `Content-Type: text/plain`, which the node would store with the value.
       const bytes = body === undefined ? null : new TextEncoder().encode(body);
-      // A GET must not be served from the browser's cache. But the option `no-store` makes Chromium repeat the CORS preflight. So set the option only if the
-      // node's own responses are not known to forbid caching.
+      // A GET must not be served from the browser's cache. But the option `no-store` makes Chromium repeat the CORS preflight, so leave it out if the node's
+      // responses already forbid caching.
       const cache = method === 'GET' && !this.#isCachingForbidden ? 'no-store' : 'default';
       const init = { method, headers, body: bytes, signal, cache, redirect: 'error' } as const;
       let error: DatabaseError;

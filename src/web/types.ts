@@ -149,8 +149,8 @@ interface Grouping<T> {
 type Sort<Name> = Name | `-${Name & string}`;
 
 /**
- * The default for the type parameter `R` of a table, which maps the name of each include to the type of its rows, as in `{ customer: Customer; lines: Line[]
- * }`. This default allows includes of any name. For nested includes, a type such as `Line` declares its own map in a member `$included`.
+ * Allows includes of any name. It is the default for a table's type parameter `R`, which maps the name of each include to the type of its rows.
+ * An example for `R` is `{ customer: Customer; lines: Line[] }`. For nested includes, a type such as `Line` declares its own map in a member `$included`.
  */
 export type AnyRelated = Record<string, unknown>;
 
@@ -318,7 +318,7 @@ type IncludedRow<Declared, J> = J extends { readonly include: infer I extends ob
 
 /**
  * The type of the rows that one join `J` in a query's `include` finds. A join by the other table's key (`key`) gives one row or null. A join by equal fields
- * (`on`) gives a list. For a join that the node's settings define, `Declared` decides, which is the type that the user has declared for it.
+ * (`on`) gives a list. For a join that the node's settings define, the type that the user has declared (`Declared`) decides.
  */
 type Found<Declared, J, Row = IncludedRow<Declared, J>> = J extends undefined
   ? undefined

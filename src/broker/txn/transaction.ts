@@ -28,8 +28,8 @@ export interface InitRequest {
   /** The identity that the producer claims (KIP-360), or undefined if it has just started. */
   readonly expected: ProducerIdentity | undefined;
   /**
-   * A newly allocated producer id, or undefined on the first call of `Transaction.initProducerId`. If that method needs a new producer id, it returns `{ kind:
-   * 'producer-id' }`. The coordinator then allocates an id, and calls the method again with the id in this field.
+   * A newly allocated producer id, or undefined at first. If `initProducerId` returns the outcome `producer-id`, the coordinator allocates an id and repeats
+   * the call with this field set.
    */
   readonly newProducerId: number | undefined;
 }

@@ -156,11 +156,9 @@ function numberVerdict(name: string, evidence: ColumnEvidence, file: FileFacts):
   if (own !== undefined || doubt === undefined) return fitting(own ?? 'point');
 
   const isSemicolons = file.delimiter === ';';
-  // The column's own cells do not reveal its decimal mark, so infer the mark from the file's other numeric columns. `file.marks` has the marks of all these
-  // columns. `file.exactMarks` leaves out the columns that have irregular cells, such as NA or .5 (`needsTolerance`).
-  //
-  // A column without irregular cells tries `exactMarks` first, to get the same mark as in earlier releases. With a different mark, a cell such as 1.234 would
-  // become a different number, which could change the keys of rows that were loaded before.
+  // The column's own cells do not reveal its decimal mark, so infer it from the file's other numeric columns. A column without cells such as NA or .5 tries
+  // `exactMarks` first, to get the same mark as in earlier releases. Another mark would turn 1.234 into a different number, and so could change the keys of
+  // rows that were loaded before.
   for (const { hasPoints, hasCommas } of evidence.needsTolerance ? [file.marks] : [file.exactMarks, file.marks]) {
     if (hasCommas && !hasPoints && isSemicolons) return { decimal: 'comma' };
     if (!hasCommas && (hasPoints || (!isSemicolons && isJsonNumber(doubt.cell)))) return fitting('point');
@@ -178,8 +176,7 @@ function textNote({ name, isKey, evidence }: SurveyedColumn, file: FileFacts): s
   if (word === undefined) {
     return `${isText(name, code!)} If it has numbers and not codes, add ${typedFlag('type', `${name}=number`)}.`;
   }
-  // The returned note tells the user that the column is loaded as text because of the non-numeric cell `word`. Normally the note also suggests --null-value for
-  // that cell. Leave the suggestion out for a key column, a formatted amount or a long text, where the flag would not help.
+  // Do not suggest --null-value for a key column, a formatted amount or a long text, because the flag would not help there.
   if (isKey || evidence.hasAmount || word.cell.length > 40) return isText(name, word);
   const flags = nullFlags(file, [...evidence.markers.keys(), word.cell.trim()]);
   return `${isText(name, word)} If that stands for no value, add ${flags}.`;

@@ -101,9 +101,8 @@ export async function findHeader(start: string, options: RowOptions): Promise<He
   // If several lines name the key columns, prefer one with several cells. A line with only the key column's name may be a caption above the header.
   const header = matches.find(({ cells }) => cells.length > 1 || isDumpHeader(cells)) ?? matches[0];
   if (header !== undefined) {
-    // `header` is only a candidate so far: a line that contains the names of the key columns. A real header may follow caption lines, but those have fewer
-    // cells than the header. If both lines above the candidate have at least as many cells as the candidate, they are data. The candidate then contains the
-    // names by chance, and is rejected.
+    // Captions above a header have fewer cells than the header. So if both lines above `header` have at least as many, reject it: it is a row of data that
+    // contains the key columns' names by chance.
     const above = lines.slice(0, header.line - 1).slice(-2);
     const isWide = (readings: readonly Header[]): boolean =>
       readings.some(({ delimiter, cells }) => delimiter === header.delimiter && cells.length >= header.cells.length);

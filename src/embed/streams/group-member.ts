@@ -20,9 +20,7 @@ export interface GroupMemberOptions {
 const sessionTimeoutMs = 10_000;
 const heartbeatEveryMs = 1_000;
 const leaveWithinMs = 5_000;
-/**
- * How often kafkajs retries a failed request to Kafka. After that, it joins the group again and looks up the coordinator, which may be another broker by now.
- */
+/** How many times kafkajs retries a failed request. After that, it joins the group again and looks up the coordinator, which may be another broker by now. */
 const retries = 5;
 
 /** Shares the partitions of some topics with the other members of a consumer group. It reads nothing itself. */

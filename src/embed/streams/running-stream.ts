@@ -225,8 +225,8 @@ export class RunningStream extends Openable {
       (await group.positions(route.topic, partitions, requireStable)).some((position) => position !== undefined);
     try {
       let hasPosition = await isKnown(false);
-      // The output table has results, but the consumer group has no committed offset for its input. The stream refuses to start in that state. But another
-      // process may be committing its first results just now. So ask Kafka for the offsets again, and this time wait for open transactions.
+      // Another process may be committing its first results just now. So before refusing the table, ask for the group's offsets again, and this time wait for
+      // open transactions.
       if (hasResults && !hasPosition) hasPosition = await isKnown(true);
       // Refuse an output table that has results while the consumer group has no committed offset, because input records would be counted twice. This happens,
       // for example, when Kafka drops the offsets because the group had no member for `offsets.retention.minutes`.

@@ -144,8 +144,8 @@ export interface FoldOptions {
 const [resultsMax, resultBytesMax] = [500_000, 128 * 1024 * 1024];
 
 /**
- * Reduces the values of each key to one result, for one partition of a stream's input. The results for input partition n go to partition n of the stream's
- * output table.
+ * Reduces the values of each key to one result, for one partition of the internal topic that regroups a stream's values by key. The results go to the output
+ * table's partition with the same number.
  */
 export class Fold implements Work {
   readonly format: Format<unknown>;

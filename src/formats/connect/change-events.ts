@@ -72,8 +72,8 @@ export function isChangeEvent(json: string): boolean {
 }
 
 /**
- * A quick check whether a Debezium record carries a row, as opposed to a deletion, a heartbeat or a schema change. True is certain. False is not, because the
- * check does not parse the JSON, so the caller must then decode the record.
+ * Returns true if a Debezium record certainly carries a row, and is not a deletion, a heartbeat or a schema change. This quick check does not parse the JSON,
+ * so it returns false for a few rows too. Decode the record then.
  */
 export function isSurelyRow(bytes: Buffer): boolean {
   const op = eventEnd.exec(bytes.toString('latin1', Math.max(0, bytes.length - eventEndBytesMax)))?.[1];

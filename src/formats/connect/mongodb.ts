@@ -3,7 +3,7 @@ import { JsonReader, membersOf, replaceTokens } from '../json/text.ts';
 import { fitsFloat, partsOf, queriedFloat } from '../numbers.ts';
 import { comparableTimeJson, parseTime, type Time } from '../times/time.ts';
 
-// This file handles MongoDB's extended JSON, in which Debezium writes documents and their ids. `objectId` matches the hex text of a MongoDB ObjectId.
+// This file handles MongoDB's extended JSON, in which Debezium writes documents and their ids.
 
 const objectId = /^[\da-f]{24}$/i;
 const numberNames: readonly string[] = ['$numberInt', '$numberLong', '$numberDouble', '$numberDecimal'];

@@ -33,8 +33,7 @@ function windowed(suffixBytes: number, places: Partial<Record<Field, number>>): 
         if (name === 'sequence') return `"${name}":${suffix.readInt32BE(at)}`;
         const timeMs = suffix.readBigInt64BE(at);
         if (timeMs < 0n || timeMs >= yearTenThousandMs) throw new MalformedError(`its ${name} is not a time`);
-        // `view` says what the JSON is for: responses (`shown`), comparing keys (`comparable`), or queries (`queried`). For comparing keys, use the same ISO
-        // 8601 text as for responses. That text always has three decimals here, so it sorts correctly.
+        // Keys are compared by the same ISO 8601 text that responses show. That text always has three decimals here, so it sorts correctly.
         return `"${name}":${timeJson(timeMs * 1_000_000n, view === 'queried' ? view : 'shown')}`;
       });
       return `{${keyMembers(bytes.subarray(0, -suffixBytes))},${members}}`;

@@ -72,8 +72,8 @@ export class Field {
   }
 
   /**
-   * Returns a copy of this field with other `children`, for a field reader that needs more members than the query does. For example, the reader of change
-   * events also needs `op` and `source`. Calling `release` on this field also releases the copy.
+   * Returns a copy of this field with other `children`, for a field reader that needs other members than the query does. For example, the reader of change
+   * events needs `after`, `op` and `source`. Calling `release` on this field also releases the copy.
    */
   alias(children: readonly Field[] | undefined): Field {
     this.#aliases.push(new Field(this.name, children));

@@ -112,9 +112,9 @@ function readObject(
       if (children !== undefined && depth <= labelLevelsMax) noteLabel(field!.labels, member, index, words, first, at);
     }
     let child = index < 0 ? undefined : children?.[index];
-    // Give up extracting single members from this object in two cases. The first is a name with an escape or a dot (`unclear`): a query's path `a.b` may mean a
-    // member named "a.b", which comparing bytes cannot decide. The second is a wanted name that occurs twice, because decoders disagree on which occurrence
-    // counts. Setting `children` to undefined makes this function store the object's whole JSON in `field`, and the query then looks up its paths in that JSON.
+    // Store the object's whole JSON in `field`, instead of filling its children, in two cases:
+    // - A name has an escape or a dot (`unclear`), so comparing bytes cannot tell whether a query's path refers to it.
+    // - A wanted name occurs twice, and decoders disagree on which occurrence counts.
     if (index === unclear || (child !== undefined && child.holds !== holds.nothing)) child = children = undefined;
     let byte = bytes[at]!;
     if (byte <= 0x20) {

@@ -12,9 +12,8 @@ export function readAs({ codec }: FileType, bytes: Buffer, view: 'shown' | 'quer
   if (bytes.length > decodedBytesMax) throw new MalformedError('it is larger than 1 MiB');
   const json = view === 'shown' ? codec.read(bytes) : codec.queried!(bytes);
   const lengthMax = jsonLengthMaxOf(bytes.length);
-  // Refuse the value if its JSON for responses (the view `shown`) is too long. For the view `queried`, `json` can be longer than that, because it includes
-  // Protobuf's defaults. So if it exceeds the limit, decode the value again for a response, and measure that JSON. Queries and reads then accept the same
-  // values.
+  // The length limit applies to the JSON that responses show, so that queries and reads accept the same values. The JSON for queries may be longer, because it
+  // includes Protobuf's defaults. If that JSON exceeds the limit, measure the JSON for responses instead.
   if (json.length > lengthMax && (view === 'shown' || codec.read(bytes).length > lengthMax))
     throw new MalformedError(`its JSON has ${json.length} bytes`);
   return json;

@@ -88,8 +88,8 @@ function formatFor(
     // A key that names its schema in a record header has no schema id in its bytes, and a table decodes keys from their bytes alone. If all keys are like that,
     // choose `registry`. It is the only format that then falls back to the latest schema of the subject `TOPIC-key`.
     if (findings.every(({ kind, isNamedInHeader }) => isNamedInHeader && kind !== 'unknown schema')) return 'registry';
-    // Keys that Debezium wrote need the format `connect`. So among the candidate formats in `wanted`, replace `debezium` with `connect`. If the topic's values
-    // are change events (`isOfDebezium`), Debezium also wrote the keys that look like `json` or `registry`, so replace those two as well.
+    // Keys that Debezium wrote need the format `connect`. If the topic's values are change events (`isOfDebezium`), that includes the keys that look like
+    // `json` or `registry`.
     for (const name of isOfDebezium ? (['debezium', 'json', 'registry'] as const) : (['debezium'] as const))
       if (wanted.delete(name)) wanted.add('connect');
   }

@@ -26,8 +26,8 @@ export function numberFinding(part: Part, all: readonly Bytes[], findings: reado
   const numbers = all.map(({ latin1 }) => Buffer.from(latin1, 'latin1'));
   const isShort = numbers[0]!.length === 4;
   const kind = isShort ? 'int' : 'long';
-  // An 8-byte integer that begins with 0 also looks like a registry's 5-byte header followed by data. If no such schema was found, guess that the samples are
-  // numbers, but warn the user.
+  // An 8-byte integer that begins with 0 also looks like a 5-byte framing with a schema id, followed by data. If no such schema was found, guess that the
+  // samples are numbers, but warn the user.
   if (findings.every((each) => each.kind === 'unknown schema'))
     return { kind, problem: `They may also name a schema. ${findings[0]!.problem}` };
   if (areFractions(numbers)) {

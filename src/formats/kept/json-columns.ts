@@ -76,8 +76,7 @@ export function openedColumn(json: string): string {
 
 function openedText(json: string): string {
   const text = json.startsWith('"') ? attempt(() => JSON.parse(json) as string) : undefined;
-  // Return the column as the quoted string that it is, instead of unwrapping its JSON, if it has a lone surrogate. Unwrapping would remove that character's
-  // escape, and UTF-8 cannot encode the character itself.
+  // A column with a lone surrogate stays a quoted string. Unwrapping it would remove that character's escape, and UTF-8 cannot encode the character itself.
   if (text === undefined || (json.includes('\\u') && /\p{Surrogate}/u.test(text))) return json;
   return isValid(documentOf(text), levelsAbove) ? withoutSpace(text) : json;
 }

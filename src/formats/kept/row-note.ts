@@ -155,9 +155,8 @@ export class NoteWriter {
   }
 
   /**
-   * Records one of the edits that turn the row's JSON in responses into the JSON that queries compare. This kind of edit stores the new text literally, and is
-   * the fallback if none of the conversions in `rules` fits. It replaces the `length` characters at index `at` with `text`. The edit is marked with `=`, or
-   * with `+` if `length` is 0 and it only inserts.
+   * Records an edit that replaces the `length` characters at index `at` of the row's JSON with `text`. It is the fallback if none of the conversions in `rules`
+   * fits. The edit is marked with `=`, or with `+` if `length` is 0 and it only inserts.
    */
   #text(at: number, length: number, text: string): void {
     this.#steps += `${at - this.#passed}${length === 0 ? '+' : '='}${text.length}:${text}`;

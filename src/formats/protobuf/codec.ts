@@ -173,8 +173,8 @@ function withoutIndexes(codec: Codec, type: Protobuf.Type, indexes: Uint8Array):
     },
     queried: (bytes) => {
       const json = codec.queried!(indexed(bytes));
-      // If all fields have their defaults, the bytes may be unrelated data, because Protobuf skips unknown fields. `read`, the stricter decoder for look-ups,
-      // throws for such data. Call it for that check alone, so that queries refuse the same values as look-ups.
+      // If all fields have their defaults, the bytes may be unrelated data, because Protobuf skips unknown fields. `read` throws for such data. Call it for
+      // that check alone, so that queries do not match a value that responses cannot show.
       if (json === defaults) read(bytes);
       return json;
     },

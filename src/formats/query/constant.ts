@@ -61,7 +61,10 @@ export class Constant {
     this.moment = typeof time === 'object' && !isClock(time.form) ? momentOf(time) : Number.NaN;
   }
 
-  /** Whether a value equals the constant exactly when its sortable encoding equals `text`. If so, an index can decide equality without reading the row. */
+  /**
+   * Whether comparing a value's sortable encoding with `text` is enough to decide if the value equals the constant. If so, an index can decide equality without
+   * reading the row.
+   */
   get isPlain(): boolean {
     const { kind, text } = this;
     if (kind !== kinds.string) return kind !== kinds.object && kind !== kinds.array;
@@ -98,8 +101,8 @@ export class Constant {
     if (kind !== this.kind) return Number.NaN;
     if (kind === kinds.number) {
       const number = shortNumberAt(document, at);
-      // Fast path: compare the stored number and the constant as doubles. Fall through to the exact comparison below in two cases. Either the stored number is
-      // too long for a double (`number` is NaN), or the doubles are equal but the constant may have been rounded (it is not `#isShort`).
+      // Fast path: compare the stored number and the constant as doubles. The exact comparison below is needed if the stored number has an exponent or more
+      // than 15 digits (`number` is NaN). It is also needed if the doubles are equal, but the constant may have been rounded (it is not `#isShort`).
       if (number === this.nearest ? this.#isShort : !Number.isNaN(number)) return number - this.nearest;
     } else if (kind === kinds.string) {
       this.#bytes ??= Buffer.from(this.#string!);

@@ -46,8 +46,8 @@ export function oneOf(path: Path, constants: readonly Constant[]): Test {
       if (time !== undefined) timeTexts[mark] = (timeTexts[mark] ?? new Set()).add(time.text);
   }
   const present = new Set(meanings.map(({ kind }) => kind));
-  // The numbers of the `$in` list as doubles. A stored number that is not in this set is rejected without the slower exact comparison. A number that is too
-  // long for a double is read as NaN, so the set includes NaN to let it through.
+  // The numbers of the `$in` list as doubles. A stored number that is not in this set is rejected without the slower exact comparison. A number with an
+  // exponent or more than 15 digits is read as NaN, so the set includes NaN to let it through.
   const listedNumbers = new Set([Number.NaN, ...numbers]);
   const lengthMax = Math.max(0, ...points.map(({ length }) => length)) + 1;
   const isListed: Visitor = (document, at) => {

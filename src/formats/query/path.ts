@@ -45,7 +45,8 @@ const knownPathsMax = 128;
  * Returns a bit mask that says which parts of a Kafka record must be decoded to read the field `name`:
  * - `rowParts.fields` for a field of the value;
  * - `rowParts.place` for the time, partition or offset;
- * - `rowParts.labels` for the key or headers.
+ * - `rowParts.labels` for the key or headers;
+ * - `rowParts.all` for `$record` itself and its other members.
  */
 function rowPartsOf(name: string): number {
   if (!/^\$record(\.|$)/.test(name)) return rowParts.fields;

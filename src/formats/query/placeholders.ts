@@ -12,7 +12,7 @@ const codes = [...Buffer.from(text)];
 
 export { text as placeholderText };
 
-/** Debezium writes this UUID into a column of type `uuid[]` as a placeholder, if an update did not include the column's value. */
+/** Debezium's placeholder for an unavailable value in a column of type `uuid[]`. Debezium derives this UUID from the placeholder's text. */
 const uuid = 'b68a35a7-17ad-35b3-af2a-ae46edb4545a';
 /**
  * The forms of Debezium's placeholder for an unavailable value in string columns. A text or JSON column holds the placeholder as it is. A `bytea` column holds

@@ -25,9 +25,9 @@ export interface RowBytes {
 /** A large row is searched in pieces of this many characters, with a pause after each. */
 const pieceLength = 32 * 1024;
 /**
- * A combining accent that marks a piece of text as unfinished. A long row is searched in overlapping pieces, and a piece may end in the middle of a character,
- * such as a Korean syllable. A match at the very end of a piece could therefore be false. Appending this accent prevents such a match, because a match may not
- * end before an accent. The next piece then finds the match if it is real. Search texts have their accents removed, so they never match this one.
+ * A combining accent that is appended to each piece of a long row's text except the last. A piece may end inside a character, such as a Korean syllable, so a
+ * match at its very end could be false. No match may end before an accent, so that match is left for the next, overlapping piece to confirm. Search texts have
+ * their accents removed, so they never match this one.
  */
 const unfinished = '\u0300';
 const noFields = documentOf('{}');

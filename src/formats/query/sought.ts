@@ -43,8 +43,8 @@ export class Sought {
   readonly #places = new Int32Array(256);
   readonly #lastPlace: number;
   /**
-   * The length of a *gram*, from 1 to 4. Grams are short substrings of the search text: with a length of 4, "kafka" has "kafk" and "afka". A fast pre-filter
-   * looks for any gram in a row. It can skip some offsets of the row, because a real match has grams at several consecutive offsets.
+   * The length of a *gram*, from 1 to 4. Grams are short substrings of the search text: "kafka" has "kaf", "afk" and "fka". The pre-filter `mayBeInWords` looks
+   * for a gram at only every `#stride`-th offset of a row, because any real match has a gram at one of those offsets.
    */
   readonly #gramLength: number;
   readonly #stride: number;

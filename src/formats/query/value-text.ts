@@ -53,8 +53,8 @@ export function kindAt({ bytes }: Document, at: number): Kind {
 }
 
 /**
- * Tells whether the value at `at` has been decoded as a time, by a schema or by the setting `types`. Such a time is a JSON string that begins with a control
- * byte, its *mark*. The mark says which form of time it is, such as a date or a time with a zone: see `timeForms`. Returns the mark, or 0 for any other value.
+ * Returns the *mark* of a time that a schema or the setting `types` has decoded, or 0 for any other value. The mark is the control byte with which such a
+ * time's JSON string begins. It is the index of the time's form in `timeForms`, plus 1.
  */
 export function timeMarkAt({ bytes, isTyped }: Document, at: number): number {
   return isTyped && bytes[at] === quote && bytes[at + 1]! <= timeForms.length ? bytes[at + 1]! : 0;

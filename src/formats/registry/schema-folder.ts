@@ -9,8 +9,8 @@ import { withoutQuery } from './paths.ts';
 /** The version of the files' format. Files of version 1 have no version marker, and identify a schema by its id alone. */
 const version = 2;
 /**
- * The cache key of an empty marker file, which is saved like a schema with this URL path. The marker records that the registry has several contexts, each with
- * its own schema ids. A cached schema must then not be looked up by its id alone.
+ * The cache key of a marker file, which is saved like a schema with this URL path. The marker records that one id may name several schemas in this registry, as
+ * it does if the registry has several contexts. A cached schema must then not be looked up by its id alone.
  */
 const ambiguityPath = 'contexts';
 

@@ -108,8 +108,8 @@ export class BrokerConnection {
   #refuseOpening: ((error: WireClientError) => void) | undefined;
   #isOpen = false;
   /**
-   * Whether the broker has answered a request after the connection's setup. A broker that lacks a required SASL login closes the connection instead. So once
-   * this is true, error messages no longer suggest a login.
+   * Whether the broker has answered a request after the connection's setup. If a required SASL login is missing, the broker closes the connection instead. So
+   * once this is true, error messages no longer suggest a login.
    */
   #isServed = false;
   #freshUntilMs = Number.POSITIVE_INFINITY;

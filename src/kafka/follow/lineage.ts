@@ -40,8 +40,8 @@ export interface Opening {
 }
 
 /**
- * A node rereads a topic if it was behind for longer than delete.retention.ms, because it may have missed tombstones. A shorter delete.retention.ms than this
- * counts as this long, or the node would reread the topic constantly.
+ * A node rereads a topic if it was behind for longer than delete.retention.ms, because it may have missed tombstones. It must also have been behind for longer
+ * than this minimum. Otherwise, a very short delete.retention.ms would cause constant rereading.
  */
 const retentionFloorMs = 60_000;
 
@@ -264,7 +264,7 @@ export class Lineage {
 
   /**
    * For each partition, the time to use for a new witness: one millisecond after the newest record read, or undefined if there is none. Kafka's first offset at
-   * that time then lies behind all records read. In a recreated topic, the same time gives a lower offset, which reveals the change.
+   * that time then lies after all records that have been read. In a recreated topic, the same time gives a lower offset, which reveals the change.
    */
   get witnessTimesMs(): (number | undefined)[] {
     return this.#newestMs.map((newestMs) => (newestMs < 0 ? undefined : newestMs + 1));

@@ -114,8 +114,8 @@ export class TopicFinder {
   }
 
   /**
-   * Returns `ends` after double-checking each end that lies below this node's position. Such an end suggests that Kafka has lost records, but it may only come
-   * from a deposed leader that does not know of the election. The second request is the one for linearizable reads, whose answer is current even then.
+   * Returns `ends`, after asking again for each end that lies below this node's position. Such an end suggests that Kafka has lost records. But it may also
+   * come from a leader that was replaced without knowing it, so the second request has the replicas confirm the leader.
    */
   async confirmed(ends: readonly PartitionEnds[], positions: readonly number[]): Promise<readonly PartitionEnds[]> {
     const isShort = ({ partition, end }: PartitionEnds): boolean => end < (positions[partition] ?? 0);

@@ -29,8 +29,8 @@ export class BufferPool {
   }
 
   /**
-   * Returns a buffer with arbitrary content. Its length is `bytes` if the pool has an idle buffer of a suitable size. Otherwise a new buffer of length
-   * `newBytes` is allocated. So a caller can ask for its final size in case that is available for free, and else start with a smaller buffer.
+   * Returns a buffer with arbitrary content. Its length is `bytes` if the pool has an idle buffer of a suitable size. Otherwise, this method allocates a buffer
+   * of length `newBytes`, which may be less than `bytes`.
    */
   take(bytes: number, newBytes = bytes): Buffer {
     const size = sizeFor(bytes);

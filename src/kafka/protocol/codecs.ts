@@ -198,9 +198,9 @@ const zstdDecoder = new ZSTDDecoder();
 async function decompressZstd(compressed: Buffer, maxBytes: number): Promise<Buffer> {
   const possibleBytes = possibleZstdBytes(compressed, maxBytes);
   if (possibleBytes === 0) return Buffer.alloc(0);
-  // `possibleBytes` is an upper bound of the decompressed size, and `roomBytes` is how much output the decoder may write. The decoder gives no reason when it
-  // fails, so a failure is reported as "too large" if the room was below that bound, and otherwise as damage. The bound may be one block too high. So allow one
-  // block beyond `maxBytes`, or damaged data just below the limit would count as too large.
+  // The decoder gives no reason when it fails. So a failure counts as "too large" if the decoder had less room than `possibleBytes`, the upper bound of the
+  // output, and otherwise as damage. That bound counts even a short last block as a full one. Allow one block beyond `maxBytes`, or damaged data just below the
+  // limit would count as too large.
   const roomBytes = Math.min(possibleBytes, maxBytes + zstdMaxBlockBytes);
   if (compressed.length + roomBytes > zstdMemoryBytes) throw tooLarge('zstd', zstdMemoryBytes);
 

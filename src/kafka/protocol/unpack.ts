@@ -13,8 +13,8 @@ export type UnpackedRecords =
   | { readonly reason: CodecError['reason']; readonly message: string };
 
 /**
- * A batch of up to this compressed size is decompressed on the main thread. That takes only a few milliseconds, so handing it to a worker thread would gain
- * nothing.
+ * A batch is decompressed on the main thread if both its compressed and its decompressed size are within these two limits. That takes only a few milliseconds,
+ * so handing it to a worker thread would gain nothing.
  */
 const packedSyncBytesMax = 128 * 1024;
 const unpackedSyncBytesMax = 1024 * 1024;

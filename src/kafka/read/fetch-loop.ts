@@ -123,7 +123,8 @@ export class FetchLoop {
   readonly #nodeId: number;
   /**
    * The partitions' cursors, in the order in which the next Fetch lists them. A broker returns a batch that exceeds the size limits only for the first
-   * partition that has records. So partitions that got records move to the end, and every partition gets its turn at the front.
+   * partition that has records. So partitions that got records move to the end, and every partition gets its turn at the front. In a fetch session, the broker
+   * chooses the order.
    */
   #cursors: readonly PartitionCursor[];
   readonly #backoff = new Backoff(250, 2_000);

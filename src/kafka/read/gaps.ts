@@ -41,11 +41,8 @@ export interface GapOptions {
 
 /**
  * Whether the offsets from `offset` up to `end`, for which a Fetch returned nothing, really hold no records. If so, the reader may skip them. An empty Fetch
- * alone is no proof, because with tiered storage the records may still be in the remote store. The result is false in these cases:
- * - The topic is not compacted, so nothing should have removed records. This rule is waived for a topic without tiered storage if the caller has retried for
- * long (`hasWaited`).
- * - `offset` lies before the first offset on the broker's own disk, so its records may be in the remote store.
- * - The partition's newest record has one of these offsets, so they hold at least one record.
+ * alone is no proof, because with tiered storage the records may still be in the remote store. So this function checks three signs that records exist: the
+ * topic's settings, the first offset on the broker's own disk, and the offset of the newest record.
  */
 export async function isGap(
   brokers: Brokers,

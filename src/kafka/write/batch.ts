@@ -50,9 +50,8 @@ export interface QueuedWrite {
 /** Converts queued writes into batches of Kafka records. Each kind of write, such as unconditional appends, has its own composer. */
 export interface Composer<Write extends QueuedWrite = QueuedWrite> {
   /**
-   * An optional hook for asynchronous work that must finish before the next batch is formed from the waiting writes. If the hook rejects with
-   * `log_unavailable`, the partition's queue calls it again later. Any other `BitacoraError` fails the queued writes that this composer would have converted
-   * into records, and leaves all other writes in the queue.
+   * Does any asynchronous work that must finish before the next batch is formed. If it rejects with `log_unavailable`, the partition's queue calls it again
+   * later. Any other `BitacoraError` fails this composer's queued writes, but not those of other composers.
    */
   prepare?(waiting: readonly Write[]): Promise<void> | undefined;
   /** Returns the reason why the write must not go into the batch that has just begun, or undefined if it may. */

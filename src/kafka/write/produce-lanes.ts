@@ -40,8 +40,8 @@ interface Lane {
 type Load = Map<string, Map<number, { readonly parcel: Parcel; readonly records: Buffer }>>;
 
 /**
- * The number of connections (lanes) to each broker for Produce requests. Each lane carries one request at a time. With several lanes, a request that waits for
- * slow replicas does not hold up the others.
+ * The number of connections (lanes) to each broker for Produce requests. With several lanes, a request that waits for slow replicas does not hold up the
+ * others. Taking over a partition needs two more connections, so writes need eight in all.
  */
 const laneCount = 6;
 /**
@@ -50,9 +50,8 @@ const laneCount = 6;
  */
 const stuckLanesMax = 3;
 /**
- * The most Produce requests in flight to a broker before further batches wait. The waiting batches then share one larger request, which costs less for each
- * record. Only *prompt* requests count, that is, those sent within the last 50 ms. Requests also count only against batches that could have shared them, for
- * example those with the same transactional id.
+ * A batch waits while this many Produce requests to its broker are in flight. The waiting batches then share one larger request, which costs less for each
+ * record. A request counts only if it is younger than `overdueMs`, and the batch could have shared it (see `canShare`).
  */
 const promptLanesMax = 2;
 /** A request is overdue after this long, and later batches no longer wait for it. */

@@ -94,8 +94,8 @@ export class PartitionWriter implements PlainSender {
   }
 
   /**
-   * Drops the producer id, so that the next batch gets a new one. An owner's writer is different: its id and epoch come from its take-over, and cannot be
-   * replaced. After this call, such a writer rejects all batches.
+   * Drops the producer id, so that the next batch gets a new one. A writer with a fixed id and epoch (`options.producer`), such as an owner's, cannot replace
+   * them. After this call, such a writer rejects all batches.
    */
   forget(): void {
     this.#identity = undefined;

@@ -75,13 +75,13 @@ const overheadBytesPerValue = 512;
 /** The memory that is reserved for a call that keeps a page of changes or entries until it is sent. */
 const pageBytes = 256 * 1024;
 /**
- * A connection yields to the event loop after this many units of work. An ordinary successful call is too cheap to count, and a failed call counts as 1 unit.
- * Scans, queries, watches and large responses count as the constants below say.
+ * A connection yields to the event loop after this many units of work. A failed call counts as 1 unit, because it costs ten times as much as an ordinary
+ * successful call, which is not counted. Scans, queries, watches and large responses count as the constants below say.
  */
 const turnWorkMax = 200;
 const costlyCallWork = 12;
 /**
- * The request of a scan, query or watch counts as one extra unit of work for every this many bytes, because its filter has to be parsed. The units decide when
+ * The request of a scan, query or watch counts as extra work, because its filter has to be parsed. This many bytes add one unit toward `turnWorkMax`, at which
  * the connection yields to the event loop.
  */
 const requestBytesPerWorkUnit = 256;

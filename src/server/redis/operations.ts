@@ -163,8 +163,7 @@ function timeLimit(keys: Keyspace): () => boolean {
   const endMs = performance.now() + keys.msMax;
   const before = process.cpuUsage();
   return () => {
-    // The Redis transaction is not too slow while its deadline has not passed. If the transaction contains a script, the deadline is the later one that its
-    // first script has set in `keys.endMs`.
+    // If the transaction contains a script, its first script has set a later deadline in `keys.endMs`. That deadline then applies to the whole transaction.
     if (performance.now() <= (keys.endMs ?? endMs)) return false;
     const { user, system } = process.cpuUsage(before);
     return (user + system) / 1_000 > keys.msMax;

@@ -34,8 +34,8 @@ const notTogether: ReadonlySet<ErrorCode> = new Set([
 ]);
 
 /**
- * Faster implementations of some commands, used outside transactions in place of the general one, `runAlone`. They also avoid restrictions that `runAlone` has
- * for writes: it needs an owner, all keys in one partition, and an operation that nodes of earlier releases do not know.
+ * Faster implementations of some commands, used outside transactions in place of the general one, `runAlone`. For a write, `runAlone` needs an owner, all keys
+ * in one partition, and an operation that nodes of earlier releases do not know. The shortcuts avoid these needs where they can.
  */
 export const shortcuts: ReadonlyMap<string, Run> = new Map<string, Run>([
   ['get', get],

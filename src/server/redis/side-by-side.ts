@@ -6,8 +6,8 @@ const changesBytesMax = 4 * 1024 * 1024;
 
 export interface Change {
   /**
-   * The hash of the key that this write command changes. It is undefined if this item of the queue is no running write, but a finished reply that must wait for
-   * the replies to earlier commands.
+   * The hash of the key that this write command changes. It is undefined if the item is only a finished reply, which waits in the queue for the replies to
+   * earlier commands.
    */
   readonly key: number | undefined;
   readonly bytes: number;

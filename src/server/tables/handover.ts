@@ -18,8 +18,8 @@ export interface Situation {
   /** Whether this node and all nodes that it knows serve the same topic for the table, and none of them is about to switch to another topic. */
   isAgreed(): boolean;
   /**
-   * Whether the node has finished loading: the table that the `Handover` is for is ready, and no table is still being read into memory. A table that has no
-   * record in the register gets one only then.
+   * Whether the node has finished loading: this table is ready, and no table is still being read into memory. Outside a swap, the node writes the table's first
+   * record to the register only then.
    */
   isLoaded(): boolean;
 }
@@ -157,9 +157,9 @@ export class Handover {
     // Let a starting node serve at once if it was refused entry to the list of members (`isUnlisted`). The other nodes never learn of such a node, so they
     // would never stop their writes for it. The node also has no old topic that it could serve while it waits.
     if (this.#served === undefined && this.#options.cluster.isUnlisted) return undefined;
-    // Choose the nodes that must stop writing to the table's old topic before this node serves the new one. Clients of this node would never see those writes.
-    // A running node waits for all nodes that have the table (`#others`). A starting node does so only for a limited time (`#awaitsNotice`). It then assumes
-    // that nodes which still write belong to another cluster, and waits only for the known nodes of its own (`colleagues`).
+    // Wait until no other node takes writes to another topic for this table, because clients of this node would never see those writes. A running node waits
+    // for all nodes that have the table. A starting node does so only for a limited time (`#awaitsNotice`). After that, it assumes that unknown nodes belong to
+    // another cluster, and waits only for the known nodes of its own (`colleagues`).
     const counted = this.#served !== undefined || this.#awaitsNotice() ? this.#others : this.#entry.colleagues;
     const unaware = counted.find(({ topic, takesWrites }) => takesWrites && topic !== this.#topic);
     return unaware && `node ${unaware.id} has not learned of the swap yet`;

@@ -55,8 +55,8 @@ export class TableKeeper implements Service {
   readonly #catchUp: CatchUp | undefined;
   readonly #changeover: Changeover;
   /**
-   * The `Slot` of each table, which holds its loaded topics, by table name. The configured tables come first. Removed tables follow, as long as relations
-   * (configured links from other tables) still read them.
+   * The `Slot` of each table, which holds its loaded topics, by table name. The configured tables come first. Removed tables follow, as long as the configured
+   * joins (*relations*) of other tables still read them.
    */
   #slots: Map<string, Slot>;
   /**

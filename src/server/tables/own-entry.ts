@@ -88,10 +88,9 @@ export class OwnEntry {
     let entry = 0;
     if (choice !== undefined && isFree(choice)) entry = choice.entry;
     else while (used.has(entry)) entry += 1;
-    // Choose the nodes that the new record lists. A node obeys a record only if it lists that node or one of its cluster. `known` has the nodes of this
-    // cluster, including those that are down or gone.
-    // The record of a swap (`from` is set) lists them all, so that a node that is down obeys it after a restart. Any other record lists only the current
-    // members (`present`), so that the list does not keep growing.
+    // Choose the nodes that the new record lists, by which nodes recognize it as their cluster's. The record of a swap (`from` is set) lists all known nodes,
+    // so that a node that is down obeys it after a restart. Any other record lists only the known nodes that are members now, so that the list does not keep
+    // growing.
     const bound = from === undefined ? present.filter((id) => known.has(id)) : known;
     const nodes = [...new Set([cluster.ownId, ...colleagues.map(({ id }) => id), ...bound])].slice(0, choiceNodesMax);
     return { topic: this.#topics().wanted, from, node: cluster.ownId, nodes, entry };
@@ -139,9 +138,8 @@ export class OwnEntry {
     const fitting = records.filter(({ topic, from }) =>
       from === undefined ? topics.has(topic) : maySwap && (topics.has(topic) || topics.has(from)),
     );
-    // Prefer the records that match the state of the cluster. `topics` has more than one item if a peer serves another topic than this node is configured with
-    // (`wanted`). The cluster has then not finished a swap to `wanted`. So filter out each record that says the opposite, by naming `wanted` with no swap in
-    // progress (no `from`). Such a record is probably outdated or another cluster's.
+    // If a node of this cluster still serves another topic than the configured one (`wanted`), the cluster has probably not finished a swap to `wanted`. A
+    // record that names `wanted` with no swap under way is then probably outdated or another cluster's. So choose such a record only if no other record fits.
     const likely = fitting.filter(({ topic, from }) => topics.size === 1 || from !== undefined || topic !== wanted);
     return likely.at(-1) ?? fitting.at(-1);
   }

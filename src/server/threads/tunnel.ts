@@ -34,8 +34,8 @@ export type TunnelNews =
   | { readonly client: number; readonly login: number; readonly credentials: Credentials | undefined };
 
 /**
- * The next three constants are indexes into an array that the main thread shares with a reader thread, one array for each forwarded client. The array holds the
- * bytes that the main thread has received from the client, the bytes that it has sent, and the serial number of the client's latest login.
+ * The next three constants are indexes into an array that the main thread shares with a reader thread, one array for each forwarded client. The array holds how
+ * many bytes the main thread has received from the client, how many it has sent, and the serial number of the client's latest login.
  */
 export const receivedAt = 0;
 export const sentAt = 1;
@@ -69,8 +69,8 @@ export class Tunnel {
   }
 
   /**
-   * Reports to the worker thread that holds the client's connection (the reader thread) that every forwarded request has been answered. That thread may then
-   * answer reads by itself again. Also passes on the client's current credentials.
+   * Tells the reader thread that every forwarded request has been answered, so that it may answer this client's reads by itself again. Also passes on the
+   * client's current credentials.
    */
   settled(credentials?: Credentials): void {
     // If the socket has unread bytes, more requests are waiting. It is then too early to let the reader thread answer this client by itself again.

@@ -56,8 +56,8 @@ const base64Text = /^[A-Za-z\d+/]*={0,2}$/;
 const notFinite = /^(?:"(NaN|-?Infinity)"|(-?)1e99999)$/;
 
 /**
- * Receives two events from a `Column`. One says that a row has a kind of value (number, text and so on) that is rare in the column. The listener remembers such
- * rows, so that the column's SQL type can narrow again when they are gone. The other says that the type has changed, and all rows must be copied again.
+ * Receives the events of a `Column`. The listener remembers the rows whose kind of value (number, text and so on) is rare in the column, so that the column's
+ * SQL type can narrow again when they are gone.
  */
 export interface ColumnListener {
   /** Reports that the current row has a kind of value that few rows have in this column. The listener must call `column.forget(kind)` when the row is gone. */
@@ -109,7 +109,10 @@ export class Column {
     this.#retype();
   }
 
-  /** Returns why the column has fallen back to the SQL type `text` or `json`, or undefined if it has the type that users expect. */
+  /**
+   * Returns why the column has fallen back to the SQL type `text` or `json`. Returns undefined if the type needs no explanation, such as `json` for objects or
+   * for values of several kinds.
+   */
   get whyWidened(): string | undefined {
     const has = (some: number): boolean => (this.#kinds & some) !== 0;
     if (this.type !== 'text' && this.type !== 'json') return undefined;

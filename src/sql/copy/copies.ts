@@ -120,9 +120,8 @@ export class Copies {
   }
 
   /**
-   * Calls `use` with this process's replica of a table (a `Copy`), while holding the replica's lock. It first updates the replica's column types from the rows
-   * that the node sends. The node may stop sending them, for example in a rebuild. In that case, or if `use` returns undefined, this method requests the rows
-   * anew and tries again.
+   * Updates the column types of a table's `Copy` from the rows that the node sends, and then calls `use`, all while holding the copy's lock. It starts over if
+   * the node stops sending the rows, for example in a rebuild, or if `use` returns undefined.
    */
   async #withCopy<T>(
     name: string,

@@ -133,8 +133,8 @@ export class Copy {
     }
     this.#opened = opened;
     if (opened.expectedFields !== undefined) this.#reader.declare(opened.expectedFields);
-    // Fetch the rows into DuckDB. If a column changes its type meanwhile, the rows fetched so far may become invalid, and the loop fetches them all again. The
-    // loop ends, because types can narrow only in its first round, and afterwards can only widen.
+    // Fetch the rows from the node. If a column changes its type meanwhile, the rows stored so far may become invalid. With `needsRows`, the loop then fetches
+    // them all again. It ends because types can narrow only in its first round, and afterwards can only widen.
     for (let mayNarrow = true; ; mayNarrow = false) {
       if (needsRows && this.#stored === undefined) {
         this.#stored = new StoredRows(this.#snapshots);
@@ -219,10 +219,10 @@ export class Copy {
   }
 
   /**
-   * Fetches batches of rows from the node, and applies them to DuckDB's copy of the table. There are three outcomes:
-   * - The copy is up to date. The method sets `this.moment` to the positions reached, and returns true.
-   * - A column's new type has invalidated the stored rows within the first `earlyBatches` batches. The method returns true, but leaves `this.moment` undefined.
-   * The caller must start over.
+   * Fetches batches of rows from the node, and applies them to the copy. There are three outcomes:
+   * - The copy is up to date. The method sets `this.moment` and returns true.
+   * - A new column type invalidates the stored rows in the first `earlyBatches` batches. The method returns true without `this.moment`, and the caller
+   * restarts.
    * - The node has stopped sending the table's rows. The method returns false.
    */
   async #pass(ask: Ask, needsRows: boolean): Promise<boolean> {

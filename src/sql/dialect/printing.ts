@@ -11,9 +11,7 @@ function usualText({ zone }: Session, { type, sql }: Value): [isUsual: string, t
   const text = `${sql}::varchar`;
   if (type === 'float8') return [`abs(${sql}) < 1e15`, `regexp_replace(${text}, '\\.0$', '')`];
   if (type === 'date' || type === 'timestamp') return [isUsualTime(type, sql), text];
-  // Let DuckDB print an interval only if it has no minus sign, and write "mon" for "month" as PostgreSQL does. The first item of the pair is that condition,
-  // and the second is the text. Negative intervals are left to PostgreSQL, which prints them differently: with a plus sign after a negative part, and "-1
-  // days".
+  // Leave negative intervals to PostgreSQL, which prints them differently from DuckDB: it writes a plus sign after a negative part, and "-1 days".
   if (type === 'interval') return [`not contains(${text}, '-')`, `replace(${text}, 'month', 'mon')`];
   if (type !== 'timestamptz' || zone === undefined) return undefined;
   if (zone === 'UTC') return [isUsualTime(type, sql), `${local(zone, sql)}::varchar || '+00'`];

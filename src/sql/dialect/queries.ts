@@ -327,9 +327,8 @@ function arranged(scope: Scope, rows: Relation): Relation {
   const hasTies = query.number('limitOption') === 1 && limit !== undefined;
   if (hasTies && distinct) throw unsupported('WITH TIES together with DISTINCT', 'Put the DISTINCT into a subquery.');
   const ties = hasTies ? ` qualify ${limit} > 0 and rank() over (${orderBy(order)}) <= ${limit} + ${offset ?? 0}` : '';
-  // Decide whether to also sort by the order in which the rows arrive (`inputOrder`). Two cases need that:
-  // - ORDER BY with a set-returning function. PostgreSQL sorts before it calls the function, so the rows of one call stay together. DuckDB sorts afterwards,
-  // and could mix them.
+  // Also sort by the order in which the rows arrive (`inputOrder`) in two cases:
+  // - ORDER BY with a set-returning function. PostgreSQL sorts before it calls the function, so one call's rows stay in order. DuckDB sorts afterwards.
   // - A correlated subquery without ORDER BY. DuckDB runs it as a join, which loses the order of its rows.
   const keepsInputOrder = order.length > 0 ? query.has('hasTargetSRFs') : isCorrelated(query);
   const sorts = keepsInputOrder && !distinct ? [...order, ...inputOrder] : order;

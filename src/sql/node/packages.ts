@@ -21,7 +21,7 @@ const names = ['@duckdb/node-api', '@electric-sql/pglite', 'libpg-query'];
 export function checkPackages(manifest: URL = packageFile('package.json')): void {
   const { resolve } = createRequire(manifest);
   const { dependencies, devDependencies } = read(manifest);
-  // Our package.json names the tested versions of the packages that SQL needs. They are in `devDependencies`, or in the container image in `dependencies`.
+  // Our package.json lists the tested versions of SQL's packages in `devDependencies`. The container image moves them to `dependencies`.
   const tested = { ...dependencies, ...devDependencies };
   if (names.every((name) => attempt(() => versionOf(name, resolve(name))) === tested[name])) return;
   const packages = names.map((name) => `${name}@${tested[name]}`).join(' ');

@@ -58,8 +58,8 @@ export class SqlProcess {
   /** The calls that are queued to be sent to the child, by job, the oldest first. */
   readonly #waiting = new Map<number, Call>();
   /**
-   * The requests that the child process is working on, by the id of their job. A job is one SQL statement, and has one request at a time. If the statement is
-   * cancelled or times out, and its request does not stop within `graceMs`, a timer kills the child. `cancelKill` stops that timer.
+   * The calls that the child process is working on, by the id of their job (one SQL statement). If a job is closed and its call does not stop within `graceMs`,
+   * a timer kills the child. `cancelKill` stops that timer.
    */
   readonly #sent = new Map<number, { readonly takesTurn: boolean; cancelKill?: () => void }>();
   #lastJob = 0;

@@ -58,9 +58,8 @@ export function routeOf(text: string): Route {
   const shortened = withShortNames(text, relations);
   if (shortened !== text) return routeOf(shortened);
   const key = 'SelectStmt' in node && relations.length === 1 ? keyIn(node.SelectStmt) : undefined;
-  // For `WHERE _key = $1`, the returned `key` lets the caller fetch only the row whose key equals the parameter's text. Omit `key` if the statement uses the
-  // parameter twice, because the other use could give it another type. If it became an integer, the text `007` would fetch the key `007`, while the condition
-  // wants the key `7`.
+  // The returned `key` lets the caller fetch only the row with that key. Omit it if the key is a parameter that the statement uses twice, because the other use
+  // could give it another type than text. If `$1` in `_key = $1::text` were an integer, `007` would fetch the key `007`, while the condition wants `7`.
   return {
     text,
     relations,

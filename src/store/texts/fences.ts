@@ -1,12 +1,9 @@
-/**
- * The bytes per leaf in the compact search array, which holds the start of each leaf's lower bound. (A leaf is a block of sorted texts.) A search seldom needs
- * more of a bound than fits there.
- */
+/** The size of a slot in `Fences`, which holds the first bytes of a leaf's lower bound. A search seldom needs more of the bound than fits there. */
 const slotBytes = 24;
 
 /**
- * Holds the lower bound of each leaf, which is a block of sorted texts. This file calls such a bound a *fence*. No text of a leaf sorts before the leaf's
- * bound, and all texts of the previous leaf do. The bound of the first leaf is not used.
+ * Holds the lower bound, or *fence*, of each leaf (a block of sorted texts). No text of a leaf sorts before its fence, and all texts of the previous leaf do.
+ * The first fence is not used.
  */
 export class Fences {
   readonly texts: string[] = [];

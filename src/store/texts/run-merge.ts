@@ -84,9 +84,8 @@ export class RunMerge {
       for (let node = (losers.length + winner) >> 1; node > 0; node >>= 1) {
         const other = losers[node]!;
         const otherCode = codes[other]!;
-        // Compare the current texts of two sorted inputs of the merge, `winner` and `other`. The text with the higher code sorts first, and only equal codes
-        // need the full comparison in `#beats`. `swaps` is -1 (all bits set) if the text of `other` sorts first, and otherwise 0. Such a mask avoids a branch,
-        // which the processor would mispredict half of the time.
+        // `swaps` has all bits set if the text of the run `other` sorts first, and is 0 otherwise. The higher code sorts first, so only equal codes need
+        // `#beats`. A mask avoids a branch, which the processor would mispredict half of the time.
         const swaps = code !== otherCode ? (code - otherCode) >> 31 : this.#beats(winner, other) ? 0 : -1;
         losers[node] = other ^ ((winner ^ other) & swaps);
         winner ^= (winner ^ other) & swaps;
@@ -120,11 +119,8 @@ export class RunMerge {
   }
 
   /**
-   * Returns whether the current text of the sorted input `a` sorts before that of `b`, or equals it.
-   *
-   * To avoid reading texts, each input has a number in `#codes`. That number says where its text first differs from some smaller reference text, and by which
-   * byte. Both inputs must have the same reference text, so that different numbers settle the order. Afterwards, the smaller of the two texts is the reference
-   * text of the greater.
+   * Returns whether the current text of run `a` sorts before that of run `b`, or equals it.
+   * Their `#codes` must have the same base text (see `#codeOf`). After the call, the lower of the two texts is the base for the code of the higher.
    */
   #beats(a: number, b: number): boolean {
     const codes = this.#codes;

@@ -47,7 +47,7 @@ export interface FeedBatch {
   /** Each of these rows replaces the row with the same id in the SQL process. */
   readonly rows: RowBatch;
   readonly removedIds: readonly number[];
-  /** Set only in the last batch of a round of sending rows. After that batch, the SQL process has the table as it was at this point in time. */
+  /** Set only in the last batch of a pass (see `RowFeed`). After that batch, the SQL process has the table as it was at this point in time. */
   readonly moment: Moment | undefined;
 }
 
@@ -138,10 +138,10 @@ export class RowFeed {
   readonly #view: View;
   readonly #stopListening: () => void;
   readonly #hadMixedKeys: boolean | undefined;
-  /** The ids of the rows that have changed since the feed began its current pass (round of sending rows). The next pass sends them. */
+  /** The ids of the rows that have changed since the current pass began. The next pass sends them. */
   readonly #changed = new IdSet();
   #hasChanged = false;
-  /** The ids of the rows that the current pass (round of sending rows) has yet to process. None is below `#next`. */
+  /** The ids of the rows that the current pass has yet to process. None is below `#next`. */
   readonly #due = new IdSet();
   #next = 0;
   /** The ids of the rows that the SQL process may have received from this feed. The removal of any other row need not be sent. */
@@ -149,8 +149,8 @@ export class RowFeed {
   #saved: Saved[] = [];
   #savedBytes = 0;
   /**
-   * The positions and the time at which the current pass (round of sending rows) began. The pass sends the rows as they were then, by saving the old values of
-   * rows that change. If those values take too much memory, they are dropped, this field becomes undefined, and another pass follows.
+   * The positions and the time at which the current pass began. The pass sends the rows as they were then, by saving the old values of rows that change. If
+   * those values take too much memory, they are dropped, this field becomes undefined, and another pass follows.
    */
   #moment: Moment | undefined;
   /** The last batch that was sent. Its row ids are kept in case the SQL process did not receive it. `after` is the serial of the batch before it. */
@@ -167,9 +167,8 @@ export class RowFeed {
       rowChanged: (id) => {
         this.#changed.add(id);
         this.#hasChanged = true;
-        // A row has just changed. The feed sends the table as it was when the current round of sending began, and `#due` has the row ids that are still to be
-        // sent. For an existing row, the `rowChanging` handler has already saved the old value and removed the id. So an id that is still due was free, and now
-        // belongs to a new key. Record that it had no row when the round began.
+        // For an existing row, `rowChanging` has already saved the old value and removed the id from `#due`. So an id that is still due belongs to a new key.
+        // Record that it had no row when the pass began, because a pass sends the table as it was then.
         if (this.#due.delete(id)) this.#save(id, undefined);
       },
       // End the feed if the key index is being rebuilt, which happens when the schemas of the keys change.
@@ -266,8 +265,8 @@ export class RowFeed {
     const { finder } = keys;
     const bytes = Buffer.from(text);
     const asShown = [bytes, Buffer.from(text, 'base64')];
-    // `asShown` has two stored keys that `text` may mean: its own bytes, and its base64 decoding. Return only these if `text` is longer than any key may be.
-    // Parsing it in the table's key format would take long, and reads refuse such a text too.
+    // `text` may be a stored key's own bytes, or those bytes in base64. If it is longer than any key may be, try only these two readings. Parsing it in the
+    // table's key format would take long, and reads refuse such a text too.
     if (bytes.length > keyBytesMax) return asShown;
     if (finder === undefined || finder.values.areUnique)
       return [...asShown, attempt(() => keys.bytesOf({ text: bytes })) ?? bytes];

@@ -75,10 +75,8 @@ export class QueryApi extends ApiGroup {
       schemas.add(format.value.fieldsOf?.(Buffer.from(stored.latin1, 'latin1'), stored.contentType));
       await pace();
     }
-    // Add the table's latest schema to `schemas` in two cases where the rows name none:
-    // - The client reads a named view.
-    // - The table is empty, and the client is not limited to key prefixes. A limited client could otherwise learn from the schema that no other client has
-    // rows.
+    // The rows name no schema if the client reads a named view, or if the table is empty. Use the table's latest schema then.
+    // But a client that is limited to key prefixes gets no schema for an empty table, because that would reveal whether hidden rows exist.
     if (named !== undefined || (!isPrivate && rowCount === 0)) schemas.add(await format.value.latestFields?.());
     return [...schemas].flatMap((fields) =>
       fields === undefined ? [] : [named?.definition.declared(fields) ?? fields],

@@ -15,7 +15,7 @@ import type { EntryCursor } from '../../store/entry-layout.ts';
  *
  * - `stored`: the stored bytes, which should be JSON but have not been checked.
  * - `typed`: the decoded value, as the JSON that queries compare (see `Documents.comparable`).
- * - `partial`: JSON with only the metadata in `$record`. This occurs in a table of records, if the record's value cannot be decoded.
+ * - `partial`: JSON with only `$record`, which has the metadata and the raw value. This occurs in a table of records, if the value cannot be decoded.
  * - `text`, `bytes`: the raw value of a table with the format `string` or `bytes`, if it is not a JSON object.
  * - `undecoded`: nothing, because the value cannot be decoded.
  */

@@ -96,9 +96,8 @@ export class ViewReadApi extends ReadApi {
     return inSlices(keys, async (key) => {
       checkKey(bytesOf(key));
       const found = await errorAsAnswer(() => rowsOf(key));
-      // If keys have several spellings, report a key that the client sent and that cannot be encoded as a missing row, not as an error. A look-up first
-      // searches the stored keys, which may use older schemas, and encodes the client's key only if none matches. So the error would tell the client that no
-      // hidden row has this key.
+      // If the client's key cannot be encoded, report a missing row instead of the error. Where keys have several spellings, a look-up first searches the
+      // stored keys, and encodes the client's key only if none matches. So the error would tell the client that no hidden row has this key.
       const { haveSpellings, isWhole } = table.keys.finder ?? {};
       const isUnspelled = hasCode(found, 'parameter_invalid') || (isWhole && hasCode(found, 'schema_unavailable'));
       if (haveSpellings && isUnspelled) return undefined;

@@ -293,10 +293,8 @@ export class WriteApi extends ApiGroup {
   }
 
   /**
-   * Returns when the writes count as done: once Kafka has them (`logged`), or once this node has applied them (`applied`). The result is normally the caller's
-   * `wait`.
-   * A deletion needs `applied` if keys have several spellings. The node must write a tombstone for every spelling of the row, and knows them all only after it
-   * has read the topic up to the deletion.
+   * Returns the `Wait` mode for the writes, which is normally the caller's `wait`. If keys have several spellings, a deletion always waits until this node has
+   * applied it. The node must write a tombstone for every spelling of the row, and knows them all only after it has read the topic up to the deletion.
    */
   #waitFor(writes: readonly EncodedWrite[], wait: Wait): Wait {
     const { finder } = this.table.keys;

@@ -14,10 +14,7 @@ export const pageBits = 12;
 export const pageRows = 1 << pageBits;
 
 const noNumbers = new Float64Array(pageRows);
-/**
- * A shared, all-zero placeholder for `Cells.codes`. The code 0 means that a row's value is a double, so a part of a column with only doubles needs no array of
- * dictionary codes of its own.
- */
+/** A shared, all-zero placeholder for `Cells.codes`. The code 0 means that a row's value is a double, so a page with only doubles needs no array of its own. */
 export const noCodes = new Uint32Array(pageRows);
 
 /**
@@ -92,8 +89,7 @@ export class Column {
 
   /**
    * A fast path that stores a row's value as a double, at the index `offset` of `cells`. `isTyped` says whether the number was decoded with a schema. Returns
-   * false if the number is NaN, or if `isTyped` differs from that of the column's earlier doubles. The caller must then use `put`, which stores the value as
-   * JSON.
+   * false if the number is NaN, or if `isTyped` differs from that of the column's earlier doubles. The caller must then use `put`.
    */
   putNumber(cells: Cells, offset: number, number: number, isTyped: boolean): boolean {
     if (Number.isNaN(number)) return false;

@@ -6,7 +6,7 @@ import { PagedUint32 } from '../../store/paged-uint32.ts';
 
 /** The reserved codes, which do not stand for entries of the dictionary. */
 export const codes = {
-  /** The code of a row whose value is a number. The number itself is stored as a double in the column's array `Cells.numbers`. */
+  /** The code of a row whose value is stored as a double in `Cells.numbers`, and not in the dictionary. */
   number: 0,
   missing: 1,
   /** The value could not be stored in the dictionary, so a query has to read the row itself. */

@@ -12,9 +12,8 @@ interface Part {
   /** For each value of the chunk, the position in `bytes` at which the next value begins. */
   readonly ends: Uint32Array;
   /**
-   * The default result of `$contains` for each value in this chunk of a column's dictionary. It applies if the text search finds nothing in the value. A string
-   * defaults to `fails`. Any other value defaults to `unknown` and is tested by itself later, because the search skips it and an array may contain a matching
-   * string.
+   * For each value of the chunk, its result for `$contains` if the text search finds nothing in it. That is `fails` for a string. The search skips all other
+   * values, so they are `unknown` and are tested later, since an array may contain a matching string.
    */
   readonly unfound: Uint8Array;
 }

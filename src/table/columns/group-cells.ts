@@ -79,11 +79,11 @@ class FieldCells {
   }
 
   /**
-   * The fast path for a grouping by one field. For each row in `offsets` from the index `first` on, it appends the row and its cached group to the module's
-   * arrays `pairOffsets` and `pairGroups`. Returns the index at which it stopped.
+   * The fast path for a grouping by one field. For each row in `offsets` from the index `first` on, it writes the row and its group into `pairOffsets` and
+   * `pairGroups`. Returns the index at which it stopped.
    *
-   * It stops at a row that needs the slow path, because its group is not cached or it is not in exactly one group. Rows are handled four at a time, so it may
-   * stop up to three rows earlier. It also stops when the count of slow time zone look-ups reaches `asksEnd`.
+   * It stops at or shortly before a row that is not in exactly one group. It may also stop if a group is not cached, or once the count of slow time zone
+   * look-ups reaches `asksEnd`.
    */
   pairKnown(offsets: Uint16Array, first: number, count: number, asksEnd: number): number {
     const end =

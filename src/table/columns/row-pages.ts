@@ -91,11 +91,11 @@ export class RowPages {
   }
 
   /**
-   * Lists the rows with ids from `from` up to `to` in `block`, for one step of a scan. The ids must be in one page (a range of `pageRows` ids). It may stop
-   * early; `block.end` says where.
+   * Fills `block` with the rows whose ids are from `from` up to `to`, for one step of a scan. The ids must be in one page. It may stop early; `block.end` says
+   * where. It skips the rows that `flags`, from `HiddenRows`, marks as hidden.
    *
-   * If one of the query's columns (`used`) lacks a row's value, it decodes the row. It then also fills the table's other columns (`all`), to save decoding the
-   * row again. `flags` has a byte for each row of the page, and marks the rows to skip because the client may not see them.
+   * If one of the query's columns (`used`, a subset of `all`) lacks a row's value, it decodes the row. It then fills the other columns of `all` too, to save
+   * decoding the row again.
    */
   fill(
     block: Block,

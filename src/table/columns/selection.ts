@@ -7,8 +7,8 @@ import { verdicts } from './folded-texts.ts';
 import { between, passing } from './loops.ts';
 
 /**
- * Filters rows by their values in columns. `offsets` lists `count` rows by their index within the page of row ids `page`. `select` moves the passing rows to
- * the front of `offsets`, keeping their order, and returns their number.
+ * Filters rows by their values in columns. `offsets` has the indexes of `count` rows within the page numbered `page`. `select` moves the passing rows to the
+ * front of `offsets`, keeping their order, and returns their number.
  */
 export interface Selector {
   select(page: number, offsets: Uint16Array, count: number): number;
@@ -134,9 +134,8 @@ export class ColumnTest implements Selector {
   }
 
   /**
-   * Searches for the text that `$contains` seeks among the values that the column has gained during this scan. The column stores its distinct values in chunks.
-   * This method searches up to `chunksAtOnce` chunks that have filled up since the last search, and leaves out the last chunk, which is still growing. It also
-   * caches the chunks' normalized texts for later queries.
+   * Searches for the text that `$contains` seeks in the chunks of distinct values that have filled up during the scan, at most `chunksAtOnce` of them. It skips
+   * the last chunk, which is still growing. It also caches the chunks' normalized texts for later queries.
    */
   #searchNew(): void {
     const end = Math.min(this.column.dictionary.chunks.length - 1, this.#searchedChunks + chunksAtOnce);

@@ -59,8 +59,8 @@ export class SortCells {
   }
 
   /**
-   * Returns one row's position in the query's sort order, built from the cached values of its sort fields. The row is the first in the given `Block`. `key` is
-   * the row's key, which breaks ties. Returns undefined if a sort field holds an array; the caller then has to read the row.
+   * Returns the place of the block's first row in the query's sort order. `key` is the row's key, which breaks ties. Returns undefined if a sort field holds an
+   * array; the caller then has to read the row.
    */
   placeOf({ page, offsets }: Block, key: string): Place | undefined {
     const texts: string[] = [];

@@ -27,10 +27,7 @@ export interface HistoryRequest {
   readonly limit: number;
   /** The cursor that the previous page of the history returned, or undefined for the first page. */
   readonly after: string | undefined;
-  /**
-   * The request's deadline and consistency level. The level must be `linearizable`: the history marks which record is the key's current one, and takes that
-   * from the node's memory, which must therefore be up to date.
-   */
+  /** The request's deadline and consistency level. The level must be `linearizable`, because the history relies on memory to tell which record is current. */
   readonly consistency: Consistency;
 }
 

@@ -252,8 +252,7 @@ function* documentOf(source: Source, stored: StoredValue): Steps<Document | unde
 /**
  * Returns the JSON that stands for a related row whose value is not JSON.
  *
- * - Plain text becomes a string. But text has no fields, so the result is `null` (no match) if the include has a `where` filter, and `{}` if it selects
- * `fields`.
+ * - Plain text becomes a string. Text has no fields, so it becomes `null` (no match) if the include has `where`, and `{}` if it has `fields`.
  * - Any other value becomes a `$decodeError` object, so that it is not mistaken for a missing row.
  *
  * `hidesReason` leaves out the decoder's message, which may quote data that a named view hides.

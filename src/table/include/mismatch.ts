@@ -34,8 +34,8 @@ export class Mismatch {
    */
   #values: readonly string[] | undefined;
   /**
-   * The join's foreign-key fields that were found in some row, even with the value null. Only rows that could not be joined are checked. If no row could be
-   * joined, a field that is absent from this set may be misspelled.
+   * The join's foreign-key fields that were found in some row, even with the value null. Only rows without a usable foreign key are checked. If no row has a
+   * usable one, a field that is absent from this set may be misspelled.
    */
   readonly #present = new Set<Path>();
   #arrayField: string | undefined;
@@ -111,8 +111,8 @@ export class Mismatch {
  */
 function keyMismatch({ link: { names }, source }: PlannedInclude<Source>, value: string): string | undefined {
   const { table, view } = source;
-  // This function reports a join that lacks parts of a composite key. Skip the check if the store cannot list its keys. Also skip it if the join takes the
-  // whole key from one field (`names` is empty) that holds an object or its JSON text, because that object may well have all parts.
+  // Skip the check if the store cannot list its keys. Also skip it if the whole key comes from one field (`names` is empty) that holds an object or its JSON
+  // text, because that object may have all parts of the key.
   if (!table.store.isOrdered || (names.length === 0 && /^"?\s*\{/.test(value))) return undefined;
   const fits = (parts: readonly string[]): boolean =>
     names.length === 0

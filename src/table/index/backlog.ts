@@ -13,8 +13,8 @@ const turnMsMax = 15;
 const keysMax = 2_000;
 const bytesMax = 16 * 1024 * 1024;
 /**
- * After the backlog of rows that wait to be indexed has been full, it refuses rows until none has been offered to it for this long. A row is offered only when
- * indexing has used up its time in a turn of the event loop. A refused row is indexed at once.
+ * A full backlog means that rows change faster than they are indexed. It then refuses further rows, so they are indexed at once. It accepts rows again when
+ * indexing has stayed within `turnMsMax` in every turn of the event loop for this long.
  */
 const restMs = 1_000;
 

@@ -180,9 +180,8 @@ export class FieldIndexes implements Listener, Indexes {
       }
       const entries = index.writeEntries(document, id, this.#before[i]!.clear());
       if (id < builtTo) continue;
-      // This index is still being built, but may already hold entries for the row's old value. Remove them; the build inserts the new ones later. `entries`
-      // lists the ordinary ones. If the old value's schema was missing when the build read the row, the row got a placeholder entry instead. So
-      // `writeEntries('lacking', …)` appends that placeholder to the list.
+      // This index is still being built, but may already hold entries for the row's old value. Remove them; the build inserts the new ones later. Also remove
+      // the placeholder entry (`lacking`), which the row has if its schema was missing when the build read it.
       texts.deleteAll(index.writeEntries('lacking', id, entries));
       entries.clear();
     }
@@ -299,9 +298,8 @@ export class FieldIndexes implements Listener, Indexes {
       const open = this.all.filter(needsBuild);
       if (open.length === 0) break;
       try {
-        // Work first on the indexes that are nearest to completion, so that an index from a snapshot does not wait for one that is built from scratch. A build
-        // first loads entries in bulk, from `sorter` or from a snapshot (`saved`), and then inserts the rows that changed meanwhile. Indexes in that second
-        // phase come first, then one that is loading from a snapshot, and then the rest.
+        // Work first on the indexes that are nearest to completion, so that an index from a snapshot does not wait for one that is built from scratch. Indexes
+        // that have finished their bulk load (`loaded`) come first, then one that is loading from a snapshot, and then the rest.
         const loaded = open.filter(({ sorter, saved }) => sorter === undefined && saved === undefined);
         const first = loaded.length > 0 ? undefined : open.find(({ saved }) => saved !== undefined);
         const next = loaded.length > 0 ? loaded : open;

@@ -296,9 +296,8 @@ export class KeyIndex implements Listener {
     const value = values.valueOf(key);
     if (value === null) return false;
     if (rankMs(timestampMs) >= this.#exampleMs && (value !== undefined || !values.mayHaveValue(key))) {
-      // Make this key the `example` whose encoding new keys copy. A key replaces the example if its timestamp is at least `#exampleMs`. During the build, keys
-      // come in any order, so their timestamps decide. After the build, the threshold is 0, so that the last key to arrive wins. Timestamps would let a key
-      // from a producer with a fast clock remain the example.
+      // Make this key the `example` whose encoding new keys copy. During the build, keys come in any order, so the latest timestamp wins. After the build, the
+      // last key to arrive wins, so that a key from a producer with a fast clock does not remain the example.
       this.#exampleMs = this.isBuilt ? 0 : rankMs(timestampMs);
       this.example = values.mayHaveValue(key) ? Buffer.from(key) : undefined;
     }

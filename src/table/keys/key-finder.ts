@@ -283,10 +283,9 @@ export class KeyFinder implements Lookup {
       // above, if they find that a key schema which was missing has turned up.
     } while (!isPlain && !this.index.isBuilt);
     const hasSchema = (key: Buffer): boolean => this.values.mayHaveValue(key);
-    // The asking node learns how the table's keys are encoded from the keys in this reply. So add an unrelated key as a sample in two cases:
-    // - A requested key is encoded with a schema, but no found key is. The asker treats a plain-text key as a spelling of an encoded key only after it has seen
-    // a stored key with a schema.
-    // - Fewer keys were found than the client named in `texts`. The asker may have to create the others, and may store no key whose encoding it could copy.
+    // The asking node learns from this reply how the table's keys are encoded. So add an unrelated key as a sample in two cases:
+    // - A requested key has a schema, but no found key has. The asker treats plain-text keys as spellings only after it has seen a stored key with a schema.
+    // - Fewer keys were found than `texts` names. The asker may have to create the others, and may store no key whose encoding it could copy.
     const needsSchema = keys.some(hasSchema) && !stored.some(hasSchema);
     const example = this.index.example ?? (needsSchema ? this.values.example : undefined);
     return example !== undefined && (needsSchema || stored.length < texts.length) ? [...stored, example] : stored;
@@ -312,11 +311,10 @@ export class KeyFinder implements Lookup {
   }
 
   /**
-   * A fast path for tables whose keys are Connect records with one integer field. It converts a client's key text such as `42` to the string under which the
-   * key index stores `{"id":42}`. Returns undefined for other tables and texts.
+   * A fast path for tables whose keys are Connect records with one integer field. It guesses that a client's text such as `42` means `{"id":42}`, without
+   * trying any schema, and returns that key's string in the key index. Returns undefined for other tables and texts.
    *
-   * That string is the encoded number, followed by a suffix that stands for the field name. The suffix is found by running the slow, general conversion on the
-   * text `1`, and is then cached.
+   * That string is the encoded number, followed by a suffix for the field name. The suffix is cached from the general conversion of the text `1`.
    */
   #shortMeaning(text: Buffer): string | undefined {
     if (text.length > 9 || this.#options.format.names.key !== 'connect') return undefined;
@@ -350,9 +348,8 @@ export class KeyFinder implements Lookup {
       const [first] = spellings;
       if (first === undefined || !view.has(first.key)) continue;
       if (first.copy.isLive) return { key: first.key, value, spellings };
-      // The key that exactly matches the client's text is deleted, which normally ends the search. But a text such as `42` may also be short for a record key
-      // such as `{"id":42}`. If the table's keys have schemas (any format but `json`), they should all be records, so we assume that the bare key `42` was
-      // written by mistake. Its tombstone must not hide the real row, so the search goes on.
+      // The exact match is deleted, which normally ends the search. But if the table's keys are records with a schema, such as `{"id":42}`, then a bare key
+      // such as `42` was written by mistake. Skip its tombstone, so that the text `42` still finds the real row.
       const isMistake = short.length > 0 && this.#options.format.names.key !== 'json';
       if (!isMistake) return { key: first.key, value, spellings, isAbsent: true };
     }

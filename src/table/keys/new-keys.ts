@@ -44,7 +44,7 @@ export class NewKeys {
    *
    * 1. Use the schema and layout of an example key, normally the newest stored key.
    * 2. Encode the text by the table's key format alone.
-   * 3. Use the schema and layout of any stored key. For a client that is limited to key prefixes, the resulting bytes must begin with one of them.
+   * 3. Use the schema and layout of any stored key. If the client is limited to key prefixes, take the schema and layout from one of those prefixes instead.
    *
    * Returns undefined if the client has no right to any result. Rejects with `parameter_invalid` or `schema_unavailable`.
    */

@@ -41,8 +41,8 @@ export class RowScan extends Scan {
   /**
    * Returns a page of rows in the order of their decoded keys. It skips rows that are deleted or expired, and keys whose bytes lack the range's prefix.
    *
-   * If the range has no prefix, the page ends early after many skipped rows. If it has a prefix, the page never ends early, because its cursor or length would
-   * then reveal keys outside the prefix, which the client may have no right to see.
+   * Without a prefix, the page ends early after many skipped rows. With a prefix, skipped rows never end the page, because its cursor or length would then
+   * reveal keys outside the prefix, which the client may have no right to see.
    */
   async #pageByValue(range: KeyRange): Promise<ScanPage> {
     const { store, clock } = this.options;
@@ -105,9 +105,8 @@ export class RowScan extends Scan {
   }
 
   /**
-   * Finds the next key whose bytes begin with `prefix`, in the order of decoded keys. That order differs from the order of bytes, so all keys with the prefix
-   * must be examined. `start` and the result are strings by which the key index sorts. Returns the lowest such string from `start` on, or undefined if there is
-   * none. The generator yields only to pause after each page of keys.
+   * Finds the first key from `start` on, in the order of decoded keys, whose bytes begin with `prefix`. Returns undefined if there is none. `start` and the
+   * result are strings by which the key index sorts. The generator must examine all keys with the prefix, and yields after each page of them.
    */
   async *#firstFrom(start: string, prefix: Buffer): AsyncGenerator<void, string | undefined> {
     let first: string | undefined;

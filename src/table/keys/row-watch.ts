@@ -141,9 +141,8 @@ function rowChanges(
     .filter((each) => each !== first && mayHaveHad(each) && values.textOf(each.key) !== text)
     .map((each, i, all): Change => {
       const isLast = !isShown && i === all.length - 1;
-      // `isInStep` says that the watcher has seen all earlier changes, so that its value for this spelling equals the store's. Only then can the deletion tell
-      // a live query which value is being removed. The flag is false if the change comes from listing the stored keys (`isWalked`), or while such a listing is
-      // bringing a lagging watcher up to date (`walk.since`).
+      // A live query needs the value that the watcher loses. That is the store's value for this spelling only if the watcher has seen all earlier changes
+      // (`isInStep`). It has not if this change comes from listing the stored keys, or while such a listing brings a lagging watcher up to date (`walk.since`).
       const isInStep = !isWalked && position.walk?.since === undefined;
       const isKnown = each !== own && isInStep && change.transition !== undefined;
       const former = isKnown ? new Decoded(store.state(each.key, Number.NEGATIVE_INFINITY)!.record) : undefined;

@@ -87,8 +87,8 @@ export abstract class RowWrites extends Keys {
     const { finder } = this;
     const keys = changes.map(({ key }) => key);
     const areBytes = keys.every((key) => Buffer.isBuffer(key));
-    // If the schema registry is down, do not wait for it to find all spellings of keys that were given as bytes. Use the spellings that are known so far. The
-    // table starts all such writes in their order of arrival, so one write that waited for the registry would hold up all later ones.
+    // While the schema registry is down, a write whose keys are given as bytes uses the spellings that are known so far. Such writes start in their order of
+    // arrival, so one that waited for the registry would hold up all later ones.
     const soFar = (): Row[] => keys.map((key) => finder.rowSoFar(key as Buffer, view));
     if (areBytes && finder.gather === undefined && consistency === local) {
       const known = keys.map((key) => finder.rowAtOnce(key, view));
@@ -140,8 +140,8 @@ export abstract class RowWrites extends Keys {
   }
 
   /**
-   * Plans and writes the request's records. `isAlone` means that later writes to these rows wait until this request has ended. Only then is a deletion followed
-   * by tombstones for the key's other spellings. Without that wait, these tombstones could land after a later write to the row, and hide it.
+   * Plans and writes the request's records. `isAlone` means that later writes to these rows wait until this request has ended. Only then does this method also
+   * write the tombstones for a deleted row's other spellings (`WritePlan.after`). Otherwise they could land after a later write to the row, and hide it.
    */
   async #make<T>(request: RowRequest<T>, found: readonly Row[], isAlone: boolean): Promise<Made<T>> {
     const { changes, view } = request;
@@ -172,9 +172,8 @@ export abstract class RowWrites extends Keys {
         if (!isDoubtful || !rows.some(({ spellings }, i) => isByText(i) && spellings.length > 0)) throw error;
         const before = rows;
         rows = await findAgain();
-        // The write's condition has failed, and `rows` was just looked up again. Normally the write is planned and tried again only if `hasMoved` finds a row
-        // changed. But the owner may have found no value because of a deletion that this node had not read when it planned the write. The planned condition was
-        // then outdated, so allow one retry even if `hasMoved` finds no change.
+        // Try the failed write again if a row has changed (`hasMoved`). The owner may also have found no value because of a deletion that this node had not
+        // read when it planned the write. In that case (`isGone`), retry once even if the rows look unchanged.
         const isGone =
           (error as BitacoraError).current === undefined && before.some((row) => row.isAstray || row.isAbsent);
         if ((isGone && attempt === 1) || rows.some((row, i) => hasMoved(before[i]!, row))) continue;
@@ -206,9 +205,8 @@ export abstract class RowWrites extends Keys {
   ): Promise<{ plans: readonly WritePlan[]; hasChanged: boolean }> {
     this.#options.writes.admission.begin();
     for (const { refusal } of planned) if (refusal !== undefined) throw refusal;
-    // Before a deleted row is written again, its spellings that still hold an old value get tombstones. `buriesOwn` says that one of them is the spelling under
-    // which the new value will be written. In that case, make the tombstones conditional, so that they cannot delete a newer value that this node has not read
-    // yet.
+    // `buriesOwn` says that a tombstone goes to the same spelling as the new value. The tombstones must then be conditional, because that spelling may have a
+    // newer value that this node has not read yet.
     const buriesOwn = planned.some(({ key, before }) => before.some((each) => each.key.equals(key)));
     const spellings = planned.flatMap(({ before }) => before);
     const tombstones = await this.#buryAll(spellings, manner, buriesOwn).catch((error: unknown) => {

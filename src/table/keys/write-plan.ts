@@ -14,9 +14,8 @@ export interface Intent {
 /** The records of one write to a row, in their order. */
 export interface WritePlan {
   /**
-   * The spellings that get a tombstone before the write. The list is empty unless the write may recreate a row that is deleted or expired. Such a row may still
-   * have old values under other spellings, which must not come back. Their tombstones go first, because a tombstone that came after the new value would hide
-   * it.
+   * The spellings that get a tombstone before the write. The list is empty unless the row is deleted or expired. Such a row may still have old values under
+   * other spellings, which must not come back. Their tombstones go first, because a tombstone that came after a new value would hide it.
    */
   readonly before: readonly Spelled[];
   /** The spelling under which the client's value or deletion is written. */
@@ -120,8 +119,7 @@ export function tombstoneIfUnchanged({ key, copy }: Spelled, nowMs: number, auth
   // The owner normally rejects a condition that names the version of a deleted or expired record. It accepts one only on the tombstone of an expiry, which it
   // recognizes by `expiresAtMs`. So if `copy` is deleted or expired, set `expiresAtMs`.
   const expiresAtMs = copy.isLive ? undefined : nowMs;
-  // Among a key's spellings in different partitions, the latest timestamp wins. The owner normally backdates the tombstone of an expiry to just after the
-  // record that it replaces. Such a tombstone could lose to an old value under another spelling, which would then come back. `beatsMs` prevents the backdating,
-  // because the tombstone must be dated later than `beatsMs`.
+  // The owner normally backdates the tombstone of an expiry to just after the record that it replaces. A backdated tombstone could lose to an old value under
+  // another spelling, which would then come back. Setting `beatsMs` to the present time prevents the backdating.
   return { key, value: null, author, onlyIf: copy, expiresAtMs, beatsMs: expiresAtMs };
 }

@@ -24,8 +24,7 @@ const searchedBytesMax = 256 * 1024;
  */
 const passBytesMin = 256;
 /**
- * The work of testing a changed value against a live query is estimated, so that it can be limited. The unit is one pass over the value's bytes. Each filter
- * condition counts as one pass, and each sort field as this many.
+ * Testing a changed value against live queries has a work budget, `searchedBytesMax`. Each sort field of a query costs as much as this many filter conditions.
  */
 const sortPasses = 2;
 

@@ -17,8 +17,8 @@ const lateMs = 25;
  */
 const idleReserve = 0.2;
 /**
- * Each millisecond for which the thread is idle earns the quickest live queries this many milliseconds of extra run time. These queries have a queue of their
- * own, which otherwise has to pause once it has used up its time budget.
+ * When the quickest live queries are overdue (see `lateMs`), each millisecond of idle time beyond `idleReserve` earns their queue this many milliseconds of
+ * extra run time.
  */
 const idleWorth = 3;
 /** A queue of live queries may exceed its time budget by this much before it must pause. A burst of changes or a garbage collection then causes no delay. */
@@ -59,9 +59,9 @@ export class Job {
 
 interface Account {
   /**
-   * The run time that this account has used and that the time budget has not covered yet. Each queue of live queries has an account, and so has the work of
-   * finding the queries that a change affects. Work adds its duration. As time passes, all accounts together are reduced by `share` ms for each ms. An
-   * account's work pauses while this number exceeds `debtMsMax`.
+   * The run time that this account has used and that the time budget has not covered yet. The account's work pauses while this exceeds `debtMsMax`. All
+   * accounts together earn `share` ms for each ms that passes. Each queue of live queries has an account, and so has the work of finding the queries that a
+   * change affects.
    */
   debtMs: number;
 }

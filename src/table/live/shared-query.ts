@@ -301,11 +301,10 @@ function digestOf(
   const hinted = explains ? JSON.stringify(hints.map(({ code, field }) => [code, field])) : '';
   let text = `${count} ${after} ${groups?.join()} ${hinted}`;
   for (const { key, stored, json, included } of entries) {
-    // Clients get a new result whenever the hash of `text` changes. So hash the key as the response shows it, not its stored bytes, because a schema may change
-    // how the same bytes are shown.
+    // Hash the key as the response shows it, not its stored bytes, because a schema may change how the same bytes are shown.
     const name = showsKeys && !keys.areBytes ? format.key.members(key.toString('latin1')) : key.toString('latin1');
-    // Clients get a new result whenever the hash of `text` changes. For a named view, hash only the row's expiry time in place of its version. The version also
-    // changes with a write to a hidden field, which must not cause a new result.
+    // For a named view, hash the row's expiry time instead of its version. The version also changes with a write to a hidden field, which must not send clients
+    // a new result.
     const version = view.named ? stored.expiresAtMs : `${stored.partition} ${stored.offset} ${stored.timestampMs}`;
     text += `\n${version} ${name.length} ${json.length} ${name}${json}`;
     if (included !== undefined) text += ` ${included.cut.join()} ${included.json.length} ${included.json}`;

@@ -37,8 +37,8 @@ export function readEnding(
   batch: Pick<RecordSlices, 'producerId'>,
 ): Ending | undefined {
   const text = headers.get(endingHeader)?.toString('latin1');
-  // The header `bitacora-ends` names the expired record that this tombstone deletes. Accept it only if the tombstone also has the header with an expiry time.
-  // Earlier releases let clients set `bitacora-ends` themselves, but never on a tombstone with an expiry time.
+  // Accept `bitacora-ends` only if the tombstone also has the header with an expiry time. Earlier releases let clients set `bitacora-ends` themselves, but
+  // never on a tombstone with an expiry time.
   const fields = text !== undefined && headers.has(timeHeaders.expiresAt) ? version1.exec(text) : null;
   if (fields === null || fields[1] !== (topicId ?? '-')) return undefined;
   const producerId = Number(fields[2]);

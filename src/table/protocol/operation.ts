@@ -72,8 +72,8 @@ export interface KeyWrite {
    */
   readonly keepsHeaders?: boolean | undefined;
   /**
-   * Set if the key is also stored under other spellings. It is the latest timestamp among the records of the key's spellings. The new record must get a later
-   * timestamp, so that it counts instead of them.
+   * The new record must get a later timestamp than this, so that it wins over the key's other spellings. Normally this is the latest timestamp among the
+   * records of those spellings.
    */
   readonly beatsMs?: number | undefined;
   /**
@@ -82,9 +82,8 @@ export interface KeyWrite {
    */
   readonly author?: string | undefined;
   /**
-   * Set on a tombstone, to name the record that the tombstone is meant to replace. That record's version goes into a header, so that nodes can detect an
-   * overrun. Two kinds of tombstone have it: that of an expired value, and the one that is written just before a restored overrun. Only an operation that runs
-   * at the owner sets this field.
+   * The record that this tombstone is meant to replace. Its version goes into a header, so that nodes can detect an overrun. Only an operation at the owner
+   * sets this field: on the tombstone of an expiry, and on the one that precedes a restored overrun.
    */
   readonly ends?: KeyCopy | undefined;
   /**

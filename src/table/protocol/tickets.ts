@@ -50,8 +50,8 @@ export function isLaterEpoch(a: EpochId | undefined, b: EpochId): boolean {
 }
 
 /**
- * Whether the owner should refuse a forwarded write and issue a new ticket. That is so if the ticket is too old, or if its deadline leaves the write less than
- * half of the time until `fullDeadlineMs`. That is the deadline that the write would have without a ticket.
+ * Whether the owner should refuse a forwarded write and issue a new ticket. It should if the ticket is too old, or if the ticket's deadline leaves the write
+ * less than half of its time. `fullDeadlineMs` is the deadline that the write would have without a ticket.
  */
 export function isStale({ issuedAtMs, deadlineMs }: ShownTicket, fullDeadlineMs: number, nowMs: number): boolean {
   return nowMs - issuedAtMs > ticketAgeMsMax || deadlineMs - nowMs < fullDeadlineMs - deadlineMs;

@@ -12,9 +12,8 @@ export interface Moment {
   /** Returns whether the query should examine a row that it has reached. If this method is absent, every row is examined. */
   enters?(id: number): boolean;
   /**
-   * Adds a block of matches that were found in columns to the result. It first removes from `block` the rows that the query has handled already or must ignore.
-   * It then calls `add`, which adds the remaining rows of `block`. Returns what `add` returns: the number of rows that could not be added from columns alone,
-   * and that the caller has to read one by one.
+   * Adds a block of matches that were found in columns to the result. It removes from `block` the rows that the query must skip, and calls `add` for the rest.
+   * Returns what `add` returns: the number of rows that the caller still has to read one by one.
    */
   take(block: Block, add: () => number): number;
   /** Notes that a row is about to change, or has just been added. */

@@ -12,9 +12,9 @@ const paths: readonly AccessPath[] = [throughIndexes, byKey, throughAllRows, thr
  */
 const [keyCost, keyCostWithColumns] = [3, 30];
 /**
- * A query by a client with limited rights switches from an index to a full scan if the index ranges hold more than this share of the rows that the client may
- * see. Columns make a full scan cheaper, but the share ignores them. Whether columns exist depends on rows that are hidden from the client, and the choice of
- * plan must not reveal anything about hidden rows.
+ * A count or a grouping that is limited to key prefixes switches from an index to a full scan if the index ranges hold more than this share of the rows within
+ * the prefixes. The share ignores that columns make a full scan cheaper. Whether columns exist depends on rows that may be hidden from the client, and the
+ * choice of plan must reveal nothing about them.
  */
 const privatePartMax = 1 / 4;
 /** When a query alternates between an index and key order, each turn covers this many rows, or twice the query's limit if that is more. */

@@ -114,8 +114,9 @@ class Run<Result> implements Search {
   /**
    * The filter that each row must pass. Usually it combines the client's filter with that of the named view.
    *
-   * If the query has a path such as `a.b` (`query.inner`), this field has only the client's filter. Such a path would also match a hidden field named "a.b",
-   * and so reveal its value. The view's filter is then applied first, to the whole row. The client's filter follows, after such hidden fields are removed.
+   * It is only the client's filter if the query has a path such as `a.b`, and the named view shows `a` (`query.inner`). Such a path would also match a hidden
+   * field named "a.b", and so reveal its value. The view's filter is then applied first, to the whole row. The client's filter follows, after such hidden
+   * fields are removed.
    */
   readonly #filter: Filter;
   /** The texts of the `$search` conditions that every match must pass. */
@@ -399,9 +400,8 @@ class Run<Result> implements Search {
    * filter. It works only in a table of records.
    */
   #isRuledOut(row: ShownRow, entry: EntryCursor): boolean {
-    // This shortcut skips rows that cannot match `$search`. Use it only in a table of records, the only kind whose format has `searchedParts`. In other tables
-    // each value must be decoded anyway, because the result reports how many values are not JSON. Do not use it either for a row that is too large to search
-    // without yielding to the event loop.
+    // Only a table of records, whose format has `searchedParts`, may reject a row without decoding it. Other tables must decode each value, because the result
+    // counts the values that are not JSON. A row that is too large to search without yielding to the event loop is not searched here either.
     if (this.parts.format.searchedParts === undefined || entry.bytes * this.#passes > searchBytesPerTurn) return false;
     const isSmall = row.bytes * this.#passes <= searchBytesPerTurn;
     return isSmall && this.#sought.some((sought) => !row.has(sought)) && !row.hasUnread;
@@ -461,8 +461,7 @@ class Run<Result> implements Search {
     const matches = await holdsInSteps(this.#filter.expr, document, step, row);
     if (!matches) this.#hasUnsearched ||= row?.hasUnread ?? false;
     else if (!this.#sink.add(id, document, { keyText: key })) this.#notJson += 1;
-    // `step` counts searched bytes as work, and yields to the event loop when enough is done. The filter calls it only for the conditions that it evaluates,
-    // which may be none. So call it once more, to make sure that this large value is counted.
+    // Call `step` once more, so that this large value counts toward the time slice even if the filter has evaluated no condition.
     await step(document.end);
   }
 

@@ -99,8 +99,8 @@ export const costs = {
    */
   triedRows: 4_096,
   /**
-   * The planner adds the cost of reading this many rows through an index to the estimated cost of every full scan. A query that reads fewer index entries
-   * therefore always uses the index. That keeps small queries from building columns, as a full scan would.
+   * The planner adds the cost of reading this many rows through an index to the estimated cost of every full scan. It therefore chooses an index over a full
+   * scan if the index ranges have fewer entries. That keeps small queries from building columns, as a full scan would.
    */
   fewRows: 20_000,
 } as const;

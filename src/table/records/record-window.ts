@@ -157,8 +157,8 @@ export class RecordWindow {
    * Raises the first offset that the table keeps in each partition (`#floors`) to the partition's first record since `time`. Returns false if memory was
    * cleared meanwhile.
    *
-   * Whatever the time, at least the newest `keptOffsets` offsets are kept in total, and each partition keeps the same fraction of its length. This guards
-   * against a time that is far too late and would drop nearly all records. One record with a future timestamp can make `#timeOfNewest` return such a time.
+   * Each partition keeps at least its share of `keptOffsets`, in proportion to its length. Otherwise nearly all records could be dropped, because one record
+   * with a future timestamp can make `#timeOfNewest` return a time that is far too late.
    */
   async #raiseFloors(ends: readonly PartitionEnds[], time: () => Promise<number>, keptOffsets = 0): Promise<boolean> {
     const stretches = this.#stretches;

@@ -1,8 +1,8 @@
 import type { RecordView } from '../../store/store.ts';
 
 /**
- * The keys that an owner checks for writes by other producers while it commits a batch of operations. Each key maps to the offset of the first record of it
- * that the node has applied since the operations ran, or to infinity if there is none yet.
+ * The keys that an owner checks for writes by other producers while it commits a batch of operations. Each key maps to the offset of its first record since the
+ * operations ran, or to infinity if the node has applied no such record.
  */
 export type KeyWatch = Map<string, number>;
 

@@ -86,8 +86,8 @@ export function mergePages<T extends { readonly text: string }, End extends { re
 ): { readonly items: readonly T[]; readonly end: T | End | undefined } {
   const byText = (a: T | End, b: T | End): number => (a.text < b.text ? -1 : a.text > b.text ? 1 : 0);
   const sorted = items.toSorted(byText);
-  // End the merged page at the lowest key at which any node's page ends. That node may have further keys that were not fetched yet, so the merged list could
-  // have gaps beyond that key.
+  // End the merged page at the earliest point at which any node's page ends. That node may have further keys that were not fetched yet, so the merged list
+  // could have gaps beyond that point.
   const [end] = [...ends, ...(sorted.length > limit ? [sorted[limit - 1]!] : [])].sort(byText);
   return { items: sorted.filter(({ text }) => end === undefined || text <= end.text), end };
 }

@@ -100,11 +100,11 @@ export class ConstantIndex<Posting> {
   }
 
   /**
-   * Chooses the conditions `field = constant` under which to index a filter. Every row that matches the filter meets at least one of them. Returns undefined if
-   * there is no such list.
+   * Chooses a list of conditions `field = constant` under which to index a filter. Every row that matches the filter meets at least one of them. Returns
+   * undefined if there is no such list.
    *
-   * Each `$eq` or `$in` of the filter offers a list, and so does an `$or` whose branches all have one. The list that the fewest other filters share is chosen,
-   * because it is likely the most selective.
+   * Each `$eq` or `$in` of the filter offers a list, and so does an `$or` whose branches all have one. The method prefers a short list that few other filters
+   * share, because it is likely the most selective.
    */
   #pointsOf({ conditions, alternatives }: Clause): readonly Point[] | undefined {
     const choices: (readonly Point[])[] = [];

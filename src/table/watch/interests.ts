@@ -119,8 +119,8 @@ export class Interests {
   }
 
   /**
-   * Each condition `field = constant` of a live query has a list of the changes that concern it. This method appends the current change (`#number`) to the list
-   * of each condition that `value` meets. Returns false if the value's schema has not been fetched yet.
+   * Appends the current change (`#number`) to the list of changes of each indexed condition `field = constant` that `value` meets. Returns false if the value's
+   * schema has not been fetched yet.
    */
   #post(value: Decoded | undefined): boolean {
     const document = value?.peek(this.#reader!);
@@ -131,9 +131,8 @@ export class Interests {
 }
 
 /**
- * Speeds up finding a live query's next change. The query has one list of changes for each of its conditions `field = constant`. If there are more than
- * `listsMax` lists, this function merges them into one, from the sequence number `from` on. The merged list is a copy that new changes do not reach, so use it
- * for one page only.
+ * Merges a live query's lists of recent changes into one if there are more than `listsMax`, so that its next change is found faster. The merged list begins at
+ * the sequence number `from`. It is a copy that gets no later changes, so use it for one page only.
  */
 export function merged(interest: Interest, from: number): Interest {
   if (interest.lists.length <= listsMax) return interest;

@@ -31,16 +31,16 @@ export class WaitingWatchers {
   }
 
   /**
-   * Whether any watcher is waiting for exactly this name. Watchers of single keys wait under the key, and live queries under the id of a condition `field =
-   * constant`. Watchers of a prefix are ignored, even if the name has that prefix.
+   * Whether any watcher is waiting for exactly this name. A name is a key or, for live queries, the id of a condition `field = constant`. Watchers of a prefix
+   * are ignored.
    */
   has(name: string): boolean {
     return this.#byKey.has(name);
   }
 
   /**
-   * Waits until `wake` is called with a watched key, or until `waitMs` has passed. A live query may pass `names` instead of keys: the ids of conditions `field
-   * = constant` of its filter. It then waits until `wake` is called with one of these ids.
+   * Waits until `wake` is called with a watched key, `waitMs` has passed, or `signal` aborts. Instead of keys, a live query may pass `names`: the ids of its
+   * filter's conditions `field = constant`.
    */
   wait(
     watched: WatchedKeys | Pick<Interest, 'names'>,

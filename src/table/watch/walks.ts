@@ -35,9 +35,9 @@ export function walkPage(
   const { keys, limit, isLive } = selection;
   const changes: Change[] = [];
   let { timeMs, seen } = from;
-  // A *walk* sends the watcher the current state of each key, page by page. Each page starts with the new changes to keys that were already sent. `isMissing`
-  // says that the buffer of recent changes has lost some of them, now or at an earlier page (`reached` is then set). In that case, send no such changes,
-  // because those still in the buffer could be older than states that the watcher has already got. A second walk delivers them later.
+  // A page normally starts with the new changes to keys that were already sent. Send none of them if the buffer of recent changes has lost some, now or at an
+  // earlier page (`reached` is then set). Those still in the buffer could be older than states that the watcher has already got. A second walk delivers them
+  // later.
   const isMissing = from.walk!.reached !== undefined || !recent.hasAllSince(seen);
   if (!isMissing) {
     const passed = recent.page(seen, now, { ...selection, matches: matcher(keys, after) });
@@ -76,9 +76,9 @@ export function walkPage(
 }
 
 /**
- * Extends a page with the keys whose records Kafka's retention has deleted since the watcher's position. Each key is sent in its current state. So the keys are
- * added only after the watcher has got all other changes, and no older state can follow. Such a key may still have a value: a newer one, or an older one in
- * another partition.
+ * Extends a page with the keys whose records Kafka's retention has deleted since the watcher's position. It sends each key in its current state, and only after
+ * the watcher has got all other changes, so that no older state can follow. Such a key may still have a value: a newer one, or an older one in another
+ * partition.
  */
 export function withRemovals(
   { store, clock }: Parts,

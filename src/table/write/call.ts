@@ -27,8 +27,8 @@ export class Call {
   /** The ticket that came with a forwarded call. It is null if the sender has none yet and asks for one, and undefined if the call needs none. */
   ticket: ShownTicket | null | undefined;
   /**
-   * The `beatsMs` of the operation's arguments, if they have one. It is the timestamp of another spelling of the key. The call's records must be dated later,
-   * so that they win over that spelling.
+   * The `beatsMs` of the operation's arguments, if they have one: the latest timestamp among the spellings of the call's keys. The call's records must be dated
+   * later, so that they win over all those spellings.
    */
   readonly beatsMs: number | undefined;
   readonly author: string | undefined;

@@ -11,21 +11,20 @@ export interface Try {
 }
 
 export interface LaneOptions {
-  /** Chooses the node that is to run the call. Returns undefined if no node can be chosen until `recover` has settled who owns the partition. */
+  /** Chooses the node that is to run the call. Returns undefined if no agreement is in force, so that `recover` has to run first. */
   plan(call: Call): Try | undefined;
   /**
    * Whether the call can run only at the partition's owner. It is false for a plain write that is queued just to keep its order.
    *
-   * The answer matters when no owner is found before the oldest queued call times out. The calls that need an owner then stay queued while they have time. A
-   * call that needs none fails at once, because the code that queued it can then write it straight to Kafka. But if an earlier call for the same key stays
-   * queued, the later one stays too.
+   * If `recover` fails, such a write fails at once, so that its sender can write it straight to Kafka. It stays queued only if an earlier call for the same key
+   * does.
    */
   needsOwner(call: Call): boolean;
   /** Whether to try the call again after this error. `failingSinceMs` is the time of the call's first error. */
   mayRetry(call: Call, error: unknown, failingSinceMs: number): boolean;
   /**
-   * Makes the nodes agree on the partition's owner, or finds out who the owner is now, so that the queued calls can be sent again. `errors` has the errors of
-   * their failed attempts. Rejects if the deadline of `call` passes first.
+   * Prepares for sending the queued calls again: it gets an agreement into force and, after a change of owner, finds out who owns the partition now. `errors`
+   * has the errors of the failed attempts. Rejects if the deadline of `call` passes first.
    */
   recover(call: Call, errors: readonly unknown[]): Promise<void>;
   /** Handles a call that the lane has given up after an error. The returned promise becomes the call's outcome. */

@@ -45,8 +45,8 @@ export async function runForOldOwner(call: Call, owner: OldOwner): Promise<Outco
       },
     };
     const result = call.operation.run(transaction, call.args);
-    // An owner of release 0.1.0 cannot run the operation, so this function emulates it with conditional writes. A key that is only read gets no such write, and
-    // could change unnoticed. So refuse an operation on several keys unless it writes all of them.
+    // Refuse an operation on several keys unless it writes all of them. An owner of release 0.1.0 can check conditions only on writes, so a key that is only
+    // read could change unnoticed.
     const isOnlyRead = (key: Buffer): boolean => !writes.some((write) => write.key.equals(key));
     if (call.keys.some((key) => !key.equals(call.keys[0]!)) && call.keys.some(isOnlyRead))
       throw cannot('run transactions');

@@ -63,9 +63,8 @@ export class OperationBatch implements Batch<Job> {
       return 'later';
     }
     if (job.isBlind) state.run(job);
-    // Operations that read keys, such as scripts, may take much CPU time. While the node is pausing such work (`isResting`), allow only one of them in a batch,
-    // and leave this one to the next batch. `#watch` is set if the batch has one already. The first may run, because it has waited for a pause before the batch
-    // began.
+    // Operations that read keys, such as scripts, may take much CPU time. While the node is pausing such work (`isResting`), leave this operation to the next
+    // batch. The batch's first operation that reads (`#watch` is still undefined) is exempt, because it has already waited in `OwnedPartition.prepare`.
     else if (this.#watch !== undefined && isResting()) return 'full';
     else asLongWork(() => state.run(job));
     if (!this.#fits(job)) {

@@ -62,9 +62,8 @@ async function changing<Result>({ homes }: OwnerParts, work: () => Promise<Resul
     return await work();
   } catch (error) {
     if (!(error instanceof BitacoraError)) throw error;
-    // An error is a definite refusal if its HTTP status is not 503, or if Kafka rejected the write. Any other error may have come after a write. If the error
-    // is a refusal and no old record has been removed yet, the rehome has changed nothing, so pass the error on with its advice. Otherwise report that the
-    // rehome may be partly done.
+    // If the error is a definite refusal and no old record has been removed yet, nothing has changed. Pass that error on, because it tells the user what to do.
+    // An error with the status 503 may have come after a write, so it counts as a refusal only if Kafka has rejected the write.
     const isRefusal = errorTable[error.code].status !== 503 || error.code === 'log_rejected';
     if (isRefusal && homes.records.all.length >= oldRecords) throw error;
     const detail = `The rehome has stopped with ${error.code}, and may be partly done. Repeat it.`;

@@ -13,8 +13,8 @@ export interface PartitionParts extends OwnerParts {
 /** Kafka forgets a producer id after a day without use, so an owner takes its partition over again every hour. */
 const renewAfterMs = 3_600_000;
 /**
- * The greatest age of a tenure (one period of owning a partition) at which it still sends anything, even the retry of a batch in flight. A tenure is normally
- * replaced at half this age, but can get older if the machine sleeps.
+ * A tenure (one period of owning a partition) that is older than this sends nothing, not even the retry of a batch in flight. A tenure is normally replaced at
+ * half this age, but can get older if the machine sleeps.
  */
 const tenureMsMax = 2 * renewAfterMs;
 

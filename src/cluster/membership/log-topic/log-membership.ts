@@ -47,9 +47,9 @@ const leaveWithinMs = 1_000;
  * Finds members by their heartbeats in a compacted topic. The key is a node's id, the value is JSON, and a node that leaves writes a tombstone. A node is alive
  * while its heartbeats arrive. Timestamps are ignored, because a node's clock may be hours off.
  *
- * A node exits if another process sends heartbeats under its id. So an attacker could try to stop a node by replaying old heartbeats. With CLUSTER_SECRET, that
- * fails. Each heartbeat is signed, and includes its sender's read position in the topic. This node compares that with its own read position of five to ten
- * seconds ago, and ignores the heartbeat if the sender's is lower.
+ * A node exits if heartbeats show that another live process had its id first. So an attacker could try to stop a node by replaying old heartbeats. With
+ * CLUSTER_SECRET, that fails. Each heartbeat is signed, and includes its sender's read position in the topic. This node compares that with its own read
+ * position of five to ten seconds ago, and ignores the heartbeat if the sender's is lower.
  *
  * At worst, a replay keeps a departed node listed for ten more seconds. A starting node has no earlier position to compare with, so it may list a departed node
  * until the replayed heartbeat expires after five seconds.
@@ -72,8 +72,7 @@ export class LogMembership implements Membership {
    */
   #freshFrom = 0;
   /**
-   * This node's read position in the topic at the time `atMs`. A few seconds later, the position becomes the threshold for detecting replays (`#freshFrom`).
-   * Each signed heartbeat includes its sender's read position, and counts as a replay if that is below the threshold.
+   * This node's read position in the topic at the time `atMs`. A few seconds later, it becomes `#freshFrom`, the threshold for detecting replayed heartbeats.
    */
   #mark: { readonly position: number; readonly atMs: number } | undefined;
   readonly #withdrawing = new AbortController();

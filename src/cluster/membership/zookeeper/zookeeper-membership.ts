@@ -39,9 +39,8 @@ interface Entry {
   /** Set if another ZooKeeper session owns the znode. This node waits until `deadlineMs` for that session to end. */
   other?: { readonly owner: Buffer; readonly connection: Connection; readonly deadlineMs: number };
   /**
-   * Whether another live node has registered under this path. If another ZooKeeper session owns the znode, this node first waits long enough for the session of
-   * a killed process to expire. If the znode is still there, this becomes true. The exception is a znode without a valid signature, which anybody could have
-   * created. This then stays false, and the node keeps waiting for the znode to vanish.
+   * Whether another live node has registered under this path: its session still owned the znode after a killed process's session would have expired. It stays
+   * false if that znode lacks a valid signature, because anybody could have created it. This node then keeps waiting for the znode to vanish.
    */
   isTaken?: boolean;
 }

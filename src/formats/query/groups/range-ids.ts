@@ -29,9 +29,8 @@ export class RangeIds {
   /** Counts the values that fell outside the interval that the look-up table `slots` covers, since that table was last rebuilt. */
   #windowMisses = 0;
   /**
-   * Caches the last value that was too extreme for the normal cache, with the id of its group. For a huge value such as 1e308, the bounds of its range have
-   * more digits than a double holds, and the normal cache needs exact bounds. Caching one value pays, because many rows may use the same huge number to mean
-   * "no limit".
+   * Caches the last value whose range's bounds have more digits than a double holds, together with that range's id. The look-up table `slots` cannot hold such
+   * a range, yet many rows may have the same extreme value, such as 1e308 for "no limit".
    */
   #inexact = { point: Number.NaN, id: 0 };
 
@@ -50,8 +49,7 @@ export class RangeIds {
     const { slots } = this;
     const slot = this.#slotOf(point);
     const isInside = slot > 0 && slot < slots.length - 1;
-    // Look for the range of `point` in the cache. Each slot of the cache covers a short stretch of the number line, and holds a range's id plus 1. A slot on
-    // the border between two ranges is empty, so also try the slots on both sides. `isInside` says that the cache has all three slots.
+    // Look up the range of `point` in the table `slots`. A slot that straddles two ranges holds no id, so also try the slots on both sides.
     for (let near = slot - 1; isInside && near <= slot + 1; near += 1) {
       const id = slots[near]! - 1;
       if (id >= 0 && point >= this.#starts[id]! && point < this.#ends[id]!) return id;
@@ -84,8 +82,8 @@ export class RangeIds {
   }
 
   /**
-   * Enters a range into the look-up table `slots`, in which each slot covers a short interval of values. Only the slots that lie wholly inside the range get
-   * its id. The slots at the range's two edges are left out, because values of the neighboring ranges may map to them too.
+   * Stores a range's id in each slot of the look-up table that lies wholly inside the range. Rounding cannot send a value of another range to such a slot,
+   * because `#slotOf` never gives a larger value a lower slot.
    */
   #fill(id: number): void {
     const first = Math.max(0, this.#slotOf(this.#starts[id]! - this.#ranges.grain) + 1);
@@ -94,8 +92,8 @@ export class RangeIds {
   }
 
   /**
-   * Rebuilds the cache that maps values to the ids of their ranges. The cache is an array that covers a window of the number line. The new window is centered
-   * on `start`, the lower bound of one range. It is made large enough for all ranges seen so far, with room to spare, unless that would take too much memory.
+   * Rebuilds the look-up table `slots`, so that it covers an interval of values centered on `start`, the lower bound of one range. The interval extends twice
+   * as far as the farthest range seen so far, unless `slotsMax` or `sparsenessMax` limits it.
    */
   #moveTo(start: number): void {
     const { slotsPerRange, grain } = this.#ranges;
@@ -104,9 +102,8 @@ export class RangeIds {
     for (const other of this.#idOfStart.keys()) reach = Math.max(reach, Math.abs(other - start) * this.slotsPerPoint);
     reach = Math.min(reachMax, Math.ceil(2 * reach));
     this.slots = new Int32Array(2 * reach);
-    // `base` is the lowest value that the cache covers. Put it a whole number of slots (`reach`) below `start`, so that the range at `start` begins where a
-    // slot begins. A range is usually a whole number of slots wide, so the other ranges line up too. The small shift by `grain / 2` keeps values on a boundary
-    // from being rounded into the slot before.
+    // Begin the look-up table a whole number of slots below `start`, so that the slots line up with the ranges and few straddle two of them. The shift by
+    // `grain / 2` keeps a time on a boundary from being rounded into the slot before.
     this.base = start - reach / this.slotsPerPoint - grain / 2;
     this.#windowMisses = 0;
     for (const id of this.#idOfStart.values()) this.#fill(id);

@@ -53,8 +53,11 @@ export interface Ranges {
 /**
  * Limits for grouping with `every`.
  * - `clockDays`: the longest length of time, in days, that may be given in seconds, minutes or hours.
- * - `digits`, `widthMin` and `widthMax`: the most significant digits of a numeric width, and its lowest and highest value.
+ * - `digits`: how many significant digits a numeric width may have.
+ * - `widthMin` and `widthMax`: the lowest and highest numeric width.
  * - `places`: a number with more digits before its decimal point is grouped as infinity.
+ *
+ * docs/contributors/QUERIES.md states these limits.
  */
 const limits = { clockDays: 31, digits: 15, widthMin: 1e-30, widthMax: 1e30, places: 400 } as const;
 
@@ -93,9 +96,8 @@ class TimeRanges implements Ranges {
   constructor(members: Ranges['members'], span: Span, zone: Zone) {
     this.members = members;
     this.width = span.ms;
-    // The cache in `RangeIds` divides each range into equal slots, and misses in a slot that straddles two ranges. With 48 slots, a range of one day has slots
-    // of half an hour, so days still begin at slot boundaries after a change to daylight saving time. Ranges of up to an hour are hardly affected by such a
-    // change, and need fewer slots.
+    // The look-up table in `RangeIds` is fastest if ranges begin at the boundaries of its slots. 48 slots divide a day into half hours, so days still begin at
+    // a boundary after a change to daylight saving time. Ranges of up to an hour need fewer slots.
     this.slotsPerRange = span.ms > 3_600_000 ? 48 : 4;
     this.#span = span;
     this.#zone = zone;

@@ -9,8 +9,8 @@ import type { Aggregate } from './grouping.ts';
 import { nullValue, valueTextOf, wholeValue } from './value-texts.ts';
 
 /**
- * The value that one row contributes to an aggregate such as `$sum` or `$max`. A number that a double can represent exactly is passed as a double. Anything
- * else is passed as a string: the number's digits for `$sum` and `$avg`, or the value's sortable encoding (see value-texts.ts) for `$min` and `$max`.
+ * The value that one row contributes to an aggregate such as `$sum` or `$max`. A number is passed as a double if that loses none of its digits. Anything else
+ * is passed as a string: the number's digits for `$sum` and `$avg`, or the value's sortable encoding (see value-texts.ts) for `$min` and `$max`.
  */
 export type Operand = number | string;
 

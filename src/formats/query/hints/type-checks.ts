@@ -40,8 +40,7 @@ export function unfitCheck({ name: field }: Path, type: FieldType): TypeCheck {
  */
 function largerUnitOf({ name }: FieldType, moment: number): string | undefined {
   const own = epochDigits.get(name) ?? 0;
-  // This function detects a wrong unit, such as seconds that are read as milliseconds and so give a time early in 1970. A misread number rarely falls on a
-  // whole minute. So assume that a time on a whole minute is correct, such as a birthday in 1970.
+  // A number that is read in the wrong unit rarely falls on a whole minute. So assume that a time on a whole minute is correct, such as a birthday in 1970.
   if (moment % 60_000 === 0) return undefined;
   for (const [other, digits] of epochDigits) {
     const seconds = moment * 10 ** (own - digits - 3);

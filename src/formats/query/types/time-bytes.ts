@@ -17,8 +17,8 @@ const daysBefore1970 = 719_468;
 const nanosOfDigit: readonly number[] = [1e8, 1e7, 1e6, 1e5, 1e4, 1e3, 100, 10, 1];
 
 /**
- * Converts the ISO 8601 time in `bytes[start, end)` to the normalized JSON string that queries compare. Writes that string to the start of `to`, and returns
- * its length. The input must be a date such as `2026-03-01`, optionally with `T10:15:30`, a fraction and a zone. Returns 0 for any other input.
+ * Converts the ISO 8601 time in `bytes[start, end)` to the normalized JSON string that queries compare. The time is a date such as `2026-03-01`, optionally
+ * with `T10:15:30`, a fraction and a zone. Writes the string to the start of `to`, and returns its length, or 0 for an unusual or invalid input.
  */
 export function writeIsoTime(bytes: Buffer, start: number, end: number, to: Buffer): number {
   if (end - start < 10 || bytes[start + 4] !== 0x2d || bytes[start + 7] !== 0x2d) return 0;

@@ -90,9 +90,8 @@ class IndexOffer implements Offer {
 
   expectedRows(examined: number): number {
     const { best, query } = this.#search;
-    // This method estimates how many rows the plan will examine, and the planner switches to a full scan if they are too many. A count or a grouping (`best` is
-    // undefined) was already priced by the full size of its index ranges when the plan was chosen, so return 0 to keep the plan. That does not hold for a
-    // client that may see only some rows (`isPrivate`), because its plans get a fixed price.
+    // Return 0 for a count or a grouping (`best` is undefined), so that the planner never switches to a full scan: `cost` has already counted all entries in
+    // the index ranges. The exception is a client that may see only some rows (`isPrivate`), because its plans get a fixed cost.
     if (best === undefined && !query.view.isPrivate) return 0;
     this.#entries ??= best === undefined ? ownEntryCount(this.#search, this.#stretches) : entriesOf(this.#stretches);
     return best === undefined ? this.#entries : Math.min(examined, this.#entries);

@@ -11,10 +11,7 @@ import { indexesOf, type Stretch, type Stretches } from './stretches.ts';
  * building a small index of only the rows within its prefixes (see `OwnEntries`).
  */
 const turnEntries = 256;
-/**
- * A query that is limited to key prefixes skips the index entries of other rows, and may build a small index of the rows within its prefixes to avoid that.
- * Adding one entry to the small index takes as long as skipping this many entries in the table's index.
- */
+/** Adding one entry to the small index that `OwnEntries` builds takes as long as skipping this many entries in the table's index. */
 const copyCost = 8;
 /**
  * The table's index also has entries for rows outside a query's key prefixes, which the query must skip. If it skips more than this many for each row that it
@@ -61,9 +58,8 @@ export class OwnEntries {
   }
 
   /**
-   * Wraps `walk`, the query's iteration over the table's index. The wrapper counts the entries that are skipped because their rows are outside the query's key
-   * prefixes. After enough of them, it pauses the iteration, and continues to build a small index of only the rows within the prefixes. The query switches to
-   * the small index once that is complete.
+   * Wraps `walk`, the query's iteration over the table's index. Whenever the query has skipped enough entries outside its key prefixes, the wrapper interrupts
+   * the iteration, and continues to build the small index of the rows within the prefixes.
    */
   beside(walk: Walk): Walk {
     return (examine) => {
@@ -107,10 +103,7 @@ export class OwnEntries {
     return goesOn;
   }
 
-  /**
-   * Adds a row to the small indexes that this class builds, which have only the rows within the query's key prefixes. Returns the cost of doing so, as the
-   * number of entries of the table's index that the query could have skipped in the same time.
-   */
+  /** Adds a row to the small indexes that this class builds. Returns the work done, in units of skipping one entry in the table's index. */
   #copyRow(id: number, reader: DocumentReader): number {
     const entry = this.#search.parts.rows.valueOf(id);
     if (entry === undefined) return 1;

@@ -57,8 +57,8 @@ export function ownEntryCount(search: Search, stretches: Stretches): number {
 }
 
 /**
- * Samples the first few rows that `walk` visits, and stores their index entries in `sample`, for estimating how many rows lie in an index range. `stretches` is
- * a list of such ranges. Entries are stored for each index that has one of these ranges and is not in `sample` yet.
+ * Samples the first few rows that `walk` visits, and stores their index entries in `sample`. It does so for each index that occurs in the ranges `stretches`
+ * and is not in `sample` yet.
  */
 function addTo(sample: Sample, stretches: Stretches, { parts: { rows, format } }: Search, walk: Walk): void {
   const lacking = indexesOf(stretches).filter((index) => !sample.has(index));

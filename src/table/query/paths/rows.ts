@@ -1,7 +1,7 @@
 import { compareKey, idWalk, keyWalk } from '../../index/walk.ts';
 import { type AccessPath, costs } from '../search.ts';
 
-/** A view with up to this many keys is always scanned in key order. */
+/** If a query's key prefixes cover at most this many keys, its full scan always goes in key order. */
 const fewKeys = 1_024;
 
 /** Reads the rows in key order, for a page without a sort. It stops as soon as the page is full. */

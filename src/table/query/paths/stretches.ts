@@ -20,8 +20,8 @@ export interface Stretch {
   /** Whether all rows in this index range match the filter. A row must still be tested if its value is not JSON or has changed since it was indexed. */
   readonly hasOnlyMatches: boolean;
   /**
-   * Whether the index entries are in the query's sort order, and the first sort field is the index's last field. An index entry then ends with that field's
-   * value and the row id, so the value can be taken from the entry without reading the row.
+   * Whether the query's first sort field is the index's last field, and the filter compares all earlier fields for equality. An index entry then ends with the
+   * sort field's value and the row id, so the value can be taken from the entry without reading the row.
    */
   readonly endsWithSort: boolean;
 }
