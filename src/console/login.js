@@ -7,7 +7,7 @@ import { button, h } from './dom.js';
 export class LoginPage {
   /** The issuers at which the console can log in. @type {import('./login-provider.js').Client[]} */
   clients = [];
-  /** Why the last step at a provider failed. @type {string | undefined} */
+  /** Why logging in or out at an issuer failed. @type {string | undefined} */
   problem;
   /** Hides the login buttons while a logout may redirect to the provider, as a click would be lost. */
   isLoggingOut = false;

@@ -20,7 +20,10 @@ export interface RecordWindowOptions extends WindowLimits {
   readonly clock: Clock;
 }
 
-/** The fractions of the memory, and of the time span `since`, that are dropped at once. Each drop iterates over all records, so drops must be rare. */
+/**
+ * Old records are dropped in large steps, because each step iterates over all records. A step frees this fraction of their memory, or waits until this
+ * fraction of the table's time window has passed.
+ */
 const [droppedMemory, droppedTime] = [0.1, 0.01];
 const stretchesPerWindow = 2_048;
 const stretchesPerPartition = 16;

@@ -119,8 +119,8 @@ export class Interests {
   }
 
   /**
-   * Appends the current change (`#number`) to the list of changes of each indexed condition `field = constant` that `value` meets. Returns false if the value's
-   * schema has not been fetched yet.
+   * Finds the indexed conditions `field = constant` that `value` meets. Each has a list of recent changes, which gets the current change's number.
+   * Returns false if the value's schema has not been fetched yet.
    */
   #post(value: Decoded | undefined): boolean {
     const document = value?.peek(this.#reader!);
