@@ -33,6 +33,9 @@ function restoreGlobalFolder() {
   mkdirSync(folder);
 }
 
+// The first `npx bitacora` in a clone runs this script too. A new build would delete files that a running node has yet to load.
+if (env.npm_command === 'exec' && existsSync(join(root, 'dist/cli.js'))) process.exit(0);
+
 restoreGlobalFolder();
 const hasCompiler = ['typescript', 'esbuild'].every((name) => existsSync(join(root, 'node_modules', name)));
 if (!hasCompiler) npm('ci', '--include=dev', '--include=optional', '--ignore-scripts', '--no-audit', '--no-fund');
