@@ -78,6 +78,8 @@ describe('[nightly] a client that is generated from /openapi.json', function () 
 
   it('runs the Java program of the manual, by openapi-generator', async function () {
     expect(await runJava(this, 'native', 'Example')).to.equal('Bike\nbike\n');
+    const { value } = (await (await jsonNode.fetch('/rpc?key=bike')).json()) as { value: unknown };
+    expect(value).to.deep.equal({ name: 'Bike', price: 450, color: null });
   });
 
   it('makes the usual calls in Java, with the default library of openapi-generator', async function () {
