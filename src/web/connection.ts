@@ -156,7 +156,12 @@ async function errorOf(response: Response): Promise<DatabaseError> {
   // Ignore `Retry-After` in a node's 503: it always asks for a second, although most causes pass much sooner.
   const retryAfterMs = problem?.code && status === 503 ? undefined : pauseOf(headers.get('Retry-After'));
   if (problem?.code) {
-    return new DatabaseError({ ...problem, retryAfterMs }, problem.code === 'position_unknown' ? response : undefined);
+    // Remove the name of a live query from the text. The client numbers these queries itself, so their names mean nothing to its user.
+    const detail = problem.detail?.replace(/^In the query "\d+": |(the query) "\d+"/, '$1');
+    return new DatabaseError(
+      { ...problem, detail, retryAfterMs },
+      problem.code === 'position_unknown' ? response : undefined,
+    );
   }
   const detail = `Something other than a node responded with ${status}. Check url, and the proxy if there is one.`;
   return new DatabaseError({ code: 'response_unexpected', status, detail, retryAfterMs }, response);

@@ -177,6 +177,21 @@ describe('the web client with a node', () => {
     expect({ counts, errors }).to.deep.equal({ counts: [0, 1], errors: [['parameter_invalid', false]] });
   });
 
+  it('does not show the names that it gives to live queries in their errors', async () => {
+    const db = connect({ url: await plainNode('auto', 'auto')() });
+    const detailOf = (table: string | undefined, query: object) =>
+      new Promise<string>((resolve) => {
+        const onError = ({ detail }: DatabaseError) => resolve(detail);
+        cleanups.push(db.table(table).live(query, () => resolve('a result'), onError));
+      });
+    const refused = await db
+      .table('none')
+      .query({})
+      .catch(({ detail }: DatabaseError) => detail);
+    expect(await detailOf('none', {})).to.equal(refused);
+    expect(await detailOf(undefined, { limt: 1 })).to.match(/^There is no member "limt" in the query; /);
+  });
+
   it('gets a new token for live queries when the old one is revoked', async () => {
     const access = new AccessFile({ old: ['read'] });
     cleanups.push(() => access.remove());
