@@ -27,7 +27,10 @@ export const doctorCommand = kafkaCommand({
       help: 'Check the rights to the topic NAME-members too.',
       defaultNote: 'the topic in which the nodes were found',
     },
-    readOnly: { ...options.readOnly, help: 'Check only the rights that a node with READ_ONLY=true needs.' },
+    readOnly: {
+      ...options.readOnly,
+      help: 'Check only the rights and topic settings that a node with READ_ONLY=true needs.',
+    },
     json: { help: 'Print JSON.' },
   },
   notes: [
@@ -45,7 +48,8 @@ export const doctorCommand = kafkaCommand({
         ...clusters.map((name) => clusterRightsFaults(brokers, name).catch(unchecked(name + membersSuffix))),
       ]),
     );
-    const problems = [...problemsOf(findings), ...rights.flat(), ...faultsOf(findings, examination)];
+    const faults = faultsOf(findings, { ...examination, readOnly: flags.readOnly });
+    const problems = [...problemsOf(findings), ...rights.flat(), ...faults];
     const notes = [...skippedIn(findings.nodes).notes, ...notesOf(examination)];
     if (flags.json) await output.json({ problems, ...(notes.length > 0 && { notes }) });
     else await output.line([problemsText(findings, problems), ...notes.map(noteText)].join('\n\n'));

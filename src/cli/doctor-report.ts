@@ -16,6 +16,8 @@ export interface Examination {
   readonly topics: ReadonlyMap<string, TopicDescription | string | undefined>;
   /** The names of some keys that have records in several partitions, by topic. */
   readonly splitKeys?: ReadonlyMap<string, readonly string[]>;
+  /** Whether to assume that nodes will only read the topics that none of them serves yet. */
+  readonly readOnly?: boolean;
 }
 
 type Facts = readonly (readonly [id: string, facts: NodeFacts & { readonly clockAheadMs: number }])[];
@@ -43,11 +45,13 @@ const producers: Readonly<Record<PartitionerName, string>> = {
 };
 
 /** Returns the problems in order of importance: what fails now, what gives wrong results, what will fail soon, and last what is only a risk. */
-export function faultsOf(findings: Findings, { facts: all, topics, splitKeys }: Examination): Problem[] {
+export function faultsOf(findings: Findings, { facts: all, topics, splitKeys, readOnly }: Examination): Problem[] {
   const facts = [...all].flatMap(([id, each]) => (typeof each === 'string' ? [] : [[id, each] as const]));
   const withoutFacts = [...all].flatMap(([id, each]) => (typeof each === 'string' ? [id] : []));
   const clusters = clustersOf(facts);
-  const settingFaults = [...topics].flatMap(([topic, description]) => faultsOfTopic(topic, description, facts));
+  const settingFaults = [...topics].flatMap(([topic, description]) =>
+    faultsOfTopic(topic, description, facts, isOnlyRead(topic, findings) ?? readOnly),
+  );
   const settings = (harm: Harm): Problem[] =>
     settingFaults.filter((each) => each.harm === harm).map(({ problem, advice }) => ({ problem, advice }));
   return [
@@ -146,6 +150,14 @@ function serving(topic: string, facts: Facts): Facts {
   return facts.filter(([, each]) => topicsOf(each).includes(topic));
 }
 
+/** Returns whether all tables of the topic are read-only on all nodes, or undefined if no node reports such a table. */
+function isOnlyRead(topic: string, { nodes }: Findings): boolean | undefined {
+  const tables = nodes
+    .flatMap(({ health }) => (typeof health === 'object' ? [...(health.named?.values() ?? [])] : []))
+    .filter((table) => table.topic === topic);
+  return tables.length === 0 ? undefined : tables.every(({ refuses }) => refuses === 'read_only');
+}
+
 function absence({ kafka, nodes }: Findings): Problem[] {
   // Report missing nodes only if all brokers respond, because a silent broker may be the one that stores the nodes' heartbeats.
   const isComplete = typeof kafka === 'object' && kafka.brokers.every(({ state }) => state === 'responding');
@@ -158,6 +170,7 @@ function faultsOfTopic(
   topic: string,
   description: TopicDescription | string | undefined,
   facts: Facts,
+  readOnly: boolean | undefined,
 ): readonly (Problem & { readonly harm: Harm })[] {
   if (typeof description === 'string') {
     const advice = 'Use the login of a node: it has the right to describe the topic.';
@@ -174,7 +187,8 @@ function faultsOfTopic(
   const nodes = own.length > 0 ? own : facts;
   const maxMessageBytes = Math.max(0, ...nodes.map(([, each]) => each.maxMessageBytes));
   const refusals = policyFaults(description, allowRetention(topic, own)).map((each) => ({ ...each, failsNow: true }));
-  return [...refusals, ...topicFaults(description, { maxMessageBytes })].map(({ problem, advice, failsNow }) => ({
+  const faults = topicFaults(description, { maxMessageBytes, readOnly });
+  return [...refusals, ...faults].map(({ problem, advice, failsNow }) => ({
     problem,
     advice,
     harm: failsNow ? 'fails' : 'risks',

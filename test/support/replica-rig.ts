@@ -35,6 +35,7 @@ export interface ReplicaRigOptions {
   readonly log?: SteeredLog;
   readonly recentBytesMax?: number;
   readonly retention?: RetentionRule;
+  readonly readOnly?: boolean;
   /** Makes it a table of records. */
   readonly records?: WindowLimits;
 }
@@ -66,6 +67,7 @@ export class ReplicaRig {
     log = new SteeredLog(),
     recentBytesMax,
     retention,
+    readOnly = false,
     records,
   }: ReplicaRigOptions = {}) {
     this.clock = clock;
@@ -86,6 +88,7 @@ export class ReplicaRig {
       settings: { partitions, maxMessageBytes },
       readyLagMaxMs,
       retention,
+      readOnly,
       ...(recentBytesMax !== undefined && { recentBytesMax }),
       clock: this.clock,
       logger: keepingLogger(this.lines),

@@ -13,6 +13,8 @@ import { deleted, inspectTopic, reasonOf, type TopicNeeds, topicFaults, unfit, t
 export interface FollowerOptions extends TopicFinderOptions {
   /** Whether to create the topic again if somebody deletes it. Set this for a topic whose records can be lost without harm. */
   readonly recreates?: boolean;
+  /** Whether the table takes no writes. The follower then warns only of topic settings that affect reads. */
+  readonly readOnly?: boolean;
   /**
    * Says whether the follower accepts a topic from which Kafka deletes old records. If this option is absent, the follower accepts only a compacted topic or a
    * journal, and rebuilds its memory if a compacted topic loses its oldest records anyway.
@@ -217,13 +219,13 @@ export class Follower implements Service {
 
   /** Finds or creates the topic. Returns undefined once the follower has stopped. Rejects if the topic cannot be used as it is. */
   async #open(mayCreate: boolean, mayResume: boolean): Promise<Lineage | undefined> {
-    const { settings, memory, clock, logger } = this.#options;
+    const { settings, readOnly, narrow, memory, clock, logger } = this.#options;
     const { signal } = this.#stopping;
     const opening = await this.#finder.find(mayCreate, mayResume, () => this.#resumeEarly());
     if (opening === undefined) return undefined;
     const reason = unfit(opening.topic, this.#needs);
     if (reason !== undefined) throw new FatalError(reason);
-    const faults = settings.isJournal || this.#options.narrow ? [] : topicFaults(opening.topic, settings);
+    const faults = settings.isJournal || narrow ? [] : topicFaults(opening.topic, { ...settings, readOnly });
     for (const { problem, advice } of faults) logger.warn(`${problem} ${advice}`);
     this.#accept(opening.topic);
     // Check for open transactions now, because a table may be ready before the first regular check.

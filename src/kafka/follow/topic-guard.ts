@@ -84,10 +84,13 @@ export function unfit(
   );
 }
 
-/** Lists the topic's settings that put data or writes at risk, or make nodes slow to start. */
+/**
+ * Lists the topic's settings that put data or writes at risk, or make nodes slow to start. With `readOnly`, it lists only those that can make a reader
+ * miss a deletion, because the other settings are for the topic's writers to choose.
+ */
 export function topicFaults(
   description: TopicDescription,
-  wanted: { readonly maxMessageBytes: number },
+  wanted: { readonly maxMessageBytes: number; readonly readOnly?: boolean | undefined },
 ): readonly TopicFault[] {
   const { topic, cleanupPolicy, replicationFactor, minInsyncReplicas, maxMessageBytes } = description;
   const { deleteRetentionMs, minCompactionLagMs = 0, maxCompactionLagMs = Number.POSITIVE_INFINITY } = description;
@@ -103,6 +106,14 @@ export function topicFaults(
     const problem = `Topic "${topic}" has ${setting}: ${effect}.`;
     found.push({ problem, advice: `Run ${alter(topic, better)}.`, ...more });
   };
+  if (deleteRetentionMs < hourMs) {
+    fault(
+      `delete.retention.ms=${deleteRetentionMs}`,
+      'a node that is away for longer reads the whole topic again, and clients lose the position of their watches',
+      `delete.retention.ms=${dayMs}`,
+    );
+  }
+  if (wanted.readOnly) return found;
   if (replicationFactor < 3) {
     const copies = replicationFactor === 1 ? 'only one copy' : `${replicationFactor} copies`;
     found.push({
@@ -124,13 +135,6 @@ export function topicFaults(
       `max.message.bytes=${maxMessageBytes}`,
       'Kafka may refuse values that VALUE_BYTES_MAX allows',
       `max.message.bytes=${wanted.maxMessageBytes}`,
-    );
-  }
-  if (deleteRetentionMs < hourMs) {
-    fault(
-      `delete.retention.ms=${deleteRetentionMs}`,
-      'a node that is away for longer reads the whole topic again, and clients lose the position of their watches',
-      `delete.retention.ms=${dayMs}`,
     );
   }
   if (minCompactionLagMs > dayMs) {

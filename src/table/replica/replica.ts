@@ -35,7 +35,7 @@ import { awaitValueSchemas } from './value-schemas.ts';
 export interface ReplicaOptions
   extends Pick<Basics, 'log' | 'store' | 'memory' | 'shard' | 'clock' | 'logger' | 'metrics'>,
     Partial<Pick<Basics, 'format'>>,
-    Pick<FollowerOptions, 'settings' | 'whyNotCreate' | 'whyWait'>,
+    Pick<FollowerOptions, 'settings' | 'readOnly' | 'whyNotCreate' | 'whyWait'>,
     Pick<TopicMemory, 'prepare'>,
     Pick<ChangesOptions, 'recentBytesMax'>,
     Authorship {
@@ -219,6 +219,7 @@ export class Replica implements Service {
       memory,
       reads: shard && ((partition) => shard.reads(partition)),
       narrow: this.#upkeep.narrow,
+      readOnly: options.readOnly || this.kind.whyReadOnly !== undefined,
       retention: options.retention ?? { isAllowed: false },
       ...(!options.waitsForTopic && { onFatal }),
     });

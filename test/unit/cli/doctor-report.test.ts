@@ -1,6 +1,7 @@
 import { expect } from 'chai';
 import { type Examination, faultsOf, notesOf } from '../../../src/cli/doctor-report.ts';
 import type { Findings } from '../../../src/cli/findings.ts';
+import type { Health } from '../../../src/cluster/health.ts';
 import { type NodeFacts, parseFacts } from '../../../src/cluster/node-facts.ts';
 
 const description = {
@@ -73,6 +74,24 @@ describe('the report of bitacora doctor', () => {
     const allowed = examined(7_200_000, { ALLOW_RETENTION: 'true' });
     expect([faultsOf(findings, allowed), notesOf(allowed)]).to.deep.equal([[], [notice]]);
     expect([faultsOf(findings, examined(-1)), notesOf(examined(-1))]).to.deep.equal([[], []]);
+  });
+
+  it('checks only the settings for reads if no node writes to a topic', () => {
+    const topics = new Map([['prices', { ...description, maxMessageBytes: 1, deleteRetentionMs: 1 }]]);
+    const problemsWith = (...refusals: ('read_only' | undefined)[]): string[] => {
+      const nodes = refusals.map((refuses, i) => {
+        const health = { named: new Map([['costs', { topic: 'prices', refuses }]]) } as unknown as Health;
+        return { id: `n:${i}`, health, heardMs: 0 };
+      });
+      const examination = { facts: new Map(nodes.map(({ id }) => [id, facts])), topics };
+      return faultsOf({ ...findings, nodes }, examination).map(({ problem }) => /has ([\w.]+)=/.exec(problem)![1]!);
+    };
+    expect(problemsWith('read_only', 'read_only')).to.deep.equal(['delete.retention.ms']);
+    expect(problemsWith('read_only', undefined)).to.deep.equal(['max.message.bytes', 'delete.retention.ms']);
+    // While no node serves the topic, the command's flag decides.
+    const unserved = { facts: new Map(), topics: new Map([['prices', { ...description, replicationFactor: 2 }]]) };
+    expect(faultsOf(findings, unserved)).to.have.length(2);
+    expect(faultsOf(findings, { ...unserved, readOnly: true })).to.deep.equal([]);
   });
 
   it('asks nothing of a topic that nodes only serve as records', () => {

@@ -143,6 +143,15 @@ describe('replica', () => {
       expect(warnings[1]).to.contain('max.message.bytes=1000');
     });
 
+    it('warns a table that only reads of nothing but the settings that affect its reads', async () => {
+      rig = new ReplicaRig({ readOnly: true });
+      rig.log.describedAs = { maxMessageBytes: 1_000, minCompactionLagMs: 604_800_000, deleteRetentionMs: 1 };
+      await rig.run();
+      const warnings = rig.lines.filter((line) => line.startsWith('warn: '));
+      expect(warnings).to.have.length(1);
+      expect(warnings[0]).to.contain('delete.retention.ms=1');
+    });
+
     it('can be stopped while it waits for the log', async () => {
       rig.log.down = true;
       await rig.run();
