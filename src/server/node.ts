@@ -18,7 +18,6 @@ import { traceSettings } from '../runtime/trace-settings.ts';
 import { startTracing } from '../runtime/tracing.ts';
 import { tuneThread } from '../runtime/tune-thread.ts';
 import { packageVersion } from '../runtime/version.ts';
-import { withCommas } from '../runtime/with-commas.ts';
 import { defaultMemoryMax, MemoryBudget } from '../table/memory/memory-budget.ts';
 import { maxMessageBytesFor } from '../table/open-table.ts';
 import { Access } from './access/access.ts';
@@ -307,9 +306,9 @@ export async function runNode(config: Config): Promise<void> {
 
   try {
     await node.run();
-    for (const { topic, store, replica } of node.tables.all) {
-      void replica.caughtUp.then(() => {
-        const served = `topic "${topic}" (${withCommas(store.size.values)} keys) from ${node.kafkaPlace()}`;
+    for (const table of node.tables.all) {
+      void table.replica.caughtUp.then(() => {
+        const served = `topic "${table.topic}" (${table.rowCountText}) from ${node.kafkaPlace()}`;
         if (!stopping && !failed) logger.info(`ready: ${url} serves ${served}`);
       });
     }

@@ -6,6 +6,7 @@ import type { Clock } from '../runtime/clock.ts';
 import { BitacoraError } from '../runtime/errors.ts';
 import type { Service } from '../runtime/lifecycle.ts';
 import { getOrAdd } from '../runtime/maps.ts';
+import { withCommas } from '../runtime/with-commas.ts';
 import type { Store, StoredValue, ValueView } from '../store/store.ts';
 import { Columns } from './columns/columns.ts';
 import { type Consistency, local, sessionAfter, timed } from './consistency.ts';
@@ -239,6 +240,11 @@ export class Table implements Service {
   /** Returns how many rows this node keeps, including expired ones that are not removed yet. */
   get rowCount(): number {
     return this.store.size.values - (this.keys.finder?.index.hidden ?? 0);
+  }
+
+  /** Returns `rowCount` as text for the log, such as "2,010 keys" or "2,010 records". */
+  get rowCountText(): string {
+    return `${withCommas(this.rowCount)} ${this.kind.hasRecords ? 'records' : 'keys'}`;
   }
 
   /**

@@ -74,6 +74,7 @@ describe(`a table of records, on ${kafkaName}`, function () {
     expect(await allRows(again)).to.deep.equal(left);
     expect((await ask(again, {})).completeSince).to.equal('beginning');
     expect(again.output).not.to.match(/vanish|only one copy/);
+    expect(again.output).to.match(/ready: .* \(49 records\)/);
   });
 
   it('shows any bytes, and refuses what it cannot do', async () => {

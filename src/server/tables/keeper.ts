@@ -3,7 +3,6 @@ import { type Clock, pause } from '../../runtime/clock.ts';
 import { BitacoraError, FatalError } from '../../runtime/errors.ts';
 import type { Service } from '../../runtime/lifecycle.ts';
 import type { Logger } from '../../runtime/logger.ts';
-import { withCommas } from '../../runtime/with-commas.ts';
 import type { MemoryBudget } from '../../table/memory/memory-budget.ts';
 import type { Table } from '../../table/table.ts';
 import type { TableList, TableSettings, TableSource } from '../table-settings.ts';
@@ -235,7 +234,7 @@ export class TableKeeper implements Service {
       if (this.#late.has(table) && !table.status().ready) continue;
       memory.setGuest(table.store, false);
       if (!this.#late.delete(table)) continue;
-      logger.info(`ready: table "${table.name}" (${withCommas(table.rowCount)} keys)`);
+      logger.info(`ready: table "${table.name}" (${table.rowCountText})`);
     }
     this.#changeover.advance();
     this.#isStarting &&= [...this.#slots.values()].some(

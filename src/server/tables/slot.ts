@@ -2,7 +2,6 @@ import type { Standing } from '../../cluster/cluster.ts';
 import type { Clock } from '../../runtime/clock.ts';
 import { BitacoraError } from '../../runtime/errors.ts';
 import type { Logger } from '../../runtime/logger.ts';
-import { withCommas } from '../../runtime/with-commas.ts';
 import type { TableSettings } from '../table-settings.ts';
 import type { SwapStatus } from '../tables.ts';
 import { abandonedAfterMs, Handover, type HandoverOptions, missingTopic } from './handover.ts';
@@ -320,7 +319,7 @@ export class Slot {
     if (incoming === undefined) return;
     const { clock, logger } = this.#host;
     const { serving, name } = this;
-    const { topic, rowCount } = incoming.table;
+    const { topic, rowCountText } = incoming.table;
     const detail = `The table has switched to topic "${topic}". Forget all entries, and start again without a position.`;
     serving.table.replica.withdraw(new BitacoraError('position_gone', detail));
     serving.hasMetrics = false;
@@ -330,7 +329,7 @@ export class Slot {
     incoming.table.replica.withdraw(undefined);
     incoming.hasMetrics = true;
     this.#host.publish();
-    logger.info(`table "${name}" has switched to topic "${topic}" (${withCommas(rowCount)} keys)`);
+    logger.info(`table "${name}" has switched to topic "${topic}" (${rowCountText})`);
     this.judge();
     this.#handover!.advance();
   }

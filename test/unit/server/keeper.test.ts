@@ -70,7 +70,7 @@ class TestNode {
       this.#opened.set(topic, request);
     };
     const table = {
-      ...{ name, topic, run, rowCount: 0, isReadyHere: true, relations: {} },
+      ...{ name, topic, run, rowCountText: '0 keys', isReadyHere: true, relations: {} },
       status: () => ({ state: 'serving', ready: true }),
       stop: nothing,
       store: { listeners: { all: [] } },

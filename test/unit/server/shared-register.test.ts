@@ -76,7 +76,7 @@ describe('nodes that share the register of a table', () => {
     const open = (_: Slot, settings: TableSettings): Reading => {
       const status = () => ({ state: 'serving', ready: true });
       const table = {
-        ...{ topic: settings.topic, rowCount: 0, status, replica: { withdraw: nothing } },
+        ...{ topic: settings.topic, rowCountText: '0 keys', status, replica: { withdraw: nothing } },
         get isReadyHere() {
           return !missingTopics.has(settings.topic);
         },
