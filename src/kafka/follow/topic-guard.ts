@@ -50,6 +50,8 @@ export interface TopicFault {
   readonly advice: string;
   /** Whether the setting makes writes fail already. Otherwise, it is only a risk. */
   readonly failsNow?: boolean;
+  /** Whether the setting can make a reader miss a deletion. */
+  readonly affectsReads?: boolean;
 }
 
 const hourMs = 3_600_000;
@@ -85,8 +87,8 @@ export function unfit(
 }
 
 /**
- * Lists the topic's settings that put data or writes at risk, or make nodes slow to start. With `readOnly`, it lists only those that can make a reader
- * miss a deletion, because the other settings are for the topic's writers to choose.
+ * Lists the topic's settings that put data or writes at risk, or make nodes slow to start. With `readOnly`, it lists only those that affect reads,
+ * because the other settings are for the topic's writers to choose.
  */
 export function topicFaults(
   description: TopicDescription,
@@ -99,21 +101,13 @@ export function topicFaults(
     const advice =
       'Allow DescribeConfigs, or make sure that it has cleanup.policy=compact, and delete.retention.ms of at least a day. ' +
       'Otherwise, deleted keys may come back after a restart.';
-    return [{ problem, advice }];
+    return [{ problem, advice, affectsReads: true }];
   }
   const found: TopicFault[] = [];
   const fault = (setting: string, effect: string, better: string, more?: Partial<TopicFault>): void => {
     const problem = `Topic "${topic}" has ${setting}: ${effect}.`;
     found.push({ problem, advice: `Run ${alter(topic, better)}.`, ...more });
   };
-  if (deleteRetentionMs < hourMs) {
-    fault(
-      `delete.retention.ms=${deleteRetentionMs}`,
-      'a node that is away for longer reads the whole topic again, and clients lose the position of their watches',
-      `delete.retention.ms=${dayMs}`,
-    );
-  }
-  if (wanted.readOnly) return found;
   if (replicationFactor < 3) {
     const copies = replicationFactor === 1 ? 'only one copy' : `${replicationFactor} copies`;
     found.push({
@@ -137,6 +131,14 @@ export function topicFaults(
       `max.message.bytes=${wanted.maxMessageBytes}`,
     );
   }
+  if (deleteRetentionMs < hourMs) {
+    fault(
+      `delete.retention.ms=${deleteRetentionMs}`,
+      'a node that is away for longer reads the whole topic again, and clients lose the position of their watches',
+      `delete.retention.ms=${dayMs}`,
+      { affectsReads: true },
+    );
+  }
   if (minCompactionLagMs > dayMs) {
     fault(
       `min.compaction.lag.ms=${minCompactionLagMs}`,
@@ -156,7 +158,7 @@ export function topicFaults(
       `max.compaction.lag.ms=${dayMs}`,
     );
   }
-  return found;
+  return wanted.readOnly ? found.filter(({ affectsReads }) => affectsReads) : found;
 }
 
 function alter(topic: string, setting: string): string {
