@@ -23,6 +23,7 @@ interface VersionJson {
   readonly author?: string;
   readonly current?: true;
   readonly lost?: string;
+  readonly headers?: readonly { readonly name: string; readonly value: string | null; readonly encoding?: 'base64' }[];
 }
 
 const pageVersions = 100;
@@ -33,7 +34,7 @@ export const historyCommand = command({
   takes: 'KEY',
   flags: { limit: { type: integer(1, 1_000_000_000), help: 'Stop after this many versions.' }, ...nodeFlags },
   notes: [
-    'A line has the version, the time, the author, the state and the value, with tabs between them. The state is current, lost or old, and ends in ",deleted" for a deletion. Standard error tells why a record has lost.',
+    'A line has the version, the time, the author, the state and the value, with tabs between them. The state is current, lost or old, and ends in ",deleted" for a deletion. Standard error has the headers of each record, and tells why a record has lost. --json prints all of this on standard output.',
     'The node searches the whole topic, which takes time if that is large. A token needs the right history or admin.',
   ],
   examples: ['bitacora history order:42', 'bitacora history order:42 --limit 2 --json'],
@@ -56,6 +57,8 @@ export const historyCommand = command({
         const name = `${version.partition}-${version.offset}${page.topic === undefined ? '' : `@${page.topic}`}`;
         if (flags.json) await output.line(printableJson(item));
         else await output.write(lineOf(name, version, item, output.isTerminal ? 'terminal' : 'pipe'));
+        const headers = headersOf(version);
+        if (!flags.json && headers !== '') note(`${name} has the headers ${headers}`);
         if (!flags.json && version.lost !== undefined) note(printable(`${name} has lost. ${version.lost}`));
       }
       if (page.after !== undefined) progress(`${withCommas(page.searched.offsetsLeft)} offsets are left to search.`);
@@ -64,6 +67,14 @@ export const historyCommand = command({
     if (page.note !== undefined) note(printable(page.note));
   },
 });
+
+/** Lists the headers of a version, except the one whose value the line already shows as the author. */
+function headersOf({ headers = [], author }: VersionJson): string {
+  return headers
+    .filter(({ name, value }) => name !== 'bitacora-author' || value !== author)
+    .map(({ name, value, encoding }) => `${name}=${value}${encoding === undefined ? '' : ` (${encoding})`}`)
+    .join(', ');
+}
 
 function lineOf(name: string, version: VersionJson, json: string, destination: Destination): Buffer {
   const { time, author = '-', current, lost, deleted } = version;

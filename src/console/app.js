@@ -54,6 +54,8 @@ export class Host {
   prefixTimer;
   render = () => render();
   table = shownTable;
+  /** Parses the URL as it is now. A page's own `place` is outdated until `hashchange` fires. */
+  place = () => route().place;
   explore = () => app.explore;
   /** @returns {import('./api.js').Table[]} */
   tables = () => app.session.status?.tables ?? [];

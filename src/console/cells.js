@@ -19,6 +19,11 @@ export function cellsOf(row) {
   return row.cells;
 }
 
+/** @param {Row} row of a table of records */
+export function isDeletion(row) {
+  return cellsOf(row).get('$record.value')?.json === 'null';
+}
+
 /** @param {Map<string, Cell>} cells @param {Fields} fields @param {string[]} above */
 function addCells(cells, fields, above) {
   for (const [member, json] of fields) {

@@ -1,5 +1,6 @@
 // The newest rows of a topic, which the page shows while the table is read.
 import { keyParameter, keyText } from './api.js';
+import { isDeletion } from './cells.js';
 import { h } from './dom.js';
 import { fieldsOf, membersOf, namesOf } from './fields.js';
 import { cellView } from './time.js';
@@ -9,7 +10,10 @@ const columnsMax = 40;
 
 /** @param {import('./api.js').Entry[]} entries @param {string | undefined} format of the values @param {import('./time.js').Context} context */
 export function previewTable(entries, format, context) {
-  const rows = entries.map((entry) => ({ ...entry, fields: withRecord(fieldsOf(entry, format)) }));
+  const rows = entries.map((entry) => {
+    const fields = fieldsOf(entry, format);
+    return { ...entry, isDeleted: isDeletion({ ...entry, fields }), fields: withRecord(fields) };
+  });
   const names = namesOf(rows).slice(0, columnsMax);
   const titles = ['Key', ...(names.length > 0 ? names : ['Value'])].map((name) =>
     h('th', { scope: 'col' }, name || '""'),
@@ -17,7 +21,12 @@ export function previewTable(entries, format, context) {
   const lines = rows.map((row) =>
     h(
       'tr',
-      h('th', { scope: 'row' }, keyText(keyParameter(row.key, row.keyEncoding)) || '""'),
+      h(
+        'th',
+        { scope: 'row' },
+        keyText(keyParameter(row.key, row.keyEncoding)) || '""',
+        row.isDeleted && h('strong', ' Deleted'),
+      ),
       row.fields
         ? names.map((name) => h('td', cellView(row.fields?.get(name), name, context)))
         : h('td.whole', { colspan: Math.max(1, names.length) }, preview(row)),

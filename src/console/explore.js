@@ -175,6 +175,7 @@ function withoutToken() {
     { id: 'login' },
     h('h1', 'Open the link from your terminal'),
     h('p', h('code', 'bitacora explore'), ' prints a link with a token. This page needs it to read your topics.'),
+    h('p', 'Open that link in another tab of this browser. This tab then shows its view.'),
     login() !== undefined &&
       h('p.problem', { role: 'alert' }, 'The token of this page is not valid. Each start makes a new one.'),
   );

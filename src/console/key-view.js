@@ -1,7 +1,9 @@
 // Draws one key: its value, its editor, and a conflict with somebody else's write.
 import { keepNote, oldRecordsWarning } from './about.js';
 import { fromBase64, hex, keyText, versionOf } from './api.js';
+import { isDeletion } from './cells.js';
 import { button, bytes, duration, factList, h, verbatim } from './dom.js';
+import { fieldsOf } from './fields.js';
 import { historyView } from './history.js';
 import { begin, cancel, hasHistory, load, write } from './key.js';
 import { misfitRequest, misfitView } from './misfit-key.js';
@@ -63,6 +65,8 @@ function valueDetail(panel, { entry, forms, headers }) {
   const table = host.table();
   const { partition, offset, timestamp, expiresAt, contentType, schema, decodeError } = entry;
   const isStored = !table?.view;
+  const isTombstone =
+    panel.page.isRecords && forms.bytes.length === 0 && isDeletion({ ...entry, fields: fieldsOf(entry, 'json') });
   const names = formNames(forms).filter((name) => isStored || name === 'JSON');
   const chosen = names.find((name) => name.toLowerCase() === panel.page.place.tab) ?? names[0] ?? 'Hex';
   const left = expiresAt !== undefined && duration(Math.max(0, expiresAt - Date.now()));
@@ -87,6 +91,7 @@ function valueDetail(panel, { entry, forms, headers }) {
       : confirmation(panel, task),
     task !== undefined && oldRecordsWarning(table),
     table?.keep && h('p.hint', keepNote(table)),
+    isTombstone && h('p', 'This record is a tombstone: it deletes its key.'),
     factList(facts),
     decodeError !== undefined && h('p.problem', `The value does not fit the format of the table: ${decodeError}`),
     isStored &&

@@ -22,13 +22,13 @@ import { timelineView } from './timeline-view.js';
 /** @param {KeysPage} page @param {string} text */
 function applyFilter(page, text) {
   const filter = encodeURIComponent(text);
-  if (filter === page.place.filter) void load(page);
+  if (filter === page.host.place().filter) void load(page);
   else location.assign(page.address({ filter, after: '' }));
 }
 
 /** Puts the search into the URL. Back undoes the whole search, not each letter. @param {KeysPage} page @param {string} search */
 function applySearch(page, search) {
-  const { place } = page;
+  const place = page.host.place();
   if (search !== place.search)
     location[place.search === '' ? 'assign' : 'replace'](page.address({ search, after: '' }));
 }
@@ -42,7 +42,7 @@ function toggleCard(page, field) {
     /** @type {HTMLElement | undefined} */ (document.getElementById(cardId(field)) ?? opener)?.focus();
   };
   addEventListener('hashchange', moveFocus, { once: true });
-  location.assign(page.address({ columns: toggledColumns(page.place, field) }));
+  location.assign(page.address({ columns: toggledColumns(page.host.place(), field) }));
 }
 
 /** @param {KeysPage} page */
@@ -143,7 +143,8 @@ function rowsView(page, table, list, all) {
     void load(page);
     host.render();
   };
-  const openInSql = () => location.assign(addressOf('sql', { ...place, every: page.timeline.chart?.step.text ?? '' }));
+  const openInSql = () =>
+    location.assign(addressOf('sql', { ...host.place(), every: page.timeline.chart?.step.text ?? '' }));
   // Skip the histogram's hint if the rows' query gave a hint about the same field.
   const fields = hints.map(({ field }) => field);
   const chartHint = page.timeline.hints.find(({ field }) => field && !fields.includes(field));
@@ -210,12 +211,21 @@ function rowsView(page, table, list, all) {
             { role: 'status' },
             h('p', next ? 'No row on this page matches.' : 'No row matches.'),
             reasons.map((text) => h('p.why', text)),
+            historyNote(page),
             place.search !== '' && !page.isRecords && !table.view && headersNote(page),
             place.from + place.to !== '' &&
               h('a', { href: page.address({ from: '', to: '', after: '' }) }, 'Look at all times'),
           ),
     ),
   ];
+}
+
+/** @param {KeysPage} page */
+function historyNote(page) {
+  const key = page.place.prefix;
+  if (key === '' || !may(page.host.table(), 'history', key)) return undefined;
+  const href = page.address({ key, tab: 'history' });
+  return h('p.why', `Was the key “${keyText(key)}” deleted? `, h('a', { href }, 'Show its history'));
 }
 
 /** @param {KeysPage} page */
@@ -241,7 +251,7 @@ function emptyList(page, shown) {
       h('p', `The table “${table}” has no records.`),
       h('p', completeNote(completeSince, page.host.zone)),
     );
-  if (prefix !== '') return h('p.empty', `No key begins with “${keyText(prefix)}”.`);
+  if (prefix !== '') return h('div.empty', h('p', `No key begins with “${keyText(prefix)}”.`), historyNote(page));
   if (skipped) {
     const why = `The node has skipped ${skipped.summary}. ${skipped.advice}`;
     return h('div.empty', h('p', `The table “${table}” has no keys.`), h('p.why', why));

@@ -123,9 +123,10 @@ export class KeysPage {
 
   /** @param {Partial<Place>} change */
   address(change) {
-    const isOtherKey = change.key !== undefined && change.key !== this.place.key;
-    const next = { ...this.place, ...(isOtherKey && { tab: '' }), ...change };
-    if (this.isRecords && next.sort === newestFirst(this.place)) next.sort = '';
+    const place = this.host.place();
+    const isOtherKey = change.key !== undefined && change.key !== place.key;
+    const next = { ...place, ...(isOtherKey && { tab: '' }), ...change };
+    if (this.isRecords && next.sort === newestFirst(place)) next.sort = '';
     return addressOf('keys', next);
   }
 
@@ -137,7 +138,7 @@ export class KeysPage {
     const isSameRows = keeps('prefix', 'search', 'filter', 'time', 'from', 'to', 'zone');
     const isSameList = isSameRows && keeps('sort');
     const isSamePage = isSameList && keeps('after');
-    const left = this.address({ tab: '' });
+    const left = this.address({ key: place.key, tab: '' });
     closeValueMenu();
     if (!keeps('search')) showSearch(this.searchBox, next.search);
     // The Back button can change the filter while its input has the focus. A redraw skips a focused input, so set it here.

@@ -17,7 +17,7 @@ import { preview } from './value.js';
 export function toolbar(page, host, place, ...more) {
   const { table, prefix } = place;
   const within = (/** @type {string} */ keys) =>
-    addressOf(page, { ...place, prefix: keys, after: '', key: '', tab: '' });
+    addressOf(page, { ...host.place(), prefix: keys, after: '', key: '', tab: '' });
   const narrow = (/** @type {string} */ text) => location.replace(within(encodeURIComponent(text)));
   const [tables, shown] = [host.tables(), host.table()];
   const isRecords = shown?.rows === 'records';

@@ -20,10 +20,10 @@ export function showSearch(box, search) {
 
 /** @param {Box} box @param {string} search percent-encoded @param {(search: string) => void} apply */
 export function searchBox(box, search, apply) {
-  const send = (/** @type {HTMLInputElement} */ input) => {
+  const send = (/** @type {HTMLInputElement} */ input, /** @type {string} */ text) => {
     // The user may have left the page meanwhile.
     if (!input.isConnected) return;
-    box.sent = encodeURIComponent(input.value.trim());
+    box.sent = encodeURIComponent(text.trim());
     apply(box.sent);
   };
   return h(
@@ -40,7 +40,7 @@ export function searchBox(box, search, apply) {
       maxlength: 500,
       oninput: ({ target }) => {
         clearTimeout(box.timer);
-        box.timer = setTimeout(send, pauseMs, target);
+        box.timer = setTimeout(send, pauseMs, target, target.value);
       },
     }),
   );

@@ -20,7 +20,7 @@ export function offerValue(page, { field, json, opener, href }) {
     return button(title, onclick, { 'data-sign': sign });
   };
   const filter = (/** @type {string} */ sign) => () => {
-    const next = narrowed(keyText(page.place.filter), [valueCondition(field, exact, true, sign)]);
+    const next = narrowed(keyText(host.place().filter), [valueCondition(field, exact, true, sign)]);
     location.assign(page.address({ filter: encodeURIComponent(next), after: '' }));
   };
   const menu = h(

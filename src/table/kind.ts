@@ -56,6 +56,8 @@ export interface TableKind {
 
 const payloadName = Buffer.from('},"payload":');
 const producersOnly = 'Write to its topic with a Kafka client.';
+const keysInExplore =
+  'Or, under "bitacora explore", open the topic in the console and set "Rows" to "Last of each key".';
 
 /** The usual kind of table, in which each key has the value of its last record. */
 const ofValues: TableKind = { settings: [], viewOf: View.ofKeys };
@@ -68,8 +70,8 @@ const ofRecords: TableKind = {
   viewOf: View.ofRecords,
   refuse(what, table) {
     const details = {
-      prefix: 'A table of records takes no "prefix". Filter by "$record.key" or "$record.partition" instead.',
-      history: 'A table of records has no history, since each record is a row. Filter by "$record.key" instead.',
+      prefix: `A table of records takes no "prefix". Filter by "$record.key" or "$record.partition" instead. ${keysInExplore}`,
+      history: `A table of records has no history, since each record is a row. Filter by "$record.key" instead. ${keysInExplore}`,
       bytes: `"${table}" is a table of records, which has no bytes of keys and values. Use the HTTP API.`,
     };
     throw new BitacoraError('parameter_invalid', details[what]);

@@ -67,6 +67,14 @@ describe(`the console under bitacora explore, on ${kafkaName}`, function () {
     await shows('products', other);
   });
 
+  it('shows a shared link in a new browser once another tab has opened the link from the terminal', async () => {
+    await page.goto(`http://127.0.0.1:${explored.port}/#/keys/products`);
+    await shows('Open that link in another tab');
+    await (await context.newPage()).goto(explored.process.stdout.trim());
+    await page.bringToFront();
+    await page.getByRole('heading', { name: 'products' }).waitFor();
+  });
+
   it('draws few of 5,000 topics, and searches and sorts all', async () => {
     const topics = Array.from({ length: 5_000 }, (_, i) => ({
       name: `t-${i}`,

@@ -4,6 +4,7 @@ import type { Browser, BrowserContextOptions, Page } from 'playwright-core';
 import { deferred } from '../../src/runtime/promises.ts';
 import { expectAccessible } from '../support/accessible.ts';
 import { startBrowser } from '../support/browser.ts';
+import { runCli } from '../support/cli-process.ts';
 import { Explored } from '../support/explored.ts';
 import { kafkaName, type OwnKafka, orSkip, ownKafka } from '../support/kafka/kafka.ts';
 import { createTopic, produceRaw } from '../support/kafka/topics.ts';
@@ -69,7 +70,8 @@ describe(`a night on call in the console, on ${kafkaName}`, function () {
       headers: { 'bitacora-author': author },
     });
     const orders = [order('10642', 'paid', 'shop'), order('10643', 'paid', 'shop'), order('10643', 'void', 'bruno')];
-    await produceRaw(kafka, 'orders', orders);
+    const deletion = { key: '10644', value: null, headers: { service: 'cleanup-job' } };
+    await produceRaw(kafka, 'orders', [...orders, order('10644', 'paid', 'shop'), deletion]);
     await produce('logs', [...strays, ...lines]);
     await explore([kafka.brokerList]);
   });
@@ -134,6 +136,52 @@ describe(`a night on call in the console, on ${kafkaName}`, function () {
     expect(await shownRows()).to.deep.equal(mine);
     const third = (await page.locator('#rows tbody tr').nth(2).boundingBox())!;
     expect(third.y + third.height).to.be.lessThan(740);
+  });
+
+  it('finds who deleted a key, by its prefix and among all records', async () => {
+    for (const sort of ['', 'status']) {
+      await visit(view(`/keys/orders?rows=keys&sort=${sort}`), {});
+      await page.getByRole('searchbox', { name: 'Prefix of keys' }).fill('10644');
+      await page.getByRole('link', { name: 'Show its history' }).click();
+      await shows('Headers: service=cleanup-job');
+    }
+    await visit(view('/keys/orders?rows=records&search=10644'), {});
+    await hasRows('2 rows');
+    expect((await shownRows()).map((row) => row.includes('Deleted'))).to.deep.equal([true, false]);
+    await page.getByRole('link', { name: 'Deleted' }).click();
+    await shows('This record is a tombstone');
+    await expectAccessible(page);
+  });
+
+  it('tells the history command who deleted a key, or how to get a table of keys', async () => {
+    const [explored] = started as [Explored];
+    const words = ['history', '10644', '--table', 'orders', '--node', `http://127.0.0.1:${explored.port}`];
+    const history = () => runCli(kafka, words, '', { BITACORA_TOKEN: explored.token });
+    await explored.read('orders', { rows: 'keys' });
+    const { stdout, stderr } = await history();
+    expect(stdout).to.match(/^0-4\t\S+Z\t-\tcurrent,deleted\n0-3\t\S+Z\tshop\told\t{"status":"paid"}\n$/);
+    expect(stderr).to.equal('0-4 has the headers service=cleanup-job\n');
+    await explored.read('orders', { rows: 'records' });
+    expect((await history()).stderr).to.include('set "Rows" to "Last of each key"');
+    await explored.read('orders', { rows: 'keys' });
+  });
+
+  it('keeps a search cleared if the prefix or the filter changes before the page is drawn again', async () => {
+    const type = (label: string, text: string) =>
+      `{ const input = document.querySelector('[aria-label="${label}"]'); input.value = '${text}'; input.dispatchEvent(new Event('input')); }`;
+    const races = {
+      'prefix=1064': type('Search text', '') + type('Prefix of keys', '1064'),
+      'q=status': `location.replace(location.hash.replace('search=void', '')); ${type('Filter', 'status!=new')} document.forms.filter.requestSubmit();`,
+    };
+    for (const [parameter, script] of Object.entries(races)) {
+      await visit(view('/keys/orders?search=void&rows=keys'), {});
+      await hasRows('1 row');
+      await page.evaluate(script);
+      await eventually(() => expect(page.url()).to.include(parameter));
+      expect(page.url()).to.not.include('search=');
+      await hasRows('2 rows');
+      expect(await page.getByRole('searchbox', { name: 'Search text' }).inputValue()).to.equal('');
+    }
   });
 
   it('selects only the rows of a bar that the range cuts, on a page that everybody can use', async () => {
