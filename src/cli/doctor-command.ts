@@ -24,8 +24,8 @@ export const doctorCommand = kafkaCommand({
     kafkaTopic: { env, type, help: 'Topics to check. Default: those that the nodes serve.' },
     clusterName: {
       ...options.clusterName,
-      help: 'Check the rights to the topic NAME-members too.',
-      defaultNote: 'the topic in which the nodes were found',
+      help: 'Find only the nodes of this cluster, and check the rights to the topic NAME-members.',
+      defaultNote: 'all clusters',
     },
     readOnly: {
       ...options.readOnly,
@@ -38,7 +38,7 @@ export const doctorCommand = kafkaCommand({
     'Exit code 0 means that all is well, 1 that there are problems. Finds the nodes like "bitacora status".',
   ],
   async run({ flags, positionals, connection }, { output }) {
-    const findings = await survey(connection, positionals);
+    const findings = await survey(connection, positionals, flags.clusterName);
     const examination = await examine(connection, findings, flags);
     const { topics } = examination;
     const clusters = flags.readOnly ? [] : clusterNames(findings, topics, flags.clusterName);

@@ -5,7 +5,7 @@ import type { TopicDescription } from '../kafka/log.ts';
 import type { PartitionerName } from '../kafka/partitioner.ts';
 import { type Owners, oldRecordFaults, ownersOf, rehomeAdvice, unusedPartitions } from './doctor-owners.ts';
 import type { Findings, Problem } from './findings.ts';
-import { count, duration } from './status-report.ts';
+import { count, duration, noNodeText } from './status-report.ts';
 import { type Swap, swapsOf } from './status-swaps.ts';
 
 /** The facts that `bitacora doctor` collects in addition to the findings of `bitacora status`. */
@@ -158,12 +158,12 @@ function isOnlyRead(topic: string, { nodes }: Findings): boolean | undefined {
   return tables.length === 0 ? undefined : tables.every(({ refuses }) => refuses === 'read_only');
 }
 
-function absence({ kafka, nodes }: Findings): Problem[] {
+function absence({ kafka, clusterName, nodes }: Findings): Problem[] {
   // Report missing nodes only if all brokers respond, because a silent broker may be the one that stores the nodes' heartbeats.
   const isComplete = typeof kafka === 'object' && kafka.brokers.every(({ state }) => state === 'responding');
   if (nodes.length > 0 || !isComplete) return [];
   const advice = 'Start one with "bitacora start". If nodes use PEERS or ZOOKEEPER_HOST, name them: HOST:PORT.';
-  return [{ problem: 'No node announces itself in this Kafka.', advice }];
+  return [{ problem: noNodeText(clusterName), advice }];
 }
 
 function faultsOfTopic(

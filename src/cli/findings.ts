@@ -28,6 +28,8 @@ export interface Findings {
   readonly loginAdvice?: string;
   /** The state of Kafka's controllers. The list is empty if they do not respond, and undefined if this user may not ask for them. */
   readonly controllers: readonly ControllerState[] | undefined;
+  /** The cluster that the user has asked about. It is absent if `nodes` has the nodes of all clusters. */
+  readonly clusterName?: string;
   readonly nodes: readonly NodeState[];
 }
 

@@ -171,11 +171,21 @@ export function reportText(findings: Findings, problems: readonly Problem[]): st
   const { kafka, controllers = [], nodes } = findings;
   return [
     problemsText(findings, problems),
-    ...skippedIn(nodes).notes.map(noteText),
+    ...statusNotes(findings).map(noteText),
     ...(typeof kafka === 'string' ? [] : kafkaTables(kafka, controllers, nodes)),
     ...(nodes.length === 0 ? [] : [nodeTable(nodes)]),
     ...swapsOf(nodes).map(swapText),
   ].join('\n\n');
+}
+
+/** Returns the remarks of `bitacora status` that are not problems. */
+export function statusNotes({ kafka, clusterName, nodes }: Findings): readonly string[] {
+  const isUnknown = typeof kafka === 'object' && clusterName !== undefined && nodes.length === 0;
+  return isUnknown ? [noNodeText(clusterName)] : skippedIn(nodes).notes;
+}
+
+export function noNodeText(clusterName: string | undefined): string {
+  return `No node ${clusterName === undefined ? '' : `of the cluster "${clusterName}" `}announces itself in this Kafka.`;
 }
 
 /** Returns the text of the problems, or a sentence that says that all is well. */

@@ -17,8 +17,15 @@ import { withBrokers } from './with-brokers.ts';
 /** The timeout for an answer from a broker or a node. It is longer than a healthy server needs under load. */
 export const patienceMs = 3_000;
 
-/** Returns the state of Kafka and the nodes. It asks the nodes that announce themselves in Kafka, and those that `names` lists as HOST:PORT. */
-export async function survey(connection: KafkaConnection, names: readonly string[]): Promise<Findings> {
+/**
+ * Returns the state of Kafka and the nodes. It asks the nodes that `names` lists as HOST:PORT, and those that announce themselves in Kafka. With
+ * `clusterName`, only the announcements of that cluster count.
+ */
+export async function survey(
+  connection: KafkaConnection,
+  names: readonly string[],
+  clusterName?: string,
+): Promise<Findings> {
   const named = names.map(addressOf);
   const controllers = withBrokers(connection, 'ask the controllers', (brokers) =>
     unlessAborted(
@@ -36,7 +43,10 @@ export async function survey(connection: KafkaConnection, names: readonly string
     const isLoginRefused = found !== undefined || (state instanceof WireClientError && state.kind === 'login-refused');
     const topics = typeof kafka === 'string' ? [] : kafka.partitions.map(({ topic }) => topic);
     const heard = await announced(brokers, [...new Set(topics)]);
-    const ids = [...new Set([...named, ...heard.keys()])].sort();
+    const members = [...heard.keys()].filter(
+      (id) => clusterName === undefined || heard.get(id)!.firstTopic === clusterName,
+    );
+    const ids = [...new Set([...named, ...members])].sort();
     const nodes = ids.map(async (id): Promise<NodeState> => {
       const health = await fromNode(id, (http) => askHealth(http, patienceMs));
       const served = typeof health === 'object' && (await fromNode(id, (http) => askTables(http, patienceMs)));
@@ -47,6 +57,7 @@ export async function survey(connection: KafkaConnection, names: readonly string
       ...(isLoginRefused && { isLoginRefused }),
       ...(found && { loginAdvice: found.advice }),
       controllers: await controllers,
+      ...(clusterName !== undefined && { clusterName }),
       nodes: byOwnIds(await Promise.all(nodes)),
     };
   });

@@ -85,6 +85,27 @@ describe(`the name of a cluster, on ${kafkaName}`, function () {
     expect(await clusterNames()).to.deep.equal(['shop', 'shop']);
   });
 
+  it('limits status and doctor to the nodes of that cluster, and to those that the user names', async () => {
+    const own = await withFile({ clusterName: 'ours', tables: { flights: {} } });
+    const other = await withFile({ clusterName: 'theirs', tables: { sales: {} } });
+    await Promise.all([own.ready(), other.ready()]);
+    await own.until(async () => (await clusterNames()).length === 2);
+    const textOf = async (...argv: string[]) => (await runCli(kafka, argv)).stdout.toString();
+    // This file has no tables, so that doctor checks the topics of the nodes that it finds.
+    const file = join(folder, 'only-name.json');
+    await writeFile(file, JSON.stringify({ clusterName: 'ours' }));
+    for (const command of ['status', 'doctor']) {
+      const ofFile = [command, '--config-file', file];
+      expect(await textOf(...ofFile), command)
+        .to.include('flights')
+        .and.not.include('sales');
+      expect(await textOf(...ofFile, other.url), command)
+        .to.include('flights')
+        .and.include('sales');
+      expect(await textOf(command, '--cluster-name', 'none')).to.include('No node of the cluster "none" announces');
+    }
+  });
+
   it('does not keep a node from starting or stopping while Kafka is away', async () => {
     const node = await withFile({ tables: { g: {} } }, { BROKER_LIST: `127.0.0.1:${await freePort()}` });
     await node.until(async () => node.output.includes('Kafka is not available'));
