@@ -313,7 +313,7 @@ export const errorTable = {
   sql_disabled: {
     status: 501,
     title: 'This node cannot run SQL',
-    cure: 'Install the packages, or change the setting, that `detail` names.',
+    cure: 'Install the packages, or change the setting, that `detail` names. Then restart the node.',
   },
   scan_not_ready: {
     status: 503,

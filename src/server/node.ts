@@ -154,6 +154,7 @@ export function createNode(
   const redis = port === undefined ? undefined : new RedisServer({ ...shared, ...ofRedis, hasThreads, port });
   const { sqlPort } = config;
   const postgres = sqlPort === undefined ? undefined : new PostgresServer({ ...shared, sql, port: sqlPort });
+  if (postgres !== undefined) sql.warnIfDisabled();
   const threads = hasThreads
     ? new ReaderThreads({
         ...{ threads: config.readThreads, host, httpPort: apiPort, redisPort: config.redisPort },

@@ -87,6 +87,16 @@ export class SqlService {
     this.#checkPackages();
   }
 
+  /** Logs a warning with the cure if this node cannot run SQL. Call it at the start if the user has asked for a SQL port. */
+  warnIfDisabled(): void {
+    try {
+      roomFor(this.#options);
+      this.#checkPackages();
+    } catch (error) {
+      this.#options.logger.warn(`the SQL port will refuse every statement with ${(error as Error).message}`);
+    }
+  }
+
   /** Splits a text into its statements, and omits empty ones. Rejects on a syntax error. A statement that writes is returned with the kind `refused`. */
   split(client: SqlClient, text: string, signal: AbortSignal): Promise<Parsed[]> {
     return this.#once(client, { kind: 'split', text }, signal);

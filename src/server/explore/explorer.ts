@@ -91,6 +91,7 @@ export async function startExplorer(options: ExplorerOptions): Promise<Explorer>
     sqlPort === undefined
       ? undefined
       : new PostgresServer({ ...parts, tables, access, sql, http, host, port: sqlPort });
+  if (postgres !== undefined) sql.warnIfDisabled();
   const stop = async (): Promise<void> => {
     await postgres?.stop();
     await http.stop();

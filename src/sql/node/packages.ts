@@ -27,10 +27,10 @@ export function checkPackages(manifest: URL = packageFile('package.json')): void
   const packages = names.map((name) => `${name}@${tested[name]}`).join(' ');
   const isGlobal =
     new URL('..', manifest).pathname.endsWith('/node_modules/') && !existsSync(new URL('../../package.json', manifest));
-  const command = isGlobal
-    ? `: npm install --global ${packages}`
-    : ` in the project that has bitacora: npm install ${packages}`;
-  const detail = `SQL needs three optional packages, in exactly these versions. Install them${command}`;
+  const [place, flag] = isGlobal ? ['', ' --global'] : [' in the project that has bitacora', ''];
+  // Node.js remembers that a package was missing, so a running process may not find it after the installation.
+  const cure = `Install them${place}, and then start bitacora again: npm install${flag} ${packages}`;
+  const detail = `SQL needs three optional packages, in exactly these versions. ${cure}`;
   throw new BitacoraError('sql_disabled', detail);
 }
 

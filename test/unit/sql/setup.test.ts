@@ -92,10 +92,10 @@ describe('the files of SQL', () => {
     writeFileSync(manifest, readFileSync('package.json'));
     const check = (): void => checkPackages(pathToFileURL(manifest));
     expect(check).to.throw(
-      /: npm install --global @duckdb\/node-api@\d\S+ @electric-sql\/pglite@\d\S+ libpg-query@\d\S+$/,
+      /start bitacora again: npm install --global @duckdb\/node-api@\d\S+ @electric-sql\/pglite@\d\S+ libpg-query@\d\S+$/,
     );
     writeFileSync(join(folder, 'package.json'), '{}');
-    expect(check).to.throw(': npm install @duckdb/node-api@');
+    expect(check).to.throw('start bitacora again: npm install @duckdb/node-api@');
   });
 
   it('may have any version in a project, which can then install bitacora but not run SQL', () => {
