@@ -241,7 +241,14 @@ export class SnapshotKeeper {
     if (!late.signal.aborted) return;
     this.#isLate = true;
     this.#writing.abort();
-    this.#options.logger.warn('final snapshot timed out; keeping the previous one');
+    this.#options.logger.warn(`final snapshot timed out; ${this.#effectOfFailure}`);
+  }
+
+  /** Says, for a log line, what follows if a snapshot could not be written. */
+  get #effectOfFailure(): string {
+    return this.#saved === undefined
+      ? 'no data is lost, but without a snapshot the next start reads the whole topic'
+      : 'no data is lost: the previous snapshot stays, and the next start has more of the topic to read';
   }
 
   /** Aborts the snapshot that is being written, because memory can no longer be trusted. The previous snapshot stays. */
@@ -325,7 +332,7 @@ export class SnapshotKeeper {
     } catch (error) {
       if (signal.aborted) return;
       this.#failures += 1;
-      logger.warn(`could not write the snapshot ${file.path}: ${rootMessage(error)}; keeping the previous one`);
+      logger.warn(`could not write the snapshot ${file.path}: ${rootMessage(error)}; ${this.#effectOfFailure}`);
     }
   }
 

@@ -645,7 +645,7 @@ describe('snapshots of a replica', () => {
       await clock.pass(intervalMs + 5_000);
       await until(async () => (await run.metric('bitacora_snapshot_failures_total')) === 1);
       expect(run.lines.join('\n')).to.match(
-        /warn: .*could not write the snapshot .*: no space left; keeping the previous one/,
+        /warn: .*could not write the snapshot .*: no space left; .*the next start reads the whole topic/,
       );
       expect(run.replica.status().ready).to.equal(true);
       await clock.pass(intervalMs);
@@ -728,10 +728,19 @@ describe('snapshots of a replica', () => {
       expect(hasStopped).to.equal(false);
       await clock.pass(15_000);
       await stopping;
-      expect(run.lines.at(-1)).to.contain('final snapshot timed out');
+      expect(run.lines.at(-1)).to.match(/final snapshot timed out; .*the next start reads the whole topic/);
       runs.splice(0);
       release();
       await until(async () => (await readdir(join(folder, 'snapshots'))).length === 0);
+    });
+
+    it('that fail say that the previous one stays, if there is one', async () => {
+      write('a', '1');
+      await (await ready()).replica.stop();
+      write('b', '2');
+      const run = await ready({ disk: new FailingDisk({ failsAt: 1, error: new Error('no space left') }) });
+      await run.replica.stop();
+      expect(run.lines.at(-1)).to.match(/no space left; .*the previous snapshot stays/);
     });
   });
 });
