@@ -98,6 +98,22 @@ tests:
         exp_samples:
           - { labels: 'ALERTS{alertname="BitacoraTransactionOpen", alertstate="firing", severity="warning", table="t"}', value: 1 }
 
+  - name: SQL processes keep ending on two nodes, and on the third a user tries a statement that is too large three times
+    interval: 1m
+    input_series:
+      - { series: 'bitacora_sql_process_ends_total{instance="a", reason="memory"}', values: '0+0.2x60' }
+      - { series: 'bitacora_sql_process_ends_total{instance="b", reason="crash"}', values: '0+0.2x60' }
+      - { series: 'bitacora_sql_process_ends_total{instance="c", reason="memory"}', values: '0 1 1 2 2 3x55' }
+      - { series: 'bitacora_sql_process_ends_total{instance="c", reason="time"}', values: '0+1x60' }
+      - { series: 'bitacora_sql_process_ends_total{instance="c", reason="idle"}', values: '0+1x60' }
+    promql_expr_test:
+      - { expr: 'ALERTS{alertname="BitacoraSqlProcessesFail", alertstate="firing"}', eval_time: 18m }
+      - expr: 'ALERTS{alertname="BitacoraSqlProcessesFail", alertstate="firing"}'
+        eval_time: 35m
+        exp_samples:
+          - { labels: 'ALERTS{alertname="BitacoraSqlProcessesFail", alertstate="firing", severity="critical", instance="a"}', value: 1 }
+          - { labels: 'ALERTS{alertname="BitacoraSqlProcessesFail", alertstate="firing", severity="critical", instance="b"}', value: 1 }
+
   - name: every snapshot fails
     interval: 5m
     input_series:

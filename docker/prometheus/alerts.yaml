@@ -87,3 +87,15 @@ groups:
           summary: Node {{ $labels.instance }} cannot save snapshots of table {{ $labels.table }}
           description: After a restart, it has to read the whole topic. Its log says why; often, the disk of DATA_DIR is full.
           runbook: docs/PRODUCTION.md#snapshots
+
+      # One user's statement can end a process, so the alert waits until processes keep ending.
+      - alert: BitacoraSqlProcessesFail
+        expr: sum by (instance) (increase(bitacora_sql_process_ends_total{reason=~"memory|crash"}[15m])) > 0
+        for: 30m
+        labels: { severity: critical }
+        annotations:
+          summary: SQL processes of node {{ $labels.instance }} keep running out of memory or crashing
+          description: >-
+            Their statements fail, and each new process copies its tables again. The errors and the node's log say why.
+            If memory runs out, raise BITACORA_SQL_MEMORY_MAX and the machine's memory.
+          runbook: docs/PRODUCTION.md#memory-for-sql

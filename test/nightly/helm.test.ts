@@ -339,6 +339,14 @@ describe('the Helm chart', function () {
     }
   });
 
+  it('says in its notes if the memory has no room for SQL', async () => {
+    const warns = async (values: object) => (await render({ brokers, ...values })).notes.includes('sql_disabled');
+    for (const memory of ['2Gi', '3839Mi']) expect(await warns({ sqlPort: 5432, memory }), memory).to.equal(true);
+    for (const memory of ['3840Mi', '4Gi', '1Ti'])
+      expect(await warns({ sqlPort: 5432, memory }), memory).to.equal(false);
+    expect(await warns({})).to.equal(false);
+  });
+
   it('refuses values that it would have to ignore, and passwords among them', async () => {
     const refusal = async (values: object): Promise<string> => {
       const { exitCode, stderr }: Ended = await run(renderer, [chart, 'db', 'data'], { stdin: JSON.stringify(values) });
@@ -359,7 +367,10 @@ describe('the Helm chart', function () {
     const views = { v: { table: 'prices', fields: ['id'] } };
     expect(await refusal({ brokers, views, copies: 2 })).to.include('either views or copies');
     expect(await refusal({ brokers, views, options: { CONFIG_FILE: '/secrets/a' } })).to.include('into that file');
-    for (const name of ['MEMORY_MAX', 'KAFKA_SASL_PASSWORD', 'KAFKA_TOPICS']) {
+    expect(await refusal({ brokers, options: { MEMORY_MAX: '3GiB' } }))
+      .to.include('set memory')
+      .and.include('envFrom');
+    for (const name of ['BITACORA_MEMORY_MAX', 'KAFKA_SASL_PASSWORD', 'KAFKA_TOPICS']) {
       expect(await refusal({ brokers: 'kafka:9092', options: { [name]: 'x' } })).to.include(`'${name}'`);
     }
   });

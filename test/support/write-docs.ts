@@ -28,7 +28,7 @@ export const pages: Readonly<Record<string, () => string | Promise<string>>> = {
 
 /** Options that the Helm chart sets itself, or that make no sense there. */
 const notInChart: ReadonlySet<string> = new Set([
-  ...['BROKER_LIST', 'BROKER_PORT', 'BROKER_FLUSH', 'ACCEPT_DATA_LOSS', 'DATA_DIR', 'MEMORY_MAX', 'NODENAME'],
+  ...['BROKER_LIST', 'BROKER_PORT', 'BROKER_FLUSH', 'ACCEPT_DATA_LOSS', 'DATA_DIR', 'NODENAME'],
   ...[
     'API_HOST',
     'API_PORT',
@@ -49,7 +49,7 @@ function chartSchema(): string {
   const names = Object.values<Option>(options).map(({ env, secret }) => (secret ? `${env}_FILE` : env));
   const plain = names.filter((name) => !notInChart.has(name!)) as string[];
   // The templates look these up by their plain names.
-  const checked = ['CONFIG_FILE', 'KAFKA_TOPIC', 'DEFAULT_TABLE', 'KAFKA_RACK'];
+  const checked = ['CONFIG_FILE', 'KAFKA_TOPIC', 'DEFAULT_TABLE', 'KAFKA_RACK', 'MEMORY_MAX'];
   const withPrefix = plain.filter((name) => !checked.includes(name)).map(prefixed);
   schema.properties.options.propertyNames.enum = [...new Set([...plain, ...withPrefix])];
   // Helm turns 007 into 7, and may drop an entry without a value.

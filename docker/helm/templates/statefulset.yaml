@@ -7,6 +7,9 @@
 {{- if and .Values.rackFromZone (hasKey .Values.options "KAFKA_RACK") }}
 {{- fail "set either rackFromZone or options.KAFKA_RACK, not both" }}
 {{- end }}
+{{- if hasKey .Values.options "MEMORY_MAX" }}
+{{- fail "remove options.MEMORY_MAX, and set memory: MEMORY_MAX is three quarters of that. To leave more for SQL, put MEMORY_MAX into a ConfigMap, and name that in envFrom (docs/PRODUCTION.md#kubernetes)" }}
+{{- end }}
 {{- range $name, $_ := include "selector" . | fromYaml }}
 {{- if hasKey $.Values.podLabels $name }}
 {{- fail (printf "remove %s from podLabels: the chart finds its pods by that label" $name) }}
